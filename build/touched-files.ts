@@ -37,7 +37,7 @@ export function checkTouchedFiles(file: string): string {
 }
 
 /** The distinct paths named in the output of `strace -e trace=file`. */
-export function touchedPaths(trace: string): string[] {
+function touchedPaths(trace: string): string[] {
   const paths = [...trace.matchAll(/"((?:[^"\\]|\\.)*)"/g)].map((match) => match[1] ?? "");
   return [...new Set(paths.filter((path) => path !== ""))];
 }

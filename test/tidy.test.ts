@@ -21,7 +21,7 @@ const topLevel = [
 const topLevelIgnored = ["node_modules"];
 
 /** Without blanks and comments, `src` and `test` together: whoever adds looks for what can go. */
-const codeLinesMax = 80_750;
+const codeLinesMax = 68_000;
 
 const files = ["src", "test", "build"].flatMap((folder) => filesUnder(join(root, folder)));
 

@@ -1,5 +1,6 @@
-/** Three parts, one after the other: what needs no process but its own, on two threads; tests of
- *  the compiled executable, one file at a time; and those that mostly wait, side by side. */
+/** Three parts, one after the other: what needs no process but its own; tests of the compiled
+ *  executable that need a machine for themselves, one file at a time; and all others of these,
+ *  which mostly wait, side by side. */
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 
@@ -11,17 +12,16 @@ const searches = [
   "test/node/formation-search.test.ts",
   "test/raft/{phases,random}.test.ts",
   "test/sim/{costs,determinism,lock-users,swarm}.test.ts",
-  "test/storage/{crash-points,long-log,power-cut}.test.ts",
+  "test/storage/crash-points.test.ts",
 ];
 
 /** Files that start the compiled executable. */
 const wholeProgram = ["test/e2e/**/*.test.ts", "test/prove/**/*.test.ts", "test/readme.test.ts"];
 
-/** Each is heard by nobody else, and mostly waits: no figure in them needs a quiet machine. */
-const sideBySide = [
-  "test/e2e/{addresses,advice,names,network,one-way}.test.ts",
-  "test/e2e/{bad-input,clashes,data-dir,formation,golden-sessions,here,identity}.test.ts",
-  "test/e2e/{disk,lock,lost-data,restart,rot,upgrade}.test.ts",
+/** Those of them that measure, or keep both cores busy. */
+const alone = [
+  "test/e2e/{attacker,bench,bounds,build,raft-bench,simulate}.test.ts",
+  "test/{prove/*,readme}.test.ts",
 ];
 
 const common = { pool: "threads", environment: "node", passWithNoTests: false } as const;
@@ -51,8 +51,7 @@ export default defineConfig({
         test: {
           ...whole,
           name: "e2e",
-          include: wholeProgram,
-          exclude: sideBySide,
+          include: alone,
           maxWorkers: 1,
           fileParallelism: false,
           sequence: { groupOrder: 1 },
@@ -63,8 +62,9 @@ export default defineConfig({
         test: {
           ...whole,
           name: "side by side",
-          include: sideBySide,
-          env: { RAFT_SIDE_BY_SIDE: "1" },
+          include: wholeProgram,
+          exclude: alone,
+          maxWorkers: 3,
           sequence: { groupOrder: 2 },
         },
       },

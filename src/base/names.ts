@@ -30,7 +30,9 @@ export const PERIOD_MS_MAX = 600_000;
 
 const UTF8 = new TextEncoder();
 
-/** Whether something may have that name: 1 to 64 bytes of UTF-8 without control characters. */
+export const NAME_RULE = "a name has 1 to 64 bytes, none of them a control character";
+
+/** Whether something may have that name. */
 export function isName(text: string): boolean {
   return text !== "" && isHarmless(text, NAME_BYTES_MAX);
 }

@@ -8,12 +8,10 @@ import { sizeText, spanText } from "../explain/wording.ts";
 import { BackupWriter } from "../storage/backup.ts";
 import { DiskFailure, isFull, StorageDamage } from "../storage/types.ts";
 import { isNeed } from "../storage/format.ts";
-import type { DirectoryLock } from "../storage/lock.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
-import { type Clock, hourAndMinute } from "../transport/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
-import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { lockHere } from "./local-nodes.ts";
+import { CommandError } from "./exit-codes.ts";
+import { lockOn } from "./local-nodes.ts";
 import { absolutePath } from "./places.ts";
 import { FLAGS } from "./settings.ts";
 import { BACKUP_MENDED } from "./verify.ts";
@@ -26,8 +24,8 @@ export const backupCommand: RaftCommand = {
   summary: "copies the log into a directory, and the next time only what is new",
   notes: [
     "It adds files and changes none, so rsync and the like can have them as they are; the oldest may be deleted. Where it was interrupted the next one goes on.",
-    "raft log --offline DIR reads it without a cluster, and raft verify DIR checks it.",
-    "Every night at three, in a crontab:  0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .",
+    "`raft log --offline DIR` reads it without a cluster, and `raft verify DIR` checks it.",
+    "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { quiet: { ...FLAGS.quiet, description: "nothing when it went well" }, ...CLIENT_FLAGS },
@@ -38,13 +36,12 @@ export const backupCommand: RaftCommand = {
   exits: [3, 4, 7, 8, 130],
   changes: true,
   async run(args, context) {
-    const directory = absolutePath(context.machine, args._[0] ?? "");
-    const backUp = async (session: ClientSession): Promise<ExitCode> => {
+    const directory = absolutePath(context.machine, args.words[0] ?? "");
+    return withClient(args, context, async (session) => {
       const done = await addTo(directory, session, context);
-      if (args["quiet"] !== true) await context.terminal.out(`${done}\n`);
+      if (!args.on("quiet")) await context.terminal.out(`${done}\n`);
       return 0;
-    };
-    return withClient(args, context, backUp);
+    });
   },
 };
 
@@ -60,6 +57,7 @@ async function addTo(
   const { founding } = client;
   if (founding === null)
     throw new CommandError(`cluster ${cluster} is not founded yet: it has no log`, 4);
+  // Two at once would take the same names for their files.
   const lock = lockOn(directory, context.clock);
   try {
     const copy = BackupWriter.open(openRealDisk(directory, false), founding);
@@ -72,18 +70,6 @@ async function addTo(
   }
 }
 
-/** Two at once would take the same names for their files. */
-export function lockOn(directory: string, clock: Clock): DirectoryLock {
-  const taken = lockHere(directory, clock);
-  if (taken.ok) return taken.lock;
-  const { holder } = taken;
-  const by =
-    holder === null
-      ? "another process"
-      : `pid ${holder.pid} on ${holder.host}, since ${hourAndMinute(holder.sinceMs)}`;
-  throw new CommandError(`${directory} is in use by ${by}`, 8);
-}
-
 async function copyLog(
   copy: BackupWriter,
   client: RaftClient,
@@ -94,7 +80,6 @@ async function copyLog(
   const { lastIndex } = copy;
   const isNew = lastIndex < copy.firstIndex;
   let bytes = 0;
-  let shown = "";
   try {
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
       const problem = copy.add(page);
@@ -104,10 +89,7 @@ async function copyLog(
         throw new CommandError(`the cluster's log does not follow it: ${problem}. ${ANOTHER}`, 8);
       bytes += page.bytes.length;
       const part = (page.lastIndex - lastIndex) / (page.commitIndex - lastIndex);
-      const leftMs = (clock.monotonicMs() - startedMs) * (1 / part - 1);
-      const text = `${Math.floor(part * 100)}%  ${sizeText(bytes)}  ${spanText(leftMs)} left`;
-      if (text !== shown) terminal.progress(text);
-      shown = text;
+      terminal.progress(`${Math.floor(part * 100)}%  ${sizeText(bytes)}`);
     }
     copy.close();
   } catch (thrown) {

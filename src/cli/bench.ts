@@ -3,33 +3,23 @@
 
 import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../bench/entries.ts";
-import { Load, type LoadFigures, type LoadPhase } from "../bench/load.ts";
-import type { RaftClient } from "../client/client.ts";
-import { entriesText } from "../explain/wording.ts";
+import { Load, type LoadFigures } from "../bench/load.ts";
+import { entriesText, sizeText } from "../explain/wording.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import { systemDice } from "../transport/clock.ts";
-import {
-  type CommandArguments,
-  type CommandContext,
-  type RaftCommand,
-  saysYes,
-} from "./command.ts";
+import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
   BENCH,
   CLIENT_TIMEOUT_MS,
   ENTRY_SIZE_FLAG,
   ENTRY_TIMEOUT_FLAG,
-  FLAGS,
+  flagsOf,
   parseSeconds,
-  parseWhole,
-  SettingsReader,
+  type SettingsReader,
 } from "./settings.ts";
-import { type Column, renderTable } from "./table.ts";
-import type { Paint } from "./terminal.ts";
+import { type Column, renderTable, right } from "./table.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
-
-const PROGRESS_EVERY_MS = 250;
 
 export const benchCommand: RaftCommand = {
   name: "bench",
@@ -41,14 +31,9 @@ export const benchCommand: RaftCommand = {
   ],
   words: { hint: "", min: 0, max: 0 },
   args: {
-    outstanding: FLAGS.outstanding,
-    size: ENTRY_SIZE_FLAG,
-    seconds: FLAGS.seconds,
-    clients: FLAGS.clients,
-    rate: FLAGS.rate,
-    yes: FLAGS.yes,
-    json: FLAGS.json,
+    ...flagsOf("outstanding", "size", "seconds", "clients", "rate", "yes", "json"),
     ...CLIENT_FLAGS,
+    size: ENTRY_SIZE_FLAG,
     timeout: ENTRY_TIMEOUT_FLAG,
   },
   json: "{entriesPerSecond, bytesPerSecond, p50Us, p90Us, p99Us, p999Us, maxUs, leaderMoves, longestPauseUs, longestPauseAtSeconds, verified, cluster, clients, size, outstanding, seconds, entries, acknowledged, firstIndex, lastIndex, interrupted}; with --rate instead of outstanding rate, and unsent and lateP50Us",
@@ -62,51 +47,50 @@ export const benchCommand: RaftCommand = {
   exits: [3, 4, 5, 7, 8, 130],
   changes: true,
   async run(args, context) {
-    const wish = readWish(args, context);
+    const wish = readWish(args);
     return withClient(args, context, (session) => bench(session, wish, args, context), {
       usualTimeoutMs: BENCH.entryTimeoutMs,
     });
   },
 };
 
-function readWish(args: CommandArguments, context: CommandContext): BenchWish {
-  const reader = new SettingsReader(args, context.machine.environment);
-  const whole = (name: "outstanding" | "size" | "clients" | "rate", min: number, max: number) =>
-    reader.read(name, (text) => parseWhole(text, "this", min, max), null);
-  const clients = whole("clients", 1, BENCH.clientsMax) ?? 1;
-  const outstanding = whole("outstanding", 1, BENCH.outstandingMax);
-  const size = whole("size", ENTRY_BYTES_LEAST, ENTRY_BYTES_MAX) ?? BENCH.entryBytes;
-  const rate = whole("rate", 1, BENCH.rateMax);
-  const seconds = reader.read(
+function readWish(args: SettingsReader): BenchWish {
+  const clients = args.whole("clients", "this", 1, BENCH.clientsMax) ?? 1;
+  const outstanding = args.whole("outstanding", "this", 1, BENCH.outstandingMax);
+  const size = args.whole("size", "this", ENTRY_BYTES_LEAST, ENTRY_BYTES_MAX) ?? BENCH.entryBytes;
+  const rate = args.whole("rate", "this", 1, BENCH.rateMax);
+  const seconds = args.read(
     "seconds",
     (text) => parseSeconds(text, BENCH.secondsMin, BENCH.secondsMax),
     BENCH.seconds,
   );
   const underWay = outstanding ?? Math.max(BENCH.outstanding, clients);
   if (rate !== null && outstanding !== null)
-    reader.problems.push("--outstanding and --rate: one of them says how much is under way");
+    args.problems.push("--outstanding and --rate: one of them says how much is under way");
   if (rate === null && underWay < clients)
-    reader.problems.push(`--outstanding ${underWay}: ${clients} clients need one entry each`);
+    args.problems.push(`--outstanding ${underWay}: ${clients} clients need one entry each`);
   if (rate === null && underWay * size > BENCH.outstandingBytesMax)
-    reader.problems.push(
+    args.problems.push(
       `--outstanding ${underWay} entries of ${size} bytes: at most ${BENCH.outstandingBytesMax} bytes may be under way`,
     );
-  reader.check();
   return { outstanding: rate === null ? underWay : null, rate, size, seconds, clients };
 }
 
 async function bench(
   session: ClientSession,
   wish: BenchWish,
-  args: CommandArguments,
+  args: SettingsReader,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { client, cluster } = session;
-  const { terminal, signal, clock } = context;
+  const { terminal, clock } = context;
   const lastIndex = await lastEntry(session);
-  if (!(await isWanted(lastIndex, cluster, args, context))) {
-    if (!signal.aborted) terminal.say("nothing was added");
-    return signal.aborted ? 130 : 4;
+  // Whoever sits before a terminal is asked before a log that is in use is filled for good.
+  if (lastIndex > 0 && !args.on("yes") && terminal.inputIsTerminal) {
+    terminal.say(
+      `cluster ${cluster} holds entries up to ${lastIndex}; those of bench stay for good.`,
+    );
+    if (!(await agrees("add them?", "nothing was added", context))) return 4;
   }
   const load = new Load({
     targets: Array.from({ length: wish.clients }, () => client.session()),
@@ -119,11 +103,13 @@ async function bench(
   let verdict: Verification | null = null;
   let failure: unknown = figures.failure;
   try {
-    verdict = await readBack(client, load, lastIndex + 1, context);
+    tell("reading back", context);
+    verdict = await load.written.verify(client.log({ from: lastIndex + 1 }));
   } catch (error) {
     // A cluster that fell silent cannot be read either: why it did is the news.
     failure ??= error;
   }
+  terminal.progress("");
   const result = { cluster, figures, verdict, acknowledged, span };
   return conclude(session, wish, result, failure, args, context);
 }
@@ -136,80 +122,26 @@ async function lastEntry({ client, timeoutGiven, timeoutMs }: ClientSession): Pr
   return last;
 }
 
-/** Whoever sits before a terminal is asked before a log that is in use is filled for good. */
-async function isWanted(
-  lastIndex: number,
-  cluster: string,
-  args: CommandArguments,
-  { terminal, signal }: CommandContext,
-): Promise<boolean> {
-  if (lastIndex === 0 || args["yes"] === true || !terminal.inputIsTerminal) return true;
-  terminal.say(
-    `cluster ${cluster} holds entries up to ${lastIndex}; those of bench stay for good.`,
-  );
-  const interrupted = new Promise<null>((resolve) => {
-    signal.addEventListener("abort", () => resolve(null), { once: true });
-  });
-  const answer = await Promise.race([terminal.ask("add them? y/N "), interrupted]);
-  return saysYes(answer);
-}
-
 /** Runs the load; Ctrl-C ends it early. */
 async function run(
   load: Load,
   { outstanding, rate, seconds }: BenchWish,
-  { terminal, clock, signal }: CommandContext,
+  context: CommandContext,
 ): Promise<LoadFigures> {
-  let phase: LoadPhase = "warming up";
-  let phaseMs = clock.monotonicMs();
-  load.onPhase = (next) => {
-    phase = next;
-    phaseMs = clock.monotonicMs();
-    if (!terminal.talkIsTerminal) terminal.say(next);
-  };
-  const watch = (): void => {
-    const spentS = ((clock.monotonicMs() - phaseMs) / 1_000).toFixed(1);
-    const so = phase === "measuring" ? ` ${spentS} of ${seconds} s` : "";
-    terminal.progress(`${phase}${so}, ${entriesText(load.written.acknowledged)} acknowledged`);
-    cancelWatch = clock.after(PROGRESS_EVERY_MS, watch);
-  };
-  let cancelWatch = clock.after(PROGRESS_EVERY_MS, watch);
+  const { clock, signal } = context;
+  load.onPhase = (phase) => tell(phase, context);
   const stop = (): void => load.stop();
   signal.addEventListener("abort", stop, { once: true });
   if (signal.aborted) clock.soon(stop);
-  try {
-    return await (rate === null
-      ? load.closed({ outstanding: outstanding ?? BENCH.outstanding, seconds })
-      : load.open({ rate, seconds }));
-  } finally {
-    signal.removeEventListener("abort", stop);
-    cancelWatch();
-    terminal.progress("");
-  }
+  return rate === null
+    ? load.closed({ outstanding: outstanding ?? BENCH.outstanding, seconds })
+    : load.open({ rate, seconds });
 }
 
-/** Compares the log from `from` on with what was acknowledged. */
-async function readBack(
-  client: RaftClient,
-  load: Load,
-  from: number,
-  { terminal, clock }: CommandContext,
-): Promise<Verification> {
-  const { acknowledged } = load.written;
-  if (!terminal.talkIsTerminal) terminal.say("reading back");
-  let nextMs = 0;
-  async function* entries() {
-    let read = 0;
-    for await (const entry of client.log({ from })) {
-      yield entry;
-      if (++read % 1_000 !== 0 || clock.monotonicMs() < nextMs) continue;
-      nextMs = clock.monotonicMs() + PROGRESS_EVERY_MS;
-      terminal.progress(`reading back: ${read} of ${entriesText(acknowledged)}`);
-    }
-  }
-  const verdict = await load.written.verify(entries());
-  terminal.progress("");
-  return verdict;
+/** What it does now. */
+function tell(phase: string, { terminal }: CommandContext): void {
+  if (terminal.talkIsTerminal) terminal.progress(phase);
+  else terminal.say(phase);
 }
 
 /** Prints what came of it, and returns or throws accordingly. `failure`: what ended the load or the
@@ -219,17 +151,17 @@ async function conclude(
   wish: BenchWish,
   result: BenchResult,
   failure: unknown,
-  args: CommandArguments,
+  args: SettingsReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
   const { verdict } = result;
   const json = benchJson(wish, result, signal.aborted);
-  const isJson = args["json"] === true;
+  const isJson = args.on("json");
   const broken =
     verdict === null || verdict.problemCount === 0
       ? null
       : `NOT verified: ${verdict.problemCount} of what was acknowledged:\n${verdict.problems.join("\n")}`;
-  if (!isJson) await terminal.out(`${renderBench(wish, result, terminal.paintOut)}\n`);
+  if (!isJson) await terminal.out(`${renderBench(wish, result)}\n`);
   if (broken !== null) throw new CommandError(broken, 7, json);
   if (failure !== null) {
     const explained = session.explain(failure);
@@ -266,34 +198,30 @@ export interface BenchResult {
   readonly span: { readonly firstIndex: number; readonly lastIndex: number } | null;
 }
 
-const MEGABYTE = 1_000_000;
 /** Less than this part of the asked rate is told. */
 const KEPT_UP_PART = 0.99;
 /** Pauses are told from here on: the shortest election timeout. */
 const PAUSE_TOLD_MS = DEFAULT_TIMINGS.electionMinMs;
 
 const COLUMNS: readonly Column<LoadFigures>[] = [
-  column("ENTRIES/S", (figures) => String(Math.round(figures.entriesPerSecond))),
-  column("MB/S", (figures) => megabytes(figures.bytesPerSecond)),
-  column("P50", (figures) => latencyText(figures.p50Us)),
-  column("P90", (figures) => latencyText(figures.p90Us)),
-  column("P99", (figures) => latencyText(figures.p99Us)),
-  column("P99.9", (figures) => latencyText(figures.p999Us)),
-  column("MAX", (figures) => latencyText(figures.maxUs)),
+  right("ENTRIES/S", (figures) => String(Math.round(figures.entriesPerSecond))),
+  right("BYTES/S", (figures) => sizeText(figures.bytesPerSecond)),
+  right("P50", (figures) => latencyText(figures.p50Us)),
+  right("P90", (figures) => latencyText(figures.p90Us)),
+  right("P99", (figures) => latencyText(figures.p99Us)),
+  right("P99.9", (figures) => latencyText(figures.p999Us)),
+  right("MAX", (figures) => latencyText(figures.maxUs)),
 ];
 
 /** A sentence on the load, the table, and what became of the entries. */
-export function renderBench(wish: BenchWish, result: BenchResult, paint: Paint): string {
+export function renderBench(wish: BenchWish, result: BenchResult): string {
   const { figures } = result;
-  if (figures.timed === 0)
-    return [loadText(wish, result), "", ...fateLines(wish, result)].join("\n");
+  const table = renderTable(COLUMNS, [figures]);
+  const told = [table, "", ...behindLines(wish, figures), ...pauseLines(figures)];
   return [
     loadText(wish, result),
     "",
-    renderTable(COLUMNS, [figures], paint),
-    "",
-    ...behindLines(wish, figures),
-    ...pauseLines(figures),
+    ...(figures.timed === 0 ? [] : told),
     ...fateLines(wish, result),
   ].join("\n");
 }
@@ -330,10 +258,6 @@ export function benchJson(
     ...(wish.rate === null ? {} : { unsent: figures.unsent, lateP50Us: figures.lateP50Us }),
     interrupted,
   };
-}
-
-function column(title: string, cell: (figures: LoadFigures) => string): Column<LoadFigures> {
-  return { title, align: "right", cell };
 }
 
 function loadText(wish: BenchWish, result: BenchResult): string {
@@ -379,7 +303,7 @@ function fateLines({ size }: BenchWish, result: BenchResult): readonly string[] 
   const { verdict, acknowledged, span } = result;
   if (span === null) return ["nothing was acknowledged"];
   const where = `${span.firstIndex} to ${span.lastIndex}`;
-  const stays = `they stay there, ${megabytes(acknowledged * size)} MB on each node`;
+  const stays = `they stay there, ${sizeText(acknowledged * size)} on each node`;
   if (verdict === null)
     return [
       `NOT verified, the log could not be read back: ${entriesText(acknowledged)} acknowledged at ${where};`,
@@ -398,13 +322,4 @@ function latencyText(us: number): string {
   if (us < 10_000) return `${(us / 1_000).toFixed(2)}ms`;
   if (us < 1_000_000) return `${(us / 1_000).toFixed(1)}ms`;
   return `${(us / 1_000_000).toFixed(2)}s`;
-}
-
-function megabytes(bytes: number): string {
-  const value = bytes / MEGABYTE;
-  return value < 10
-    ? value.toFixed(2)
-    : value < 1_000
-      ? value.toFixed(1)
-      : String(Math.round(value));
 }

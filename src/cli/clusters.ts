@@ -2,12 +2,11 @@
 
 import { addressText } from "../base/hosts.ts";
 import type { HeardCluster } from "../client/types.ts";
-import type { CommandArguments, CommandContext, RaftCommand } from "./command.ts";
+import type { CommandContext, RaftCommand } from "./command.ts";
 import { CLIENT_FLAGS, type ClientSession, stateText, withClient } from "./with-client.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { FLAGS } from "./settings.ts";
-import { renderTable, type Column } from "./table.ts";
-import { plain, type Paint, terminalColumns } from "./terminal.ts";
+import { FLAGS, type SettingsReader } from "./settings.ts";
+import { type Column, left, renderTable } from "./table.ts";
 
 export const clustersCommand: RaftCommand = {
   name: "clusters",
@@ -26,55 +25,27 @@ export const clustersCommand: RaftCommand = {
 
 async function show(
   { client }: ClientSession,
-  args: CommandArguments,
+  args: SettingsReader,
   { terminal }: CommandContext,
 ): Promise<ExitCode> {
   const heard = await client.clusters();
   if (heard.length === 0)
     throw new CommandError("no cluster is heard on this network", 3, { clusters: [] });
-  const text =
-    args["json"] === true
-      ? clustersJson(heard)
-      : renderClusters(heard, terminal.paintOut, terminalColumns());
+  const clusters = heard.map((cluster) => ({
+    ...cluster,
+    nodes: cluster.nodes.map((node) => ({ ...node, address: addressText(node.address) })),
+  }));
+  const byName = heard.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
+  const text = args.on("json") ? JSON.stringify({ clusters }) : renderTable(COLUMNS, byName);
   await terminal.out(`${text}\n`);
   return 0;
 }
 
 const COLUMNS: readonly Column<HeardCluster>[] = [
-  { title: "CLUSTER", align: "left", cell: (heard) => heard.cluster },
-  {
-    title: "ACCESS",
-    align: "left",
-    cell: ({ version, keyDiffers, auth }) =>
-      version === "same" ? (keyDiffers ? "other key" : auth) : `${version} raft`,
-  },
-  { title: "STATE", align: "left", cell: (heard) => stateText(heard) },
-  {
-    title: "NODES",
-    align: "left",
-    cell: (heard) => heard.nodes.map((node) => `${node.id} ${node.userHost}`).join(", "),
-  },
+  left("CLUSTER", (heard) => heard.cluster),
+  left("ACCESS", ({ version, keyDiffers, auth }) =>
+    version === "same" ? (keyDiffers ? "other key" : auth) : `${version} raft`,
+  ),
+  left("STATE", stateText),
+  left("NODES", ({ nodes }) => nodes.map((node) => `${node.id} ${node.userHost}`).join(", ")),
 ];
-
-/** One row per cluster, by name. */
-export function renderClusters(
-  heard: readonly HeardCluster[],
-  paint: Paint = plain,
-  columnsMax = Infinity,
-): string {
-  return renderTable(
-    COLUMNS,
-    heard.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1)),
-    paint,
-    columnsMax,
-  );
-}
-
-/** One object, as of every command that shows a table; addresses as they are shown elsewhere. */
-export function clustersJson(heard: readonly HeardCluster[]): string {
-  const clusters = heard.map((cluster) => ({
-    ...cluster,
-    nodes: cluster.nodes.map((node) => ({ ...node, address: addressText(node.address) })),
-  }));
-  return JSON.stringify({ clusters });
-}

@@ -5,9 +5,9 @@ import { shellQuote } from "../explain/wording.ts";
 import { DiskFailure } from "../storage/types.ts";
 import type { Clock } from "../transport/clock.ts";
 import type { WordsExpected } from "./arguments.ts";
-import { type ExitCode, UsageError } from "./exit-codes.ts";
+import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import type { Machine } from "./places.ts";
-import type { FlagDefinition } from "./settings.ts";
+import type { FlagDefinition, SettingsReader } from "./settings.ts";
 import type { EndingSignal } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -33,7 +33,6 @@ export interface CommandContext {
 /** What `--help` shows of a command, what the argument check needs, and what it does. */
 export interface RaftCommand {
   readonly name: string;
-  readonly aliases?: readonly string[];
   /** One line, without a full stop. */
   readonly summary: string;
   readonly words: WordsExpected;
@@ -45,7 +44,7 @@ export interface RaftCommand {
   /** Further sentences, one a line. */
   readonly notes?: readonly string[];
   /** It ends in order when told to, however long that takes (`up`, `bench`). Others are given a
-   *  second. */
+   *  second if they change something, else nothing. */
   readonly endsItself?: boolean;
   /** It changes something outside this process: then it does all of its work, also when nobody can
    *  read its results any more. Others end there. */
@@ -55,13 +54,8 @@ export interface RaftCommand {
   readonly args: Readonly<Record<string, FlagDefinition>>;
   /** Does the work and returns the exit code, which may be that of a program that it ran; failures
    *  are thrown as CommandError. */
-  readonly run: (args: CommandArguments, context: CommandContext) => Promise<number>;
+  readonly run: (args: SettingsReader, context: CommandContext) => Promise<number>;
 }
-
-/** What was typed, checked and in citty's form: flags by name, words in `_`. */
-export type CommandArguments = Readonly<Record<string, unknown>> & {
-  readonly _: readonly string[];
-};
 
 type Load = () => Promise<RaftCommand>;
 
@@ -134,32 +128,38 @@ export async function loadTopic(typed: string): Promise<string | null> {
 
 /** What may be done only by the user whose the place is: the same command as that user; -E, for it
  *  goes by HOME. Else nothing. */
-export function asOwnerText(
-  error: unknown,
-  context: Pick<CommandContext, "executable" | "typed">,
-): string {
+export function asOwnerText(error: unknown, context: CommandContext): string {
   if (!(error instanceof DiskFailure) || error.owner === null) return "";
   return `. To do it as that user: sudo -E -u ${error.owner} ${typedCommand(context)}`;
 }
 
 /** The whole command, to be typed again. */
-export function typedCommand({
-  executable,
-  typed,
-}: Pick<CommandContext, "executable" | "typed">): string {
+export function typedCommand({ executable, typed }: CommandContext): string {
   return [executable, ...typed.map(shellQuote)].join(" ");
 }
 
-/** What a person types who was asked before something is done that nothing brings back. Throws a
- *  UsageError where nobody can be asked: the same command with --yes. */
+/** What a person types who was asked before something is done that nothing brings back; Ctrl-C ends
+ *  the command. Throws a UsageError where nobody can be asked: the same command with --yes. */
 export async function askPerson(question: string, context: CommandContext): Promise<string | null> {
-  const { terminal, typed } = context;
-  if (terminal.inputIsTerminal) return terminal.ask(question);
-  const again = typedCommand({ ...context, typed: typed.toSpliced(1, 0, "--yes") });
-  throw new UsageError(`nobody can be asked here: ${again}`, false);
+  const { terminal, typed, signal } = context;
+  if (!terminal.inputIsTerminal) {
+    const again = typedCommand({ ...context, typed: typed.toSpliced(1, 0, "--yes") });
+    throw new UsageError(`nobody can be asked here: ${again}`, false);
+  }
+  const interrupted = new Promise<never>((_, reject) => {
+    signal.addEventListener("abort", () => reject(new CommandError("", 130)), { once: true });
+  });
+  return Promise.race([terminal.ask(question), interrupted]);
 }
 
-/** What a person types who agrees; null: nothing. */
-export function saysYes(answer: string | null): boolean {
-  return /^y(es)?$/i.test(answer ?? "");
+/** Whether a person goes on with it; `otherwise` is said to whoever does not. */
+export async function agrees(
+  question: string,
+  otherwise: string,
+  context: CommandContext,
+): Promise<boolean> {
+  const answer = await askPerson(`${question} y/N `, context);
+  if (/^y(es)?$/i.test(answer ?? "")) return true;
+  context.terminal.say(otherwise);
+  return false;
 }

@@ -15,9 +15,9 @@ export const completionCommand: RaftCommand = {
   words: { hint: SHELLS.join(" | "), min: 1, max: 1, firstOf: SHELLS },
   args: {},
   examples: [
-    ["completion bash", "in ~/.bashrc:  source <(raft completion bash)"],
-    ["completion zsh", "in ~/.zshrc, after compinit:  source <(raft completion zsh)"],
-    ["completion fish", "to  ~/.config/fish/completions/raft.fish"],
+    ["completion bash", "in ~/.bashrc: `source <(raft completion bash)`"],
+    ["completion zsh", "in ~/.zshrc, after compinit: `source <(raft completion zsh)`"],
+    ["completion fish", "to ~/.config/fish/completions/raft.fish"],
   ],
   exits: [],
   async run(args, { terminal }: CommandContext): Promise<ExitCode> {
@@ -26,7 +26,7 @@ export const completionCommand: RaftCommand = {
     const words = { hint: "", min: 0, max: 1, firstOf: topics };
     const help = { name: "help", summary: "texts, and all about a command", words, args: {} };
     const commands: readonly Completed[] = [help, ...all];
-    const [shell] = args._;
+    const [shell] = args.words;
     await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
     return 0;
   },

@@ -10,12 +10,12 @@
 
 import { dlopen } from "bun:ffi";
 import { type ChildProcess, spawn } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { type Clock, sleep } from "../transport/clock.ts";
 import { tookText } from "../explain/wording.ts";
 import { type CommandContext, GUARD } from "./command.ts";
-import { type ExitCode, UsageError } from "./exit-codes.ts";
+import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { DETACHED_VARIABLE, type EndingSignal, LIBC, outlivesTerminal } from "./signals.ts";
 import { Tenure } from "./tenure.ts";
 
@@ -74,6 +74,15 @@ type FromGuard = { readonly type: "given up" } | ({ readonly type: "ended" } & E
 const NO_ORPHANS = "BUN_FEATURE_FLAG_NO_ORPHANS";
 /** What the second process is told by its environment, and the command is not. */
 const INNER_VARIABLES: readonly string[] = [NO_ORPHANS, DETACHED_VARIABLE];
+
+/** Throws a CommandError as a shell would: 127 when there is no such command, 126 when it is there
+ *  and cannot be run. */
+export function checkCommand(file: string): void {
+  if (Bun.which(file) !== null) return;
+  if (file.includes("/") && existsSync(file))
+    throw new CommandError(`${file} cannot be run: a folder, or not executable (chmod +x)`, 126);
+  throw new CommandError(`there is no command ${file}`, 127);
+}
 
 /** Starts the second process, so that it is there when the lock is. What it is given to run then
  *  starts as soon as it is told of a question that was confirmed in time; one after the other. */

@@ -9,10 +9,11 @@ import type { Claimed, ClaimOptions } from "../client/names.ts";
 import { type LogEntry, RaftError } from "../client/types.ts";
 import { shellQuote, tookText } from "../explain/wording.ts";
 import { type Clock, hourAndMinute, randomId, sleep, systemDice } from "../transport/clock.ts";
+import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
 import type { Ended, Run, Running } from "./guard.ts";
 import type { EndingSignal } from "./signals.ts";
-import { answerMsMax, askAgainMs, POSITION_EVERY_MS, Progress } from "./tenure.ts";
+import { ASK, POSITION_EVERY_MS, Progress, TERMINATE } from "./tenure.ts";
 import { pause } from "./terminal.ts";
 
 /** What nobody answered is asked again after this. */
@@ -59,11 +60,6 @@ interface Wish {
   readonly patienceMs: number;
 }
 
-interface Awaited extends Claimed {
-  /** Why it was waited for no longer: ", ana@lab-07 was not heard for 5.2s", or "". */
-  readonly why: string;
-}
-
 export class Holder {
   readonly world: HolderWorld;
   /** Told to end by a signal; what runs gets that too. */
@@ -84,30 +80,24 @@ export class Holder {
 
   /** Resolves when the name is this process's by what is committed, or another has it that is not
    *  waited for. */
-  async claim(name: string, { waits, patienceMs, kind, ...wish }: Wish): Promise<Awaited> {
-    const { client, clock, userHost, say } = this.world;
+  async claim(name: string, { waits, patienceMs, kind, ...wish }: Wish): Promise<Claimed> {
+    const { client, userHost, say } = this.world;
     // By this the cluster knows what is ours, also when the answer to a claim was lost. Another
     // claim is another's: a token that was given up is not to be had again.
     const claimant = { process: randomId(systemDice), userHost, ...wish };
-    let before: { readonly row: NameRow; readonly heardMs: number } | null = null;
+    const undo = (): Promise<void> => this.takeBack(name, kind, claimant.process);
+    let waiting: Partial<ClaimOptions> = {};
     for (;;) {
-      const waiting: Partial<ClaimOptions> =
-        before === null ? {} : { waitFor: before.row.token, signal: this.ending };
-      const { isYours, row }: Claimed = await this.insist(
+      const claimed: Claimed = await this.insist(
         () => client.claim(name, kind, { ...claimant, ...waiting }),
         patienceMs,
-        () => this.takeBack(name, kind, claimant.process),
+        // Nobody has to know of a lock that is not waited for: it is free again after T.
+        waits || kind === "once" ? undo : null,
       );
-      const nowMs = clock.monotonicMs();
-      if (isYours || !waits) {
-        const silentMs = before === null ? 0 : nowMs - before.heardMs;
-        const isDead = silentMs >= (before?.row.periodMs ?? Infinity);
-        const who = before?.row.holder?.userHost;
-        const why = isDead ? `, ${who} was not heard for ${tookText(silentMs)}` : "";
-        return { isYours, row, why };
-      }
-      if (row.token !== before?.row.token) say(`${belongsText(row)}: waiting`);
-      before = { row, heardMs: nowMs - (row.live?.heardMs ?? 0) };
+      if (claimed.isYours || !waits) return claimed;
+      const { row } = claimed;
+      if (row.token !== waiting.waitFor) say(`${belongsText(row)}: waiting`);
+      waiting = { waitFor: row.token, signal: this.ending };
     }
   }
 
@@ -196,7 +186,8 @@ class Hold {
   async #keepAsking(): Promise<void> {
     const { client, clock, sinceBootMs } = this.#holder.world;
     const { name, token, periodMs } = this.#row;
-    const options = { periodMs, timeoutMs: answerMsMax(periodMs), signal: this.over };
+    // An answer that takes longer says nothing of now.
+    const options = { periodMs, timeoutMs: periodMs * TERMINATE, signal: this.over };
     while (!this.over.aborted) {
       const askedMs = sinceBootMs();
       try {
@@ -208,7 +199,7 @@ class Hold {
         // Nobody says yes or no: the next question may be answered.
         if (!(error instanceof RaftError) && !this.over.aborted) throw error;
       }
-      await pause(askedMs + askAgainMs(periodMs) - sinceBootMs(), this.over, clock);
+      await pause(askedMs + periodMs * ASK - sinceBootMs(), this.over, clock);
     }
   }
 
@@ -256,10 +247,10 @@ export async function runLocked(
   const { say } = holder.world;
   for (;;) {
     const patienceMs = waits ? Infinity : 0;
-    const claimed = await holder.claim(name, { kind: "lock", periodMs, waits, patienceMs });
-    const { isYours, row, why } = claimed;
+    const wish = { kind: "lock", periodMs, waits, patienceMs } as const;
+    const { isYours, row } = await holder.claim(name, wish);
     if (!isYours) throw new CommandError(belongsText(row), 124);
-    say(`${name} is yours (token ${row.token})${why}: ${file} runs`);
+    say(`${name} is yours (token ${row.token}): ${file} runs`);
     const hold = new Hold(holder, row);
     const ended = await hold.run({ input: null, environment: lockVariables(row) });
     // Of a shell that a signal has ended that is no wonder.
@@ -283,12 +274,10 @@ export async function runOnce(
   holder: Holder,
   key: string,
   [file = ""]: readonly string[],
-  periodMs: number,
 ): Promise<number> {
   const { client, clock, say } = holder.world;
-  const patienceMs = ONCE_PATIENCE_MS;
-  const claimed = await holder.claim(key, { kind: "once", periodMs, waits: false, patienceMs });
-  const { isYours, row } = claimed;
+  const wish = { kind: "once", periodMs: PERIOD_MS, waits: false } as const;
+  const { isYours, row } = await holder.claim(key, { ...wish, patienceMs: ONCE_PATIENCE_MS });
   const { token } = row;
   if (!isYours) {
     const verb = row.done === null ? "begun" : "done";
@@ -322,20 +311,12 @@ export async function runEach(
   { periodMs, from }: { readonly periodMs: number; readonly from: LogIndex | null },
 ): Promise<never> {
   const { say } = holder.world;
-  const position = from === null ? {} : { position: from - 1 };
-  const wish = {
-    kind: "reader",
-    periodMs,
-    waits: true,
-    patienceMs: Infinity,
-    ...position,
-  } as const;
+  const anyPlace = { kind: "reader", periodMs, waits: true, patienceMs: Infinity } as const;
+  const wish = from === null ? anyPlace : { ...anyPlace, position: from - 1 };
   for (;;) {
     const { row } = await holder.claim(name, wish);
     const place = Math.max(row.position ?? 0, from === null ? 0 : from - 1);
-    if (row.position === row.token)
-      say(`${name} is new: it begins at the next entry (--from 1: with all there are)`);
-    else say(`${name} is yours (token ${row.token}): it goes on behind ${place}`);
+    say(`${name} is yours (token ${row.token}): it goes on with entry ${place + 1}`);
     const hold = new Hold(holder, row);
     const reader = new Reader(holder, hold, row, place);
     try {
@@ -349,19 +330,25 @@ export async function runEach(
   }
 }
 
-/** Leaves out what lies before that entry, whoever runs the reader now. Throws a CommandError with
- *  code 8 when there is no such reader: a claim would make one. */
-export async function moveReader(holder: Holder, name: string, from: LogIndex): Promise<void> {
-  const { client } = holder.world;
+/** Leaves out what lies before that entry, whoever runs the reader now, and resolves to the next
+ *  one: a reader never goes back. Throws a CommandError with code 8 when there is no such reader: a
+ *  claim would make one. */
+export async function moveReader(
+  client: HolderWorld["client"],
+  name: string,
+  from: LogIndex,
+): Promise<LogIndex> {
   const readers = (await client.names("reader")).map((row) => row.name);
   if (!readers.includes(name)) {
     const others = readers.length === 0 ? "nor any other" : `but ${listOf(readers)}`;
     throw new CommandError(`there is no reader ${name}, ${others}`, 8);
   }
-  const wish = { kind: "reader", periodMs: PERIOD_MS, position: from - 1 } as const;
-  const { isYours, row } = await holder.claim(name, { ...wish, waits: false, patienceMs: 0 });
+  const claimant = { process: randomId(systemDice), userHost: userAtHost(), periodMs: PERIOD_MS };
+  const { isYours, row } = await client.claim(name, "reader", claimant);
+  const next = (row.position ?? 0) + 1;
   try {
-    if ((row.position ?? 0) < from - 1) await client.setPosition(name, row.token, from - 1);
+    if (next < from) await client.setPosition(name, row.token, from - 1);
+    return Math.max(next, from);
   } finally {
     if (isYours) await client.release(name, row.token);
   }

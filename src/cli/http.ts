@@ -9,26 +9,25 @@ import type { Answering } from "../http/routes.ts";
 import { keepTrying } from "../node/start.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { parseHttp, SEND_TIMEOUT_MS, SettingsReader } from "./settings.ts";
-import { CLIENT_FLAGS, withClient } from "./with-client.ts";
+import { parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 export const httpCommand: RaftCommand = {
   name: "http",
   summary: "gives the log over HTTP to programs on this machine, until Ctrl-C",
-  notes: ["Beside a node that runs here, raft up --http does the same."],
+  notes: ["Beside a node that runs here `raft up --http` does the same."],
   words: { hint: "[HOST:]PORT", min: 1, max: 1 },
   args: CLIENT_FLAGS,
-  examples: [["http 8080", "then, for example:  curl http://127.0.0.1:8080/log"]],
+  examples: [["http 8080", "then, for example: `curl http://127.0.0.1:8080/log`"]],
   exits: [8, 130],
   changes: true,
   endsItself: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const address = reader.word(args._[0], parseHttp);
-    reader.check();
+    const address = args.word(args.words[0], parseHttp);
+    args.check();
     if (address === null) return 2;
     const { terminal, signal, version, clock } = context;
-    const answer = async (client: RaftClient, cluster: string): Promise<ExitCode> => {
+    const answer = async ({ client, cluster }: ClientSession): Promise<ExitCode> => {
       const gateway = openOrSay(address, { client, node: null, version, clock });
       if (typeof gateway === "string") throw new CommandError(gateway, 8);
       terminal.say(`the log of cluster ${cluster} is at http://${addressText(address)}/log`);
@@ -39,7 +38,7 @@ export const httpCommand: RaftCommand = {
       await gateway.close();
       return 0;
     };
-    return withClient(args, context, ({ client, cluster }) => answer(client, cluster), {
+    return withClient(args, context, answer, {
       usualTimeoutMs: SEND_TIMEOUT_MS,
       saysWait: false,
     });
@@ -71,7 +70,8 @@ export async function answerBeside(
     gateway = openOrSay(address, { client, node, version, clock });
     return typeof gateway === "string" ? `--http ${gateway}; it is tried again` : null;
   };
-  await keepTrying({ ended, clock, say }, attempt, `--http ${addressText(address)} answers now`);
+  const place = `the log is at http://${addressText(address)}/log`;
+  await keepTrying({ ended, clock, say }, attempt, place, null);
 }
 
 /** The gateway, or why there is none. */

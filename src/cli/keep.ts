@@ -2,12 +2,12 @@
  *  back. */
 
 import type { KeepRule, LogIndex } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
 import type { KeptLog, LogEntry } from "../client/types.ts";
 import { dayOf, sizeText } from "../explain/wording.ts";
-import { askPerson, type CommandContext, type RaftCommand, saysYes } from "./command.ts";
-import type { ExitCode } from "./exit-codes.ts";
-import { FLAGS, type Parsed, parseWhole, SettingsReader } from "./settings.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
+import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
+import { FLAGS, type Parsed, parseIndex, type SettingsReader } from "./settings.ts";
+import { CLIENT_FLAGS, withClient } from "./with-client.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
@@ -19,8 +19,8 @@ export const keepCommand: RaftCommand = {
   name: "keep",
   summary: "shows how much of the log is kept, or lets the oldest entries go from now on",
   notes: [
-    "It is typed once, on any machine, and holds for all members and for those to come, until it is typed again. With a size and an age, whichever is reached first counts. The whole rule is typed each time: keep 30GB ends an earlier 30d. Entries go in pieces of up to 32 MB, so a little more is kept.",
-    "Whoever asks for one that is gone is told so; raft log without --from begins with the oldest that is kept. `raft backup` copies them before.",
+    "It is typed once, on any machine, and holds for all members and for those to come, until it is typed again. With a size and an age, whichever is reached first counts. The whole rule is typed each time: `keep 30GB` ends an earlier 30d. Entries go in pieces of up to 32 MB, so a little more is kept.",
+    "Whoever asks for one that is gone is told so; `raft log` without --from begins with the oldest that is kept. `raft backup` copies them before.",
   ],
   words: { hint: "[SIZE] [AGE] | all", min: 0, max: 2 },
   args: {
@@ -40,72 +40,51 @@ export const keepCommand: RaftCommand = {
   exits: [3, 4, 5, 8, 130],
   changes: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const rule = readRule(args._, reader);
-    const from = reader.read(
-      "from",
-      (text) => parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER),
-      null,
-    );
+    const rule = readRule(args);
+    const from = args.read("from", parseIndex, null);
     if (rule !== null && from !== null)
-      reader.problems.push("--from lets entries go once, a size or an age from now on: use one");
-    reader.check();
-    const use = async (session: ClientSession): Promise<ExitCode> => {
-      const before = await session.client.kept();
-      const kept = await change(session, before, rule, from, args["yes"] === true, context);
-      if (kept === null) {
-        context.terminal.say("nothing was changed");
-        return 4;
-      }
-      const text =
-        args["json"] === true
-          ? keptJson(session.cluster, kept)
-          : keptText(kept, await entryFrom(session, kept.firstIndex));
+      args.problems.push("--from lets entries go once, a size or an age from now on: use one");
+    return withClient(args, context, async ({ client, cluster }) => {
+      const before = await client.kept();
+      const first =
+        rule === null ? (from ?? before.firstIndex) : await client.keep(rule, { isTrial: true });
+      const oldest = await entryFrom(client, before.firstIndex);
+      const goes = oldest !== null && oldest.index < first && first <= before.lastIndex;
+      if (goes && !args.on("yes") && !(await isConfirmed(client, oldest, first, context))) return 4;
+      let { firstIndex } = before;
+      if (rule !== null) firstIndex = await client.keep(rule);
+      else if (from !== null) firstIndex = await client.keepFrom(from);
+      const bytes = goes ? null : before.bytes;
+      const kept = { ...before, firstIndex, rule: rule ?? before.rule, bytes };
+      const text = args.on("json")
+        ? keptJson(cluster, kept)
+        : keptText(kept, await entryFrom(client, firstIndex));
       await context.terminal.out(`${text}\n`);
       return 0;
-    };
-    return withClient(args, context, use);
+    });
   },
 };
 
 /** `bytes` null: not known yet, for some are about to go. */
 type Kept = Omit<KeptLog, "bytes"> & { readonly bytes: number | null };
 
-/** What is kept after it; null: a person has said no. */
-async function change(
-  session: ClientSession,
-  before: KeptLog,
-  rule: KeepRule | null,
-  from: LogIndex | null,
-  isSure: boolean,
-  context: CommandContext,
-): Promise<Kept | null> {
-  const { client } = session;
-  if (rule === null && from === null) return before;
-  const first = rule === null ? (from ?? 1) : await client.keep(rule, { isTrial: true });
-  const goes = first > before.firstIndex && first <= before.lastIndex;
-  if (goes && !isSure && !(await isConfirmed(session, before.firstIndex, first, context)))
-    return null;
-  const firstIndex = await (rule === null ? client.keepFrom(first) : client.keep(rule));
-  return { ...before, firstIndex, rule: rule ?? before.rule, bytes: goes ? null : before.bytes };
-}
-
-/** A person has seen what goes, and wants it. */
-export async function isConfirmed(
-  session: Pick<ClientSession, "client">,
-  from: LogIndex,
+/** A person has seen what goes, from `oldest` on, and wants it. */
+async function isConfirmed(
+  client: Pick<RaftClient, "log">,
+  oldest: LogEntry,
   first: LogIndex,
   context: CommandContext,
 ): Promise<boolean> {
-  const ends = [await entryFrom(session, from), await entryFrom(session, first - 1)];
-  const days = new Set(ends.flatMap((entry) => (entry === null ? [] : dayOf(entry.timeMs))));
-  context.terminal.say(`entries ${from} to ${first - 1} would go (${[...days].join(" to ")})`);
-  return saysYes(await askPerson("go on? y/N ", context));
+  const newest = (await entryFrom(client, first - 1)) ?? oldest;
+  const days = new Set([dayOf(oldest.timeMs), dayOf(newest.timeMs)]);
+  const span = `entries ${oldest.index} to ${first - 1}`;
+  context.terminal.say(`${span} would go (${[...days].join(" to ")})`);
+  return agrees("go on?", "nothing was changed", context);
 }
 
 /** The first entry of a user at or behind that index; null: there is none. */
 async function entryFrom(
-  { client }: Pick<ClientSession, "client">,
+  client: Pick<RaftClient, "log">,
   from: LogIndex,
 ): Promise<LogEntry | null> {
   const next = await client.log({ from }).next();
@@ -113,11 +92,11 @@ async function entryFrom(
 }
 
 /** null: nothing was typed. */
-function readRule(words: readonly string[], reader: SettingsReader): KeepRule | null {
-  const parts = words.flatMap((word) => reader.word(word, parseKept) ?? []);
+function readRule(args: SettingsReader): KeepRule | null {
+  const parts = args.words.flatMap((word) => args.word(word, parseKept) ?? []);
   const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
   if (parts.length === 2 && kinds.size < 2)
-    reader.problems.push(`"${words.join(" ")}": one size, one age, or all`);
+    args.problems.push(`"${args.words.join(" ")}": one size, one age, or all`);
   if (parts.length === 0) return null;
   return parts.reduce<KeepRule>((rule, part) => ({ ...rule, ...part }), ALL);
 }
@@ -136,14 +115,17 @@ export function parseKept(text: string): Parsed<Partial<KeepRule>> {
 }
 
 /** `oldest`: the first entry of a user that is kept; null: there is none. */
-export function keptText({ rule, lastIndex, bytes }: Kept, oldest: LogEntry | null): string {
+export function keptText(
+  { rule, firstIndex, lastIndex, bytes }: Kept,
+  oldest: LogEntry | null,
+): string {
   const limits = [
     ...(rule.bytes === null ? [] : [sizeText(rule.bytes)]),
     ...(rule.ageMs === null ? [] : [ageText(rule.ageMs)]),
   ];
-  const what =
-    limits.length === 0 ? "everything is kept" : `the log is kept up to ${limits.join(" or ")}`;
-  if (oldest === null) return `${what}: there is no entry yet`;
+  const all = firstIndex === 1 ? "everything is kept" : "what is left is kept";
+  const what = limits.length === 0 ? all : `the log is kept up to ${limits.join(" or ")}`;
+  if (oldest === null) return `${what}: there is no entry`;
   const size = bytes === null ? "" : `, ${sizeText(bytes)} on each node`;
   return `${what}: entries ${oldest.index} to ${lastIndex}${size}, the oldest of ${dayOf(oldest.timeMs)}`;
 }

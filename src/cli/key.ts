@@ -1,9 +1,6 @@
 /** `raft key`: makes a key file, or shows which one is in force. */
 
-import { listOf, nodesText } from "../base/lists.ts";
-import { clusterFlag } from "../explain/hints.ts";
-import type { NodeOfCluster } from "../explain/refusals.ts";
-import { shellQuote } from "../explain/wording.ts";
+import { listOf } from "../base/lists.ts";
 import { DiskFailure } from "../storage/types.ts";
 import { fileBytes, writeFileAtomically, writeNewFile } from "../storage/real-disk.ts";
 import { systemDice } from "../transport/clock.ts";
@@ -16,11 +13,11 @@ import {
   withFormer,
 } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
-import { askPerson, type CommandContext, type RaftCommand, saysYes } from "./command.ts";
+import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
-import { type NodeHere, nodesNear } from "./local-nodes.ts";
-import { absolutePath, pathRules } from "./places.ts";
-import { FLAGS, parseClusterName, SettingsReader } from "./settings.ts";
+import { nodesNear } from "./local-nodes.ts";
+import { absolutePath, type Machine, pathRules } from "./places.ts";
+import { FLAGS, parseClusterName } from "./settings.ts";
 import { findKey, onlyCluster, TARGET_FLAGS, usualKeyPaths } from "./target.ts";
 
 /** Beside the cluster's own. */
@@ -49,84 +46,43 @@ export const keyCommand: RaftCommand = {
   exits: [4, 8, 130],
   changes: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const named = reader.read("cluster", parseClusterName, null);
-    if (reader.on("add") && args._[0] !== "new") reader.problems.push("--add goes with new");
-    reader.check();
-    const typedPath = reader.text("key-file");
-    if (args._[0] === "show") return show(typedPath, context);
-    if (args._[0] === "client") return createClients(typedPath, context);
-    const running = nodesNear(context.machine).filter(({ held }) => held !== null);
+    const { machine, terminal, executable } = context;
+    const named = args.read("cluster", parseClusterName, null);
+    const [action] = args.words;
+    if (args.on("add") && action !== "new") args.problems.push("--add goes with new");
+    args.check();
+    const typedPath = args.text("key-file");
+    if (action === "show") return show(typedPath, context);
+    if (action === "client") return createClients(typedPath, context);
+    const running = nodesNear(machine).filter(({ held }) => held !== null);
     const cluster = named ?? onlyCluster(running.map((node) => node.cluster));
-    if (reader.on("add")) return addKey(cluster, typedPath, context);
+    if (args.on("add")) return addKey(cluster, typedPath, context);
     // A file elsewhere changes nothing until somebody names it.
-    const isUsed = typedPath === null && findKey(null, context.machine) === null;
-    const keyless = isUsed ? running : [];
-    if (
-      keyless.length > 0 &&
-      args["yes"] !== true &&
-      !(await isConfirmed(keyless, cluster, context))
-    ) {
-      context.terminal.say("no key was made");
-      return 4;
+    const isUsed = typedPath === null && findKey(null, machine) === null;
+    if (isUsed && running.length > 0 && !args.on("yes")) {
+      const nodes = listOf(running.map((node) => `node ${node.id} of cluster ${node.cluster}`));
+      terminal.say(
+        `here without a key: ${nodes}. Once there is one no command finds them any more: stop them first, or change the key while they run: ${executable} key new --add`,
+      );
+      const question = "make the key now all the same?";
+      if (!(await agrees(question, "no key was made", context))) return 4;
     }
-    return create(cluster, typedPath, keyless, context);
+    const path = newPath(typedPath, machine);
+    const key = newKey(cluster, systemDice);
+    write(path, key, "name another with --key-file F");
+    await terminal.out(`${path}\n`);
+    terminal.say(
+      `a key for cluster ${cluster}, ${fingerprint(key)}. Copy the file beside raft on each machine, then end with Ctrl-C the nodes that run without it and start them again: no command that has it finds them. Whoever holds it can read, write and stop the cluster`,
+    );
+    return 0;
   },
 };
 
-/** Asks whether to make a key that leaves those nodes without commands, and tells the better
- *  order. */
-async function isConfirmed(
-  keyless: readonly NodeOfCluster[],
-  cluster: string,
-  context: CommandContext,
-): Promise<boolean> {
-  const { terminal, executable } = context;
-  // When it is typed again nothing runs here that would tell which cluster is meant.
-  const again = `${executable} key new${clusterFlag(cluster)}`;
-  const stops = keyless.map((node) => `${executable} stop ${node.id}${clusterFlag(node.cluster)}`);
-  const them = keyless.length === 1 ? "it" : "them";
-  terminal.say(
-    `${keylessText(keyless)} without this key: once the file is there, no command here finds ${them} any more. The order that works:`,
-  );
-  terminal.say(`  stop every node, here     ${stops.join("; ")}`);
-  terminal.say(`  then make the key         ${again}`);
-  terminal.say("  then copy the file beside raft on every machine, and start the nodes again");
-  return saysYes(await askPerson("make the key now all the same? y/N ", context));
-}
-
-/** "node 1 of cluster g4 runs here" */
-function keylessText(keyless: readonly NodeOfCluster[]): string {
-  const clusters = [...new Set(keyless.map(({ cluster }) => cluster))];
-  const named = clusters.map((cluster) => {
-    const ids = keyless.filter((node) => node.cluster === cluster).map(({ id }) => id);
-    return `${nodesText(ids)} of cluster ${cluster}`;
-  });
-  return `${listOf(named)} ${keyless.length === 1 ? "runs" : "run"} here`;
-}
-
-async function create(
-  cluster: string,
-  typedPath: string | null,
-  keyless: readonly NodeHere[],
-  context: CommandContext,
-): Promise<ExitCode> {
-  const { machine, terminal } = context;
-  const path = typedPath === null ? usualKeyPaths(machine)[0] : absolutePath(machine, typedPath);
-  if (path === undefined)
-    throw new UsageError("there is no usual place for it here; name one with --key-file F", false);
-  const key = newKey(cluster, systemDice);
-  write(path, key, "name another with --key-file F");
-  await terminal.out(`${path}\n`);
-  terminal.say(
-    `a key for cluster ${cluster}, ${fingerprint(key)}. Copy the file beside raft on each machine, then start again the nodes that run without it: no command that has it finds them. Whoever holds it can read, write and stop the cluster`,
-  );
-  if (keyless.length > 0) {
-    terminal.say(
-      `${keylessText(keyless)} without it: Ctrl-C there, then start again. To go back to a cluster without a key, remove ${shellQuote(path)}`,
-    );
-  }
-  return 0;
+/** Where a new key file goes. */
+function newPath(typed: string | null, machine: Machine): string {
+  const path = typed === null ? usualKeyPaths(machine)[0] : absolutePath(machine, typed);
+  if (path !== undefined) return path;
+  throw new UsageError("there is no usual place for it here; name one with --key-file F", false);
 }
 
 /** Puts a new key in front of the one in force, whose file it replaces; an open cluster's is its
@@ -140,9 +96,7 @@ async function addKey(
   const isNew = typed !== null && fileBytes(typed) === 0;
   const found = isNew ? null : findKey(typed, machine);
   const former = found?.key ?? openKey(openCluster);
-  const path = found?.path ?? typed ?? usualKeyPaths(machine)[0];
-  if (path === undefined)
-    throw new UsageError("there is no usual place for it here; name one with --key-file F", false);
+  const path = found?.path ?? newPath(typed, machine);
   if (former.node === null)
     throw new CommandError(`${path} is for sending and reading: this takes the cluster's own`, 8);
   if (former.former !== null)
@@ -191,18 +145,10 @@ function write(path: string, key: ClusterKey, otherwise: string): void {
   try {
     writeNewFile(path, new TextEncoder().encode(renderKeyFile(key)));
   } catch (thrown) {
-    const isThere =
-      typeof thrown === "object" && thrown !== null && "code" in thrown && thrown.code === "EEXIST";
-    if (isThere)
-      throw new CommandError(
-        `${path} exists already: somebody may depend on it. Move it away first, or ${otherwise}`,
-        8,
-      );
-    const isTheirs = thrown instanceof DiskFailure && thrown.owner !== null;
-    const another = isTheirs ? ". Name another with --key-file F" : "";
+    if (!(thrown instanceof DiskFailure) || thrown.code !== "EEXIST") throw thrown;
     throw new CommandError(
-      `the key file cannot be written: ${thrown instanceof Error ? thrown.message : path}${another}`,
-      2,
+      `${path} exists already: somebody may depend on it. Move it away first, or ${otherwise}`,
+      8,
     );
   }
 }

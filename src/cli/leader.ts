@@ -4,15 +4,13 @@
 import { addressText } from "../base/hosts.ts";
 import { leaderJson } from "../client/json.ts";
 import type { LeaderAnswer } from "../client/types.ts";
-import { RaftError } from "../client/types.ts";
-import type { CommandContext, RaftCommand } from "./command.ts";
-import type { ExitCode } from "./exit-codes.ts";
-import { CLIENT_TIMEOUT_MS, FLAGS, parseNodeId, SettingsReader } from "./settings.ts";
-import { readTarget } from "./target.ts";
+import type { RaftCommand } from "./command.ts";
+import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { CLIENT_TIMEOUT_MS, FLAGS, parseNodeId, parseTimeout } from "./settings.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
-/** In place of an exit code. */
-const ANOTHER = -1;
+/** After so long another cluster may be meant. */
+const TRY_MS_MAX = 4 * CLIENT_TIMEOUT_MS;
 
 export const leaderCommand: RaftCommand = {
   name: "leader",
@@ -28,22 +26,30 @@ export const leaderCommand: RaftCommand = {
   ],
   exits: [3, 4, 130],
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const show = async (session: ClientSession): Promise<number> => {
-      const isMeant = (): boolean => readTarget(reader, context).cluster === session.cluster;
-      const leader =
-        args["wait"] === true
-          ? await waitForLeader(session, context, isMeant)
-          : await session.client.leader();
-      if (leader === null) return ANOTHER;
-      await context.terminal.out(
-        `${args["json"] === true ? JSON.stringify(leaderJson(leader)) : renderLeader(leader)}\n`,
-      );
-      return 0;
-    };
-    for (;;) {
-      const code = await withClient(args, context, show);
-      if (code !== ANOTHER) return code;
+    const { terminal, clock, signal } = context;
+    const waits = args.on("wait");
+    const endMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
+    args.check();
+    // On a busy machine the first one may be too short.
+    for (let tryMs = CLIENT_TIMEOUT_MS; ; tryMs = Math.min(2 * tryMs, TRY_MS_MAX)) {
+      const leftMs = endMs - clock.monotonicMs();
+      // Not so that a moment would be left for the last try.
+      const isLast = !waits || leftMs < 2 * tryMs;
+      const timeoutMs = isLast ? leftMs : tryMs;
+      const saysWait = tryMs === CLIENT_TIMEOUT_MS;
+      const show = async ({ client }: ClientSession): Promise<ExitCode> => {
+        const leader = await client.leader(waits ? { wait: true, timeoutMs } : {});
+        const text = args.on("json") ? JSON.stringify(leaderJson(leader)) : renderLeader(leader);
+        await terminal.out(`${text}\n`);
+        return 0;
+      };
+      try {
+        // Each time anew: another cluster may be meant when its nodes have been started here.
+        return await withClient(args, context, show, { saysWait });
+      } catch (error) {
+        const isTooEarly = error instanceof CommandError && [3, 4].includes(error.exitCode);
+        if (!isTooEarly || isLast || signal.aborted) throw error;
+      }
     }
   },
 };
@@ -60,43 +66,16 @@ export const transferCommand: RaftCommand = {
   exits: [3, 4, 5, 8, 130],
   changes: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const to = reader.word(args._[0], parseNodeId);
-    reader.check();
-    const transfer = async ({ client }: ClientSession): Promise<ExitCode> => {
+    const to = args.word(args.words[0], parseNodeId);
+    return withClient(args, context, async ({ client }) => {
       const leader = await client.transfer(to);
       await context.terminal.out(`${renderLeader(leader)}\n`);
       return 0;
-    };
-    return withClient(args, context, transfer);
+    });
   },
 };
 
 /** "2  term 7, 10.0.0.5:7402" */
 function renderLeader({ id, address, term }: LeaderAnswer): string {
   return `${id}  term ${term}${address === null ? "" : `, ${addressText(address)}`}`;
-}
-
-/** Without --timeout for as long as it takes. Null: another cluster is meant by now, for its nodes
- *  have been started here. */
-async function waitForLeader(
-  { client, timeoutMs, timeoutGiven }: ClientSession,
-  { clock, signal }: CommandContext,
-  isMeant: () => boolean,
-): Promise<LeaderAnswer | null> {
-  const endMs = timeoutGiven ? clock.monotonicMs() + timeoutMs : Infinity;
-  while (isMeant()) {
-    const leftMs = endMs - clock.monotonicMs();
-    // Not so that a moment would be left for the last try.
-    const isLast = leftMs < 2 * CLIENT_TIMEOUT_MS;
-    try {
-      const tryMs = isLast ? leftMs : CLIENT_TIMEOUT_MS;
-      return await client.leader({ wait: true, timeoutMs: tryMs });
-    } catch (error) {
-      const isTooEarly =
-        error instanceof RaftError && (error.exitCode === 3 || error.exitCode === 4);
-      if (!isTooEarly || isLast || signal.aborted) throw error;
-    }
-  }
-  return null;
 }

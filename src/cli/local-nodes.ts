@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { type Address, parseAddress, userAndHost } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
+import { clusterFlag, Hints } from "../explain/hints.ts";
 import {
   heldSentence,
   isElsewhere,
@@ -11,10 +12,10 @@ import {
 } from "../explain/refusals.ts";
 import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
 import { inspect, type Inspection } from "../storage/inspect.ts";
-import { acquireLock, lockHolder, type LockHolder } from "../storage/lock.ts";
+import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
 import { checkAccess, listDirectories, machineBootId, openRealDisk } from "../storage/real-disk.ts";
 import type { Identity } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import { type Clock, hourAndMinute } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
 import { maybeStateDirectory, pathRules, type Machine } from "./places.ts";
@@ -28,6 +29,8 @@ const ENDED_POLL_MS = 20;
 
 export interface NodeHere extends NodeOfCluster {
   readonly directory: string;
+  /** The same, where it must be typed; null: it is the usual place. */
+  readonly dataDir: string | null;
   /** Who runs it now; null: nobody. */
   readonly held: Held | null;
 }
@@ -52,7 +55,7 @@ export function nodesSeen(machine: Machine): readonly NodeHere[] {
         .toSorted((a, b) => a - b)
         .map((id) => {
           const directory = join(state, cluster, String(id));
-          return { cluster, id, directory, held: heldBy(directory) };
+          return { cluster, id, directory, dataDir: null, held: heldBy(directory) };
         })
         .filter(({ held, directory }) => held !== null || orNull(() => isVoid(directory)) !== true),
     );
@@ -95,7 +98,7 @@ export function nodesNear(machine: Machine, told: readonly string[] = []): reado
       const identity = identityOf(directory);
       if (identity === null) return [];
       const { cluster, id } = identity;
-      return [{ cluster, id, directory, held: heldBy(directory) }];
+      return [{ cluster, id, directory, dataDir: directory, held: heldBy(directory) }];
     });
   return [...usual, ...found];
 }
@@ -156,13 +159,19 @@ export function suspendedHere(
   return found;
 }
 
-/** Takes the lock on a directory for this command. Throws DiskFailure. */
-export function lockHere(directory: string, clock: Clock): ReturnType<typeof acquireLock> {
-  const { user, host } = userAndHost(userAtHost());
-  const sinceMs = clock.wallMs();
-  const machine = machineBootId();
-  const holder = { user, host, pid: process.pid, address: "", machineBootId: machine, sinceMs };
-  return acquireLock(directory, holder);
+/** Takes the lock on a directory for this command. Throws a CommandError (exit 8) or
+ *  DiskFailure. */
+export function lockOn(directory: string, clock: Clock): DirectoryLock {
+  const own = { ...userAndHost(userAtHost()), pid: process.pid, address: "" };
+  const now = { machineBootId: machineBootId(), sinceMs: clock.wallMs() };
+  const taken = acquireLock(directory, { ...own, ...now });
+  if (taken.ok) return taken.lock;
+  const { holder } = taken;
+  const by =
+    holder === null
+      ? "another process"
+      : `pid ${holder.pid} on ${holder.host}, since ${hourAndMinute(holder.sinceMs)}`;
+  throw new CommandError(`${directory} is in use by ${by}`, 8);
 }
 
 /** A CommandError (exit 8) with the sentence that `raft up` says when the directory is taken.
@@ -170,12 +179,14 @@ export function lockHere(directory: string, clock: Clock): ReturnType<typeof acq
 export function takenError(
   node: NodeHere,
   executable: string,
-  wanted: NodeOfCluster & { readonly typed?: string | null } = node,
+  { cluster, id }: NodeOfCluster = node,
 ): CommandError {
   const { directory: path, held } = node;
-  const { cluster, id, typed = null } = wanted;
-  const refused = { path, typed, cluster, id, executable };
-  return new CommandError(heldSentence(held?.holder ?? null, refused, node), 8);
+  const hints = new Hints(executable, clusterFlag(cluster));
+  return new CommandError(
+    heldSentence(held?.holder ?? null, { path, cluster, id, hints }, node),
+    8,
+  );
 }
 
 /** The node of any directory, `otherwise` when the file that says whose it is cannot be read;
@@ -185,7 +196,8 @@ export function nodeSeenIn(directory: string, otherwise: NodeOfCluster): NodeHer
   if (data === null) return null;
   const { cluster, id } = data.identity ?? otherwise;
   // What a backup holds is whole also while more is added.
-  return { cluster, id, directory, held: data.isBackup ? null : heldBy(directory) };
+  const held = data.isBackup ? null : heldBy(directory);
+  return { cluster, id, directory, dataDir: directory, held };
 }
 
 /** What a node's directory holds; null: nothing, or nothing that can be read. */
@@ -208,17 +220,6 @@ export function rememberedAddresses(
 /** With whom the node of that directory was founded; null: it was not. */
 export function foundersIn(directory: string): readonly NodeId[] | null {
   return identityOf(directory)?.founding?.founders.map(({ id }) => id) ?? null;
-}
-
-/** True when the nodes of that cluster here know of no node `id`: no founder, and never met. */
-export function isStranger(here: readonly NodeHere[], cluster: string, id: NodeId): boolean {
-  const known = here.flatMap((node) => {
-    const identity = node.cluster === cluster ? identityOf(node.directory) : null;
-    if (identity === null || identity.founding === null) return [];
-    const founders = identity.founding.founders.map((founder) => founder.id);
-    return [identity.id, ...founders, ...Object.keys(identity.addresses).map(Number)];
-  });
-  return known.length > 0 && !known.includes(id);
 }
 
 /** Who a directory says that it is; null: nothing of ours, or unreadable. */

@@ -1,19 +1,25 @@
 /** `raft lock`, `raft once` and `raft each`: a command runs on one machine at a time, once for a
  *  key, or for every entry. Without a command each lists what there is. */
 
-import { type NameKind, type NameRow, PERIOD_MS, PERIOD_MS_MAX } from "../base/names.ts";
+import {
+  isName,
+  NAME_RULE,
+  type NameKind,
+  type NameRow,
+  PERIOD_MS,
+  PERIOD_MS_MAX,
+} from "../base/names.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
-import { dayAndTime, momentOf, roughSpanText, spanText, tookText } from "../explain/wording.ts";
+import { dayAndTime, momentOf, roughSpanText, shellQuote, spanText } from "../explain/wording.ts";
 import { userAtHost } from "../transport/machine.ts";
-import type { CommandArguments, CommandContext, RaftCommand } from "./command.ts";
+import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { guardedStart, type Program, type Run, type Running, sinceBootMs } from "./guard.ts";
+import { checkCommand, guardedStart, type Program, sinceBootMs } from "./guard.ts";
 import { Holder, moveReader, runEach, runLocked, runOnce } from "./holder.ts";
 import { silenceTeller } from "./log.ts";
-import { FLAGS, parseDuration, parseWhole, SettingsReader } from "./settings.ts";
-import { type Column, renderTable } from "./table.ts";
+import { FLAGS, parseDuration, parseIndex, type SettingsReader } from "./settings.ts";
+import { type Column, left, renderTable, right } from "./table.ts";
 import { findKey } from "./target.ts";
-import { type Paint, terminalColumns } from "./terminal.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 const JSON_FIELDS =
@@ -24,7 +30,7 @@ export const lockCommand: RaftCommand = {
   summary: "runs a command on one machine at a time; without one it lists who has which lock",
   notes: [
     "Typed on several machines it runs the command on one. When that ends, or its machine dies, the next one begins; whoever loses touch with the majority has ended its command by then.",
-    "It ends with the command's exit code, or with 125 when it lost the lock, and does not queue again: a service needs Restart=always, or a loop. What the command leaves running ends too. More: raft help lock",
+    "It ends with the command's exit code, or with 125 when it lost the lock, and does not queue again: a service needs Restart=always, or a loop. What the command leaves running ends too. More: `raft help lock`",
   ],
   words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
   args: { "no-wait": FLAGS["no-wait"], ttl: FLAGS.ttl, json: FLAGS.json, ...CLIENT_FLAGS },
@@ -36,13 +42,10 @@ export const lockCommand: RaftCommand = {
   exits: [3, 4, 124, 125, 126, 127, 130],
   changes: true,
   async run(args, context) {
-    const [name, ...command] = args._;
+    const [name, ...command] = args.words;
     if (name === undefined) return list(args, context, "lock");
-    const reader = new SettingsReader(args, context.machine.environment);
-    const periodMs = readPeriod(reader);
-    reader.check();
-    // The parser takes --no-wait for the contrary of a flag --wait.
-    const waits = args["wait"] !== false;
+    const periodMs = readPeriod(args);
+    const waits = !args.on("no-wait");
     return withOwnCodes(
       withHolder(args, context, { name, isBound: true, command }, (holder) =>
         runLocked(holder, name, command, { periodMs, waits }),
@@ -75,12 +78,12 @@ export const onceCommand: RaftCommand = {
   exits: [3, 4, 8, 125, 126, 127, 130],
   changes: true,
   async run(args, context) {
-    const [key, ...command] = args._;
+    const [key, ...command] = args.words;
     if (key === undefined) return list(args, context, "once");
-    if (args["forget"] === true) return forget(args, context, key, "once");
+    if (args.on("forget")) return forget(args, context, key, "once");
     const program = { name: key, isBound: false, command };
     return withOwnCodes(
-      withHolder(args, context, program, (holder) => runOnce(holder, key, command, PERIOD_MS)),
+      withHolder(args, context, program, (holder) => runOnce(holder, key, command)),
     );
   },
 };
@@ -110,31 +113,28 @@ export const eachCommand: RaftCommand = {
     ["each", "how far each reader is, and who is behind"],
     ["each mailer --from 4108", "leaves out what is before 4108, also while it runs elsewhere"],
   ],
-  exits: [3, 4, 8, 127, 130],
+  exits: [3, 4, 8, 126, 127, 130],
   changes: true,
   async run(args, context) {
-    const [name, ...command] = args._;
+    const [name, ...command] = args.words;
     if (name === undefined) return list(args, context, "reader");
-    const reader = new SettingsReader(args, context.machine.environment);
-    const periodMs = readPeriod(reader);
-    const index = (text: string): ReturnType<typeof parseWhole> =>
-      parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER);
-    const from = reader.read("from", index, null);
-    reader.check();
-    if (args["forget"] === true) return forget(args, context, name, "reader");
+    const periodMs = readPeriod(args);
+    const from = args.read("from", parseIndex, null);
+    if (args.on("forget")) return forget(args, context, name, "reader");
     if (command.length > 0 || from === null)
       return withHolder(args, context, { name, isBound: true, command }, (holder) =>
         runEach(holder, name, { periodMs, from }),
       );
-    return withClient(args, context, async (session) => {
-      await moveReader(holderOf(session, args, context, nothingRuns), name, from);
+    return withClient(args, context, async ({ client }) => {
+      const next = await moveReader(client, name, from);
+      context.terminal.say(`${name} goes on with entry ${next}`);
       return 0;
     });
   },
 };
 
 function forget(
-  args: CommandArguments,
+  args: SettingsReader,
   context: CommandContext,
   name: string,
   kind: NameKind,
@@ -149,8 +149,8 @@ function forget(
   });
 }
 
-function readPeriod(reader: SettingsReader): number {
-  return reader.read("ttl", (text) => parseDuration(text, PERIOD_MS, PERIOD_MS_MAX), PERIOD_MS);
+function readPeriod(args: SettingsReader): number {
+  return args.read("ttl", (text) => parseDuration(text, PERIOD_MS, PERIOD_MS_MAX), PERIOD_MS);
 }
 
 /** Codes below 124 are the command's own. */
@@ -165,56 +165,50 @@ async function withOwnCodes(running: Promise<number>): Promise<number> {
 }
 
 async function withHolder(
-  args: CommandArguments,
+  args: SettingsReader,
   context: CommandContext,
   program: Program,
   use: (holder: Holder) => Promise<number>,
 ): Promise<number> {
   const [file] = program.command;
-  const { executable, typed, machine } = context;
+  const { executable, typed, machine, terminal, clock, takeSignals } = context;
+  args.check();
   if (file === undefined)
-    throw new UsageError(`a command is missing:  ${executable} ${typed[0]} NAME -- COMMAND`);
+    throw new UsageError(
+      `a command is missing:  ${executable} ${typed[0]} ${shellQuote(program.name)} -- COMMAND`,
+    );
+  if (!isName(program.name)) throw new UsageError(NAME_RULE);
   if (machine.platform === "win32")
     throw new CommandError("Windows lacks what ends a command for certain", 8);
   // Who finds out later has the lock by then, or the key.
-  if (Bun.which(file) === null) throw new CommandError(`there is no command ${file}`, 127);
+  checkCommand(file);
   const start = guardedStart(program, context);
-  const hold = (session: ClientSession): Promise<number> =>
-    use(holderOf(session, args, context, start));
-  return withClient(args, context, hold, { saysWait: false });
-}
-
-function nothingRuns(): never {
-  throw new Error("whoever only moves a reader runs nothing");
-}
-
-function holderOf(
-  session: ClientSession,
-  args: CommandArguments,
-  context: CommandContext,
-  start: (run: Run) => Running,
-): Holder {
-  const { machine, terminal, clock, takeSignals } = context;
-  const reader = new SettingsReader(args, machine.environment);
-  const keyFile = findKey(reader.text("key-file"), machine)?.path;
-  const peers = reader.text("peers");
-  // With these a raft inside means the same cluster.
-  const environment = {
-    RAFT_CLUSTER: session.cluster,
-    ...(keyFile !== undefined && { RAFT_KEY_FILE: keyFile }),
-    ...(peers !== null && { RAFT_PEERS: peers }),
+  const keyFile = findKey(args.text("key-file"), machine)?.path;
+  const peers = args.text("peers");
+  const hold = async (session: ClientSession): Promise<number> => {
+    const { RAFT_CLUSTER: cluster, RAFT_LOCK: held } = machine.environment;
+    if (cluster === session.cluster && held === program.name)
+      throw new CommandError(`this runs under ${held} already, and would wait for itself`, 8);
+    // With these a raft inside means the same cluster.
+    const environment = {
+      RAFT_CLUSTER: session.cluster,
+      ...(keyFile !== undefined && { RAFT_KEY_FILE: keyFile }),
+      ...(peers !== null && { RAFT_PEERS: peers }),
+    };
+    const holder = new Holder({
+      client: session.client,
+      clock,
+      sinceBootMs,
+      userHost: userAtHost(),
+      start: (run) => start({ ...run, environment: { ...environment, ...run.environment } }),
+      takeSignals,
+      say: (line) => terminal.say(line),
+      command: (words) => session.hints.command(words),
+      onSilence: silenceTeller(session, context),
+    });
+    return use(holder);
   };
-  return new Holder({
-    client: session.client,
-    clock,
-    sinceBootMs,
-    userHost: userAtHost(),
-    start: (run) => start({ ...run, environment: { ...environment, ...run.environment } }),
-    takeSignals,
-    say: (line) => terminal.say(line),
-    command: (words) => session.hints.command(words),
-    onSilence: silenceTeller(session, context),
-  });
+  return withClient(args, context, hold, { saysWait: false });
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -224,52 +218,42 @@ function holderOf(
 interface Shown {
   readonly row: NameRow;
   readonly nowMs: WallMs;
-  /** Index of the last users' entry. */
+  /** Index of the last users' entry; 0: there is none. */
   readonly lastEntry: LogIndex;
 }
 
-const NAME: Column<Shown> = { title: "NAME", align: "left", cell: ({ row }) => row.name };
-const HOLDER: Column<Shown> = {
-  title: "HOLDER",
-  align: "left",
-  cell: ({ row }) => row.holder?.userHost ?? "-",
-};
+const NAME = left<Shown>("NAME", ({ row }) => row.name);
+const HOLDER = left<Shown>("HOLDER", ({ row }) => row.holder?.userHost ?? "-");
+const HEARD = right<Shown>("HEARD", ({ row: { live } }) => (live ? spanText(live.heardMs) : "-"));
 
 const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
   lock: [
     NAME,
     HOLDER,
-    {
-      title: "SINCE",
-      align: "right",
-      cell: ({ row, nowMs }) => roughSpanText(nowMs - row.sinceMs),
-    },
-    { title: "TOKEN", align: "right", cell: ({ row }) => String(row.token) },
-    { title: "HEARD", align: "right", cell: ({ row }) => tookText(row.live?.heardMs ?? 0) },
-    { title: "WAITING", align: "right", cell: ({ row }) => String(row.live?.waiting ?? 0) },
+    right("SINCE", ({ row, nowMs }) => roughSpanText(nowMs - row.sinceMs)),
+    right("TOKEN", ({ row }) => String(row.token)),
+    HEARD,
+    right("WAITING", ({ row }) => String(row.live?.waiting ?? 0)),
   ],
   once: [
     { ...NAME, title: "KEY" },
     { ...HOLDER, title: "BY" },
-    { title: "AT", align: "right", cell: ({ row }) => dayAndTime(row.sinceMs) },
-    { title: "TOOK", align: "right", cell: jobTook },
-    { title: "EXIT", align: "left", cell: jobEnd },
+    right("AT", ({ row }) => dayAndTime(row.sinceMs)),
+    right("TOOK", jobTook),
+    left("EXIT", jobEnd),
   ],
   reader: [
     NAME,
     HOLDER,
-    { title: "DONE", align: "right", cell: (shown) => String(doneUpTo(shown)) },
-    {
-      title: "BEHIND",
-      align: "right",
-      cell: (shown) => String(shown.lastEntry - doneUpTo(shown)),
-    },
+    HEARD,
+    right("DONE", (shown) => String(doneUpTo(shown))),
+    right("BEHIND", (shown) => String(Math.max(0, shown.lastEntry - doneUpTo(shown)))),
   ],
 };
 
 /** Behind the last entry lie only the cluster's own. */
 function doneUpTo({ row, lastEntry }: Shown): LogIndex {
-  return Math.min(row.position ?? 0, lastEntry);
+  return Math.min(row.position ?? 0, lastEntry || Infinity);
 }
 
 /** Nobody knows how a job ended whose machine has died, or whether it still runs there. */
@@ -301,18 +285,16 @@ export function renderNames(
   kind: NameKind,
   rows: readonly NameRow[],
   { nowMs, lastEntry }: Omit<Shown, "row">,
-  paint: Paint,
-  columns?: number,
 ): string {
   const shown = rows.map((row) => ({ row, nowMs, lastEntry }));
-  return renderTable(COLUMNS[kind], shown, paint, columns);
+  return renderTable(COLUMNS[kind], shown);
 }
 
-function list(args: CommandArguments, context: CommandContext, kind: NameKind): Promise<ExitCode> {
+function list(args: SettingsReader, context: CommandContext, kind: NameKind): Promise<ExitCode> {
   const { terminal, clock } = context;
   return withClient(args, context, async ({ client, hints }) => {
     const names = await client.names(kind);
-    if (args["json"] === true) {
+    if (args.on("json")) {
       const told = names.map(({ live, ...row }) => ({
         ...row,
         heardMs: live?.heardMs ?? null,
@@ -325,7 +307,7 @@ function list(args: CommandArguments, context: CommandContext, kind: NameKind): 
       if (kind === "reader")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
       const now = { nowMs: clock.wallMs(), lastEntry };
-      const table = renderNames(kind, names, now, terminal.paintOut, terminalColumns());
+      const table = renderNames(kind, names, now);
       await terminal.out(`${table}\n`);
       if (kind === "once" && names.some(isSilent))
         terminal.say(`${SILENT_JOBS}, or ${hints.command("once --forget", " KEY")}`);

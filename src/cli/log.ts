@@ -2,17 +2,16 @@
 
 import { printableJson } from "../base/text.ts";
 import { entryJson } from "../client/json.ts";
-import { type LogEntry, type LogOptions, type LogPage, RaftError } from "../client/types.ts";
-import type { CommandArguments, CommandContext, RaftCommand } from "./command.ts";
-import { CommandError, type ExitCode } from "./exit-codes.ts";
+import type { LogEntry, LogOptions, LogPage, RaftError } from "../client/types.ts";
+import type { CommandContext, RaftCommand } from "./command.ts";
+import type { ExitCode } from "./exit-codes.ts";
 import { entryLine } from "./receipts.ts";
 import { readOffline } from "./offline.ts";
-import { FLAGS, parseNodeId, parseWhole, SettingsReader } from "./settings.ts";
+import { flagsOf, parseIndex, parseNodeId, type SettingsReader } from "./settings.ts";
 import { sayByDay } from "./terminal.ts";
 import { timeOfDay } from "../transport/clock.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
-const INDEX_MAX = Number.MAX_SAFE_INTEGER;
 /** Lines are gathered into writes of about this size. */
 const WRITE_BYTES = 64 * 1_024;
 
@@ -25,16 +24,7 @@ export const logCommand: RaftCommand = {
   ],
   words: { hint: "", min: 0, max: 0 },
   args: {
-    from: FLAGS.from,
-    to: FLAGS.to,
-    tail: FLAGS.tail,
-    follow: FLAGS.follow,
-    all: FLAGS.all,
-    node: FLAGS.node,
-    stale: FLAGS.stale,
-    offline: FLAGS.offline,
-    raw: FLAGS.raw,
-    json: FLAGS.json,
+    ...flagsOf("from", "to", "tail", "follow", "all", "node", "stale", "offline", "raw", "json"),
     ...CLIENT_FLAGS,
   },
   json: "{index, term, timeMs, entry}; base64 instead of entry where it is no text; with --all also kind, and members of a configuration",
@@ -47,76 +37,47 @@ export const logCommand: RaftCommand = {
   ],
   exits: [3, 4, 7, 8, 130],
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const options = readOptions(reader, args);
-    const typed = reader.text("offline");
-    reader.check();
+    const options = readOptions(args);
+    const typed = args.text("offline");
+    args.check();
     if (typed !== null) return print(readOffline(typed, options, context), args, context);
-    const show = (session: ClientSession): Promise<ExitCode> =>
-      showLog(session, options, args, context);
+    const show = (session: ClientSession): Promise<ExitCode> => {
+      const { client, timeoutMs } = session;
+      const onSilence = silenceTeller(session, context);
+      const asked = { ...options, timeoutMs, signal: context.signal, onSilence };
+      return print(client.pages(asked, args.on("follow")), args, context);
+    };
     return withClient(args, context, show, { wanted: options.node ?? null });
   },
 };
 
-function readOptions(reader: SettingsReader, args: CommandArguments): LogOptions {
-  const index = (text: string): ReturnType<typeof parseWhole> =>
-    parseWhole(text, "an index", 1, INDEX_MAX);
-  const from = reader.read("from", index, undefined);
-  const to = reader.read("to", index, undefined);
-  const last = reader.read(
-    "tail",
-    (text) => parseWhole(text, "a number of entries", 0, INDEX_MAX),
-    undefined,
-  );
-  const node = reader.read("node", parseNodeId, undefined);
+function readOptions(args: SettingsReader): LogOptions {
+  const from = args.read("from", parseIndex, undefined);
+  const to = args.read("to", parseIndex, undefined);
+  const last = args.whole("tail", "a number of entries", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
+  const node = args.read("node", parseNodeId, undefined);
   if (from !== undefined && to !== undefined && from > to)
-    reader.problems.push(`--from ${from} comes after --to ${to}`);
+    args.problems.push(`--from ${from} comes after --to ${to}`);
   if (last !== undefined && from !== undefined)
-    reader.problems.push("--tail counts from the end, --from is a place: use one of them");
-  if (args["raw"] === true && args["json"] === true)
-    reader.problems.push("--raw or --json, not both");
-  if (args["follow"] === true && to !== undefined)
-    reader.problems.push("--follow has no end, --to is one: use one of them");
-  const asking = (["follow", "node", "stale"] as const).find((name) => reader.typed(name));
-  if (reader.typed("offline") && asking !== undefined)
-    reader.problems.push(`--offline reads files, --${asking} asks a cluster: use one of them`);
-  return {
-    ...(from === undefined ? {} : { from }),
-    ...(to === undefined ? {} : { to }),
-    ...(last === undefined ? {} : { last }),
-    ...(node === undefined ? {} : { node }),
-    all: args["all"] === true,
-    stale: args["stale"] === true,
-  };
-}
-
-async function showLog(
-  session: ClientSession,
-  options: LogOptions,
-  args: CommandArguments,
-  context: CommandContext,
-): Promise<ExitCode> {
-  const { signal } = context;
-  const follow = args["follow"] === true;
-  const { client, timeoutMs } = session;
-  const onSilence = silenceTeller(session, context);
-  const pages = client.pages({ ...options, timeoutMs, signal, onSilence }, follow);
-  try {
-    return await print(pages, args, context);
-  } catch (error) {
-    if (!follow || !signal.aborted) throw withStaleHint(error, options, session);
-    return 0;
-  }
+    args.problems.push("--tail counts from the end, --from is a place: use one of them");
+  if (args.on("raw") && args.on("json")) args.problems.push("--raw or --json, not both");
+  if (args.on("follow") && to !== undefined)
+    args.problems.push("--follow has no end, --to is one: use one of them");
+  const asking = (["follow", "node", "stale"] as const).find((name) => args.typed(name));
+  if (args.typed("offline") && asking !== undefined)
+    args.problems.push(`--offline reads files, --${asking} asks a cluster: use one of them`);
+  return { from, to, last, node, all: args.on("all"), stale: args.on("stale") };
 }
 
 async function print(
   pages: AsyncIterable<LogPage>,
-  args: CommandArguments,
+  args: SettingsReader,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
-  const follow = args["follow"] === true;
-  const isRaw = args["raw"] === true;
-  const render = rendererOf(args);
+  const isRaw = args.on("raw");
+  const render = args.on("json")
+    ? (entry: LogEntry) => printableJson(entryJson(entry, args.on("all")))
+    : entryLine;
   // Text becomes bytes when it leaves, many lines at once.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
@@ -133,7 +94,7 @@ async function print(
         text += `${render(entry)}\n`;
         if (text.length >= WRITE_BYTES) await write();
       }
-      if (follow) await write();
+      if (args.on("follow")) await write();
     }
   } finally {
     await write();
@@ -158,25 +119,4 @@ export function silenceTeller(
         : "the log goes on";
     say(`${timeOfDay(clock.wallMs())}  ${text}`);
   };
-}
-
-/** Without a leader what one node knows to be committed can still be read. */
-function withStaleHint(
-  error: unknown,
-  options: LogOptions,
-  { explain, hints }: ClientSession,
-): unknown {
-  const isLeaderless =
-    error instanceof RaftError && error.exitCode === 4 && error.message.includes("no leader");
-  const explained = explain(error);
-  if (!isLeaderless || options.stale === true || !(explained instanceof Error)) return explained;
-  const stale = `What one node knows, perhaps not all: ${hints.command("log --stale")}`;
-  return new CommandError(`${explained.message}\n${stale}`, 4);
-}
-
-function rendererOf(args: CommandArguments): (entry: LogEntry) => string {
-  if (args["json"] !== true) return entryLine;
-  // Looked up once: each look tries all ways to write the flag's name.
-  const withKind = args["all"] === true;
-  return (entry) => printableJson(entryJson(entry, withKind));
 }

@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import { dirname } from "node:path";
 import { runCommand } from "citty";
 import { version } from "../../package.json";
-import { DiskFailure } from "../storage/types.ts";
+import { DiskFailure, isFull } from "../storage/types.ts";
 import { systemClock } from "../transport/clock.ts";
 import { homeOf } from "../transport/machine.ts";
 import { checkArguments, nearestWord } from "./arguments.ts";
@@ -25,22 +25,17 @@ import {
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
 import { renderCommandHelp, renderMainHelp, renderShortScreen } from "./help.ts";
 import { type Machine, typedExecutable } from "./places.ts";
+import { SettingsReader } from "./settings.ts";
 import { dieBy, type EndingSignal, onEndingSignal } from "./signals.ts";
-import {
-  openTerminal,
-  pause,
-  type ResultsLost,
-  type Terminal,
-  terminalColumns,
-} from "./terminal.ts";
+import { openTerminal, type ResultsLost } from "./terminal.ts";
 import { shellQuote } from "../explain/wording.ts";
 
-/** A client command that was told to end has this long to say what became of its work. */
+/** A command that changes something and was told to end has this long to say what became of it. */
 const LAST_WORDS_MS = 1_000;
 
 /** What the system says of a place that was chosen wrongly; anything else is the disk's own
  *  trouble. */
-const PLACE_CODES = new Set(["EACCES", "EPERM", "EROFS", "ENOENT", "ENOTDIR", "EISDIR"]);
+const PLACE_CODES = new Set("EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ENAMETOOLONG".split(" "));
 
 /** What is executed lies in a virtual folder once it is compiled. */
 const isCompiled = import.meta.path.includes("$bunfs") || import.meta.path.includes("~BUN");
@@ -52,7 +47,7 @@ const unread = new AbortController();
 let changes = false;
 /** Set by a command that ends when a program does, and not by signals. */
 let takesSignal: ((signal: EndingSignal) => void) | null = null;
-const terminal = openTerminal(process.env, (lost) => unread.abort(lost));
+const terminal = openTerminal((lost) => unread.abort(lost));
 const machine: Machine = {
   platform: process.platform,
   environment: process.env,
@@ -103,9 +98,7 @@ async function runTyped(typed: readonly string[]): Promise<number> {
   try {
     if (first === GUARD) return await (await import("./guard.ts")).guard(rest, context);
     if (first === undefined)
-      return print(
-        renderShortScreen(context.executable, version, COMMAND_NAMES, terminalColumns()),
-      );
+      return print(renderShortScreen(context.executable, version, COMMAND_NAMES));
     if (first === "--version" || first === "-V") return await runTyped(["version", ...rest]);
     if (first === "help" && rest[0] === "--all") return print(await manual());
     if (first === "help" && rest[0] !== undefined) {
@@ -128,40 +121,38 @@ async function runChecked(
 ): Promise<number> {
   try {
     const checked = checkArguments(rest, command.args, command.words, invoked);
-    if (checked.type === "help")
-      return print(renderCommandHelp(context.executable, command, terminalColumns()));
+    if (checked.type === "help") return print(renderCommandHelp(context.executable, command));
     if (checked.type === "wrong") throw new UsageError(checked.problems.join("\n"));
     changes = command.changes === true;
     const running = runCommand(
       {
         meta: { name: command.name },
         args: { ...command.args },
-        run: ({ args }) => command.run(args, context),
+        run: ({ args }) => command.run(new SettingsReader(args, machine.environment), context),
       },
       { rawArgs: [...checked.canonical] },
     );
     const ends: Promise<{ result: unknown }>[] = [running];
-    if (command.endsItself !== true) ends.push(interrupted());
-    if (!changes) ends.push(nothingRead());
+    // Soon after Ctrl-C our patience ends; at once where there is only something to see.
+    if (command.endsItself !== true)
+      ends.push(endAfter(controller.signal, 130, changes ? LAST_WORDS_MS : 0));
+    // Whoever only shows something is done when stdout takes no more of it.
+    if (!changes) ends.push(endAfter(unread.signal, 0));
     return (await Promise.race(ends)).result as number;
   } catch (error) {
     return explain(error, invoked, rest);
   }
 }
 
-/** Soon after Ctrl-C our patience ends. */
-function interrupted(): Promise<{ result: ExitCode }> {
+/** Resolves to that exit code so long after the signal is aborted. */
+function endAfter(
+  signal: AbortSignal,
+  result: ExitCode,
+  afterMs = 0,
+): Promise<{ result: ExitCode }> {
   return new Promise((resolve) => {
-    const lastWords = (): void =>
-      void pause(LAST_WORDS_MS, new AbortController().signal).then(() => resolve({ result: 130 }));
-    controller.signal.addEventListener("abort", lastWords, { once: true });
-  });
-}
-
-/** Whoever only shows something is done when stdout takes no more of it. */
-function nothingRead(): Promise<{ result: ExitCode }> {
-  return new Promise((resolve) => {
-    unread.signal.addEventListener("abort", () => resolve({ result: 0 }), { once: true });
+    const end = (): void => void systemClock.after(afterMs, () => resolve({ result }));
+    signal.addEventListener("abort", end, { once: true });
   });
 }
 
@@ -176,45 +167,30 @@ function explainLost(exitCode: number, lost: ResultsLost | undefined): number {
 
 /** Says what went wrong, in one place for all commands, and returns the exit code. */
 function explain(error: unknown, invoked: string, typed: readonly string[]): ExitCode {
-  const { exitCode, message, details } = failureOf(error, typed);
+  const failure = error instanceof CommandError ? error : failureOf(error, typed);
+  const { message, details, exitCode } = failure;
   if (asksForJson(typed)) void terminal.out(`${JSON.stringify({ error: message, ...details })}\n`);
-  else if (message !== "") sayFailure(terminal, error, invoked, message);
-  return exitCode;
+  else if (failure instanceof UsageError) {
+    for (const line of message.split("\n")) terminal.say(`${invoked}: ${line}`);
+    if (failure.pointToHelp) terminal.say(`see ${invoked} --help`);
+  } else if (message !== "") terminal.say(message);
+  return controller.signal.aborted ? 130 : exitCode;
 }
 
-function sayFailure(to: Terminal, error: unknown, invoked: string, message: string): void {
-  if (!(error instanceof UsageError)) {
-    to.say(message);
-    return;
-  }
-  for (const line of message.split("\n")) to.say(`${invoked}: ${line}`);
-  if (error.pointToHelp) to.say(`see ${invoked} --help`);
-}
-
-interface Failure {
-  readonly exitCode: ExitCode;
-  readonly message: string;
-  readonly details: Readonly<Record<string, unknown>>;
-}
-
-function failureOf(error: unknown, typed: readonly string[]): Failure {
-  if (controller.signal.aborted && !(error instanceof CommandError))
-    return { exitCode: 130, message: "", details: {} };
-  if (error instanceof CommandError) {
-    const exitCode = controller.signal.aborted ? 130 : error.exitCode;
-    return { exitCode, message: error.message, details: error.details };
-  }
+/** Of what no command has put into words. */
+function failureOf(error: unknown, typed: readonly string[]): CommandError {
+  if (controller.signal.aborted) return new CommandError("", 130);
   if (error instanceof DiskFailure) {
-    const exitCode = PLACE_CODES.has(error.code) ? 2 : 7;
     const head = error.owner === null ? "the disk refuses: " : "";
     const message = `${head}${error.message}${asOwnerText(error, context)}`;
-    return { exitCode, message, details: {} };
+    if (isFull(error)) return new CommandError(message, 4);
+    return new CommandError(message, PLACE_CODES.has(error.code) ? 2 : 7);
   }
   const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
   const asksForStack = typed.includes("-v") || typed.includes("--verbose");
   const first = error instanceof Error ? error.message.split("\n")[0] : String(error);
   const more = asksForStack ? `\n${stack}` : " (-v shows where)";
-  return { exitCode: 1, message: `a bug in raft ${version}: ${first}${more}`, details: {} };
+  return new CommandError(`a bug in raft ${version}: ${first}${more}`, 1);
 }
 
 function asksForJson(typed: readonly string[]): boolean {
@@ -228,29 +204,21 @@ function unknownCommand(first: string): UsageError {
       `the command comes first, its flags after it:  ${context.executable} COMMAND ${shellQuote(first)}`,
     );
   }
-  const near = nearestWord(first, TYPED_NAMES);
+  const near = nearestWord(first, ["help", ...TYPED_NAMES]);
   const meant = near === null ? "" : `; did you mean ${near}?`;
   return new UsageError(`there is no command ${shellQuote(first)}${meant}`);
 }
 
 /** Everything that help has to say, as one text. */
 async function manual(): Promise<string> {
-  const { executable } = context;
-  const commands = (await allCommands()).map((command) =>
-    renderCommandHelp(executable, command, terminalColumns()),
-  );
+  const all = await allCommands();
+  const commands = all.map((command) => renderCommandHelp(context.executable, command));
   const topics = await Promise.all(TOPIC_NAMES.map(loadTopic));
   return [await mainHelp(), ...commands, ...topics].map((text) => text?.trimEnd()).join("\n\n\n");
 }
 
 async function mainHelp(): Promise<string> {
-  return renderMainHelp(
-    context.executable,
-    version,
-    await allCommands(),
-    TOPIC_NAMES,
-    terminalColumns(),
-  );
+  return renderMainHelp(context.executable, version, await allCommands(), TOPIC_NAMES);
 }
 
 function print(text: string): ExitCode {

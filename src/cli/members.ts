@@ -6,8 +6,7 @@ import type { ClusterStatus } from "../client/types.ts";
 import type { JoiningFact } from "../explain/facts.ts";
 import { entriesText, spanText } from "../explain/wording.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
-import type { ExitCode } from "./exit-codes.ts";
-import { FLAGS, parseNodeId, SettingsReader } from "./settings.ts";
+import { FLAGS, parseNodeId } from "./settings.ts";
 import { statusText } from "./status.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
@@ -38,24 +37,20 @@ export const membersCommand: RaftCommand = {
   exits: [3, 4, 5, 8, 130],
   changes: true,
   async run(args, context) {
-    const [action, idText] = args._;
-    const reader = new SettingsReader(args, context.machine.environment);
-    const id = reader.word(idText, parseNodeId);
+    const [action, idText] = args.words;
+    const id = args.word(idText, parseNodeId);
     if (action !== undefined && idText === undefined)
-      reader.problems.push(`which node?  ${context.executable} members ${action} ID`);
-    if (args["learner"] === true && action !== "add")
-      reader.problems.push("--learner goes with add");
-    reader.check();
-    const use = async (session: ClientSession): Promise<ExitCode> => {
+      args.problems.push(`which node?  ${context.executable} members ${action} ID`);
+    if (args.on("learner") && action !== "add") args.problems.push("--learner goes with add");
+    return withClient(args, context, async (session) => {
       if (action !== undefined && id !== null)
-        await change(session, action as Action, id, args["learner"] === true, context);
+        await change(session, action as Action, id, args.on("learner"), context);
       const status = await session.client.status();
-      const isJson = args["json"] === true;
+      const isJson = args.on("json");
       const text = isJson ? membersJson(status) : statusText(status, session, context);
       await context.terminal.out(`${text}\n`);
       return 0;
-    };
-    return withClient(args, context, use);
+    });
   },
 };
 

@@ -3,7 +3,7 @@
 
 import { addressText, isLoopback } from "../base/hosts.ts";
 import type { NodeId, WallMs } from "../base/types.ts";
-import { endOf, sentenceOf, type Voice } from "../explain/facts.ts";
+import { commandVoice, endOf, sentenceOf, type Voice } from "../explain/facts.ts";
 import { clusterFlag, type Hints } from "../explain/hints.ts";
 import { dayAndTime, entriesText, numberWord, peerText } from "../explain/wording.ts";
 import type { NodeEvent } from "../node/events.ts";
@@ -15,46 +15,36 @@ export type Narrator = (event: NodeEvent, wallMs: WallMs) => string | null;
 /** Continuation lines stand under the text, not under the time. */
 const INDENT = " ".repeat("14:05:02  ".length);
 
-/** What ends a node in a terminal. */
-const CTRL_C = "Ctrl-C";
-
 /** Several peers may tell a node the same; it is told once. */
 const SAME_BREATH_MS = 5_000;
 
 /** The events of these types. */
 type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly type: Type }>;
 
-/** What a narrator remembers of what it has said. */
-interface Memory extends Voice {
-  /** The last event's first line, and when it was told. */
-  lastLine: string;
-  lastMs: WallMs;
-}
-
 /** The narrator of node `self` of `cluster`. `ending`: what a person types to end it. */
 export function createNarrator(
   self: NodeId,
   cluster: string,
   hints: Hints,
-  ending = CTRL_C,
+  ending = "Ctrl-C",
 ): Narrator {
-  const memory: Memory = {
-    self,
-    cluster,
-    hints,
-    ending,
-    lastLine: "",
-    lastMs: Number.NEGATIVE_INFINITY,
-  };
+  const voice = { ...commandVoice(cluster, hints), self, ending };
+  let last = { line: "", wallMs: Number.NEGATIVE_INFINITY };
   return (event, wallMs) => {
-    const text = eventText(event, memory);
+    if (hints.local !== null && isExpected(event)) return null;
+    const text = eventText(event, voice);
     if (text === null || event.type === "opened") return text;
-    const [first = ""] = text.split("\n");
-    if (first === memory.lastLine && wallMs - memory.lastMs < SAME_BREATH_MS) return null;
-    memory.lastLine = first;
-    memory.lastMs = wallMs;
+    const [line = ""] = text.split("\n");
+    if (line === last.line && wallMs - last.wallMs < SAME_BREATH_MS) return null;
+    last = { line, wallMs };
     return `${timeOfDay(wallMs)}  ${text.replaceAll("\n", `\n${INDENT}`)}`;
   };
+}
+
+/** Nodes that are started together meet in a moment. */
+function isExpected(event: NodeEvent): boolean {
+  const waits = event.type === "fact" && event.fact.type === "not founded" && event.seconds === 0;
+  return event.type === "met" || waits;
 }
 
 const ADMITTED = {
@@ -63,50 +53,50 @@ const ADMITTED = {
   learner: "this node is a learner now: it copies the log and has no vote",
 } as const;
 
-function eventText(event: NodeEvent, memory: Memory): string | null {
+function eventText(event: NodeEvent, voice: Voice): string | null {
+  const { self, hints, ending } = voice;
   switch (event.type) {
     case "opened":
-      return openedText(event, memory);
+      return openedText(event, hints);
     case "note":
     case "trace":
       return event.text;
     case "fact":
-      return sentenceOf(event.fact, memory, event.seconds);
+      return sentenceOf(event.fact, voice, event.seconds);
     case "over":
       return endOf(event.fact);
     case "met":
       return `met ${peerText(event.peer, true)}`;
     case "founded":
-      return foundedText(event, memory);
+      return foundedText(event, voice);
     case "admitted":
       return ADMITTED[event.role];
-    case "ready":
-      return readyLine(memory.hints, memory.ending);
+    case "ready": {
+      // Not in this terminal, where the node runs.
+      const send = `${hints.command("send")} "hello"`;
+      if (hints.local !== null) return `ready: in another terminal ${send}`;
+      return `ready: ${send}   ${hints.command("status")}   (${ending} stops this node)`;
+    }
     case "stopping":
-      return stoppingText(event);
+      if (event.leader === null || event.handedOverMs === null) return "stopping";
+      return `stopping: node ${event.leader} leads now (handed over in ${Math.round(event.handedOverMs)} ms)`;
     case "stopped by":
-      return stoppedByText(event, memory);
-    case "leads":
+      // In the words that were typed elsewhere.
+      return `stopped by ${event.by} (raft stop ${event.asLeader ? "leader" : self}${event.kill ? " --kill" : ""})`;
+    case "leads": {
+      const votes = event.votes.length === 0 ? "" : ` (votes: ${event.votes.join(", ")})`;
+      return `node ${event.leader} leads in term ${event.term}${votes}`;
+    }
     case "leader silent":
-    case "took over":
+      return `node ${event.leader}, the leader, has been silent for ${event.seconds.toFixed(2)} s`;
     case "leadership lost":
-    case "handed over":
-      return leadershipText(event);
-    case "peer back": {
-      const behind = event.behind > 0 ? `, ${entriesText(event.behind)} behind` : "";
-      return `node ${event.peer.id} is back${behind}`;
-    }
-    case "peer caught up":
-      return `node ${event.peer.id} has caught up: ${event.votersHere} of ${event.voters} voters`;
-    case "healed": {
-      const { from, to } = event;
-      const what = from === to ? `entry ${from}` : `entries ${from} to ${to}`;
-      return `${what} repaired with the copy of node ${event.by}`;
-    }
+      return `this node no longer leads: ${event.reason}. Nothing acknowledged is lost`;
+    case "peer back":
+      return `node ${event.peer.id} is back: ${event.votersHere} of ${event.voters} voters`;
   }
 }
 
-function openedText(event: EventOf<"opened">, { hints }: Memory): string {
+function openedText(event: EventOf<"opened">, hints: Hints): string {
   const where = isLoopback(event.address.host) ? "machine" : "network";
   const open =
     event.auth === "open"
@@ -138,13 +128,12 @@ function pastText(event: EventOf<"opened">, hints: Hints): string {
   if (event.past === null) return " (new)";
   const founded =
     event.past.foundedMs === null ? "not founded" : `founded ${dayAndTime(event.past.foundedMs)}`;
-  if (hints.local !== null)
-    return `: ${founded} (to start anew: ${hints.wipe(1)}, and so for each of its nodes)`;
+  if (hints.local !== null) return `: ${founded} (to start anew: ${hints.wipeAll(1)})`;
   const anew = `to start anew: ${hints.wipe(event.id)}`;
   return `: ${entriesText(event.past.entries)}, ${founded}, last used ${dayAndTime(event.past.lastUsedMs)} (${anew})`;
 }
 
-function foundedText(event: EventOf<"founded">, { hints, self, ending }: Memory): string {
+function foundedText(event: EventOf<"founded">, { hints, self, ending }: Voice): string {
   const head = `founded cluster ${event.cluster} (${event.clusterId.slice(0, 8)}) with`;
   if (event.mixed) {
     const named = event.founders.map((peer) =>
@@ -157,47 +146,4 @@ function foundedText(event: EventOf<"founded">, { hints, self, ending }: Memory)
   if (ids.length === 1) return `${head} node ${ids[0]} alone: if it fails, so does the cluster`;
   const failing = ["none of them may fail", "any one of them may now fail"][event.canLose];
   return `${head} nodes ${ids.join(", ")}: ${failing ?? `any ${numberWord(event.canLose)} of them may now fail`}`;
-}
-
-/** What to type first, once there is a leader; not in this terminal, where the node runs. */
-export function readyLine(hints: Hints, ending = CTRL_C): string {
-  const send = `${hints.command("send")} "hello"`;
-  if (hints.local !== null) return `ready: in another terminal ${send}`;
-  return `ready: ${send}   ${hints.command("status")}   (${ending} stops this node)`;
-}
-
-function stoppingText(event: EventOf<"stopping">): string {
-  if (event.leader === null || event.handedOverMs === null) return "stopping";
-  return `stopping: node ${event.leader} leads now (handed over in ${Math.round(event.handedOverMs)} ms)`;
-}
-
-/** In the words that were typed elsewhere. */
-function stoppedByText({ by, kill, asLeader }: EventOf<"stopped by">, { self }: Memory): string {
-  return `stopped by ${by} (raft stop ${asLeader ? "leader" : self}${kill ? " --kill" : ""})`;
-}
-
-type LeadershipEvent = EventOf<
-  "leads" | "leader silent" | "took over" | "leadership lost" | "handed over"
->;
-
-function leadershipText(event: LeadershipEvent): string {
-  switch (event.type) {
-    case "leads": {
-      const votes = event.votes.length === 0 ? "" : ` (votes: ${event.votes.join(", ")})`;
-      return `node ${event.leader} leads in term ${event.term}${votes}`;
-    }
-    case "leader silent":
-      return `node ${event.leader}, the leader, has been silent for ${event.seconds.toFixed(2)} s`;
-    case "took over": {
-      const after =
-        event.from === null || event.afterSeconds === null
-          ? ""
-          : `, ${event.afterSeconds.toFixed(2)} s after node ${event.from} was last heard`;
-      return `this node leads in term ${event.term} (votes: ${event.votes.join(", ")})${after}; all entries up to ${event.entries} are here`;
-    }
-    case "leadership lost":
-      return `this node no longer leads: ${event.reason}. Nothing acknowledged is lost`;
-    case "handed over":
-      return `this node has handed the leadership to node ${event.to}`;
-  }
 }

@@ -68,7 +68,7 @@ export async function* readOffline(
         : orPlace(directory, () => log.read(from, bytesMax));
     return { type: "records", ...read, commitIndex: lastIndex, staleMs: null };
   };
-  yield* readLog(ask, { from: firstIndex, ...options });
+  yield* readLog(ask, { ...options, from: options.from ?? firstIndex });
   if (damage !== null && (options.to ?? Infinity) > lastIndex)
     throw damagedError(directory, damage);
 }

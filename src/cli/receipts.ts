@@ -10,71 +10,43 @@ import { releaseText } from "../storage/format.ts";
 /** How much of an entry a receipt repeats. */
 const ECHO_COLUMNS_MAX = 40;
 
-/** "42  term 2, on the disks of nodes 1 and 3, 1.4ms", one line for each entry of the receipt.
- *  `entries` are repeated behind the lines when there are several, so that forgotten quotes are
- *  seen at once. */
-export function receiptLines(receipt: Receipt, entries: readonly string[]): readonly string[] {
-  const what = receipt.duplicate
+/** "42  term 2, on the disks of nodes 1 and 3, 1.4ms", or a JSON object, one line for each entry of
+ *  the receipt. `entries` are repeated behind the lines when there are several, so that forgotten
+ *  quotes are seen at once. */
+export function receiptText(
+  receipt: Receipt,
+  asJson: boolean,
+  entries: readonly string[] = [],
+): string {
+  const { index, count, term, timeMs, duplicate } = receipt;
+  const what = duplicate
     ? "was already there"
     : `${holdersText(receipt)}, ${tookText(receipt.tookMs)}`;
-  return Array.from({ length: receipt.count }, (_, at) => {
-    const entry = entries[at];
-    const echo =
-      entries.length > 1 && entry !== undefined
-        ? `  "${cutText(printable(entry), ECHO_COLUMNS_MAX)}"`
-        : "";
-    return `${receipt.index + at}  term ${receipt.term}, ${what}${echo}`;
-  });
+  const lineOf = (at: number): string => {
+    if (asJson) return JSON.stringify({ index: index + at, term, timeMs, duplicate });
+    const entry = entries.length > 1 ? entries[at] : undefined;
+    const echo = entry === undefined ? "" : `  "${cutText(printable(entry), ECHO_COLUMNS_MAX)}"`;
+    return `${index + at}  term ${term}, ${what}${echo}`;
+  };
+  return Array.from({ length: count }, (_, at) => `${lineOf(at)}\n`).join("");
 }
 
-function holdersText(receipt: Receipt): string {
-  const { holders } = receipt;
+function holdersText({ holders }: Receipt): string {
   if (holders.length === 0) return "on the disks of a majority";
   return holders.length === 1
     ? `on the disk of node ${holders[0]}`
     : `on the disks of nodes ${listOf(holders)}`;
 }
 
-/** One object for each entry. */
-export function receiptJson(receipt: Receipt): readonly Record<string, unknown>[] {
-  return Array.from({ length: receipt.count }, (_, at) => ({
-    index: receipt.index + at,
-    term: receipt.term,
-    timeMs: receipt.timeMs,
-    duplicate: receipt.duplicate,
-  }));
-}
-
-/** All lines of a receipt, as a person reads them or one JSON object each. */
-export function receiptText(
-  receipt: Receipt,
-  asJson: boolean,
-  entries: readonly string[] = [],
-): string {
-  const lines = asJson
-    ? receiptJson(receipt).map((line) => JSON.stringify(line))
-    : receiptLines(receipt, entries);
-  return lines.map((line) => `${line}\n`).join("");
-}
-
-/** What a long input came to. */
-export interface InputSummary {
-  readonly entries: number;
-  readonly firstIndex: number;
-  readonly lastIndex: number;
-  readonly tookMs: number;
-}
-
 /** "100000 entries, 45 to 100044, 1.9s"; other clients' entries may lie between. */
-export function summaryLine(summary: InputSummary): string {
-  if (summary.entries === 0) return "0 entries: the input was empty";
-  const span =
-    summary.entries === 1
-      ? `${summary.firstIndex}`
-      : `${summary.firstIndex} to ${summary.lastIndex}`;
-  const between =
-    summary.lastIndex - summary.firstIndex + 1 > summary.entries ? " with others between" : "";
-  return `${entriesText(summary.entries)}, ${span}${between}, ${tookText(summary.tookMs)}`;
+export function summaryLine(
+  { entries, firstIndex, lastIndex }: Record<"entries" | "firstIndex" | "lastIndex", number>,
+  tookMs: number,
+): string {
+  if (entries === 0) return "0 entries: the input was empty";
+  const span = entries === 1 ? `${firstIndex}` : `${firstIndex} to ${lastIndex}`;
+  const between = lastIndex - firstIndex + 1 > entries ? " with others between" : "";
+  return `${entriesText(entries)}, ${span}${between}, ${tookText(tookMs)}`;
 }
 
 /** One line of `raft log`: the index and the entry, harmless for a terminal. */
@@ -96,28 +68,13 @@ function entryBody(entry: LogEntry): string {
     case "release":
     case "done":
     case "position":
-      return `(${changeText(entry.change)})`;
+      return `(${entry.kind} of ${entry.change?.name})`;
     case "format":
       return `(the log needs raft ${releaseText(entry.format ?? 0)} from here on)`;
     case "entry": {
       const text = textOf(entry.bytes);
       return text === null ? escapedBytes(entry.bytes) : printable(text);
     }
-  }
-}
-
-function changeText(change: LogEntry["change"]): string {
-  switch (change?.type) {
-    case "claim":
-      return `${change.name}: claimed by ${change.holder.userHost}`;
-    case "release":
-      return `${change.name}: ${change.forgets ? "forgotten" : "free"}`;
-    case "done":
-      return `${change.name}: done, exit ${change.exit}`;
-    case "position":
-      return `${change.name}: done up to entry ${change.position}`;
-    case undefined:
-      return "";
   }
 }
 
@@ -128,12 +85,8 @@ function membersText(entry: LogEntry): string {
 
 /** Bytes that are not text: ASCII as it is, the rest as \xNN. */
 function escapedBytes(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) {
-    text +=
-      byte >= 0x20 && byte < 0x7f
-        ? String.fromCharCode(byte)
-        : `\\x${byte.toString(16).padStart(2, "0")}`;
-  }
-  return text;
+  const escaped = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
+  return Array.from(bytes, (byte) =>
+    byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : escaped(byte),
+  ).join("");
 }

@@ -1,12 +1,11 @@
 /** `raft recover`: what a node of this machine holds becomes a new cluster, when the majority of
  *  the old one is lost for good. It shows what is left of that, and asks. */
 
-import { nameOf } from "../client/status.ts";
+import { statusFacts } from "../client/status.ts";
 import type { NodeId } from "../base/types.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
-import { silenceText } from "../explain/facts.ts";
 import { isElsewhere } from "../explain/refusals.ts";
-import { dayAndTime, onHost, shellQuote } from "../explain/wording.ts";
+import { dayAndTime, onHost } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { childStart } from "../storage/child.ts";
@@ -17,11 +16,11 @@ import { recover } from "../storage/backup.ts";
 import type { Identity } from "../storage/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
 import { randomId, systemDice } from "../transport/clock.ts";
-import { lockOn } from "./backup.ts";
 import { askPerson, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
   dataOf,
+  lockOn,
   type NodeHere,
   nodesHere,
   nodesNear,
@@ -30,8 +29,9 @@ import {
   takenError,
 } from "./local-nodes.ts";
 import { orPlace } from "./offline.ts";
-import { absolutePath, isUsualDirectory } from "./places.ts";
-import { FLAGS, SettingsReader } from "./settings.ts";
+import { absolutePath } from "./places.ts";
+import { FLAGS } from "./settings.ts";
+import { factLines } from "./status-table.ts";
 import { stopNode } from "./stop.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
@@ -43,8 +43,8 @@ export const recoverCommand: RaftCommand = {
   name: "recover",
   summary: "goes on with what this machine holds, when the majority is lost for good",
   notes: [
-    "The node here with the most complete log becomes a new cluster, where its data is, and loses none of it. Other machines are then let in with raft members add.",
-    "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. What raft keep had ordered ends.",
+    "The node here with the most complete log becomes a new cluster, where its data is, and loses none of it. Other machines are then let in with `raft members add`.",
+    "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. What `raft keep` had ordered ends.",
     RETURN,
   ],
   words: { hint: "", min: 0, max: 0 },
@@ -56,10 +56,8 @@ export const recoverCommand: RaftCommand = {
   exits: [4, 7, 8, 130],
   changes: true,
   async run(args, context) {
-    const dataDir = new SettingsReader(args, context.machine.environment).text("data-dir");
-    const isSure = args["yes"] === true;
     const run = (session: ClientSession): Promise<ExitCode> =>
-      recoverHere(session, dataDir, isSure, context);
+      recoverHere(session, args.text("data-dir"), args.on("yes"), context);
     return withClient(args, context, run, { saysWait: false });
   },
 };
@@ -78,7 +76,7 @@ export async function recoverHere(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { cluster, hints } = session;
-  const { machine, terminal, executable, clock } = context;
+  const { terminal, executable, clock } = context;
   let status = await statusUnlessLed(session);
   const holders = holdersHere(cluster, dataDir, status, context);
   const [best] = holders;
@@ -90,9 +88,17 @@ export async function recoverHere(
       2,
     );
   }
-  const { node, identity } = best;
+  const { node, identity, data } = best;
+  const next = `Next: ${hints.up(node)}`;
+  // It has not been started since it was founded anew: once more would be another cluster.
+  const { founding } = identity;
+  const isFounder = founding?.founders.some((each) => each.incarnation === identity.incarnation);
+  if (isFounder === true && founding?.parent?.index === data.lastIndex) {
+    await terminal.out(`${recoveredText(identity)} ${next}\n`);
+    return 0;
+  }
   refuseToLose(best, status, session);
-  for (const line of whatIsLeft(best, holders, status, cluster)) terminal.say(line);
+  for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
   if (!isSure) {
     const answer = await askPerson("Type the cluster's name to go on: ", context);
     if (answer !== cluster) {
@@ -111,9 +117,7 @@ export async function recoverHere(
     const disk = openRealDisk(node.directory, false);
     const made = orPlace(node.directory, () => recover(disk, identity, born));
     if ("ok" in made) throw new CommandError(`${node.directory}: ${made.reason}`, 7);
-    const isUsual = isUsualDirectory(machine, node.directory, cluster, node.id);
-    const place = isUsual ? "" : ` --data-dir ${shellQuote(node.directory)}`;
-    await terminal.out(`${recoveredText(made, identity)} Next: ${hints.up(node.id, place)}\n`);
+    await terminal.out(`${recoveredText(made)} ${next}\n`);
     return 0;
   } finally {
     lock.release();
@@ -212,43 +216,34 @@ function whatIsLeft(
   best: Holder,
   holders: readonly Holder[],
   status: ClusterStatus | null,
-  cluster: string,
+  { cluster, hints }: ClientSession,
 ): readonly string[] {
   const here = holders.map(({ node: { id }, data }) => {
     const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
     return `  node ${id}, here: ${endText(data)}${used}`;
   });
   const isHere = (id: NodeId): boolean => holders.some(({ node }) => node.id === id);
-  const present = answering(status, best.identity).filter(({ id }) => !isHere(id));
-  const silent = (status?.rows ?? []).filter(({ id, member, role }) => {
-    const isGone = member !== "none" && role === "unreachable";
-    return isGone && !isHere(id) && !present.some((report) => report.id === id);
-  });
-  const elsewhere = [
-    ...present.map((report) => {
-      return `  node ${report.id}, which answers ${onHost(report, false)}: ${endText(report)}`;
-    }),
-    ...silent.map((row) => {
-      const { lastIndex, lastHeardWallMs: sinceMs, lastContactMs, stopped } = row;
-      const held = lastIndex === null ? "" : `: entries up to ${lastIndex}`;
-      return `  ${silenceText({ peer: nameOf(row), sinceMs, silentMs: lastContactMs ?? 0, stopped })}${held}`;
-    }),
-  ];
+  const present = answering(status, best.identity)
+    .filter(({ id }) => !isHere(id))
+    .map(
+      (report) => `  node ${report.id}, which answers ${onHost(report, false)}: ${endText(report)}`,
+    );
+  const silent = (status === null ? [] : statusFacts(status)).filter(
+    (fact) => fact.type === "silent" && !isHere(fact.peer.id),
+  );
   return [
     `what is left of cluster ${cluster}, which has no leader:`,
     ...here,
-    ...elsewhere,
+    ...present,
+    ...(status === null ? [] : factLines(silent, status, hints)),
     "If a majority can be started, do that instead: then nothing is lost.",
     `Else node ${best.node.id} goes on alone, as a new cluster. What was acknowledged and is not in its log is lost.`,
     RETURN,
   ];
 }
 
-function recoveredText({ cluster, founding }: Identity, before: Identity): string {
-  const [now, old] = [founding, before.founding].map((record) =>
-    record === null ? "" : clusterIdOf(record).slice(0, 8),
-  );
+function recoveredText({ cluster, founding }: Identity): string {
+  const now = founding === null ? "" : clusterIdOf(founding).slice(0, 8);
   const index = founding?.parent?.index ?? 0;
-  const from = `continued from ${old} at ${index}`;
-  return `cluster ${cluster} is ${now} now, ${from}; new entries are numbered from ${childStart(index)} on.`;
+  return `cluster ${cluster} is ${now} now, with the entries up to ${index}; new ones are numbered from ${childStart(index)} on.`;
 }

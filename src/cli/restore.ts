@@ -2,25 +2,25 @@
 
 import type { NodeId } from "../base/types.ts";
 import { shellQuote } from "../explain/wording.ts";
-import { clusterIdOf, finishWipe, isVoid, wipeDisk } from "../storage/identity.ts";
+import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
-import type { Identity } from "../storage/types.ts";
+import type { Disk, Identity } from "../storage/types.ts";
 import { randomId, systemDice } from "../transport/clock.ts";
-import { lockOn } from "./backup.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { lockOn } from "./local-nodes.ts";
 import { openOffline, orPlace } from "./offline.ts";
 import { absolutePath, usualDirectory } from "./places.ts";
-import { FLAGS, parseNodeId, SettingsReader } from "./settings.ts";
+import { FLAGS, parseNodeId, type SettingsReader } from "./settings.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 export const restoreCommand: RaftCommand = {
   name: "restore",
   summary: "founds a new cluster here, with the log of a backup or of a stopped node",
   notes: [
-    "This node is its only member; others are wiped, started and let in with raft members add: raft help running. New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else in it.",
-    "All that the backup has is there. What raft keep had ordered in the old cluster ends.",
+    "This node is its only member; others are wiped, started and let in with `raft members add`: `raft help running`. New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else in it.",
+    "All that the backup has is there. What `raft keep` had ordered in the old cluster ends.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { id: FLAGS.id, "data-dir": FLAGS["data-dir"], ...CLIENT_FLAGS },
@@ -28,33 +28,26 @@ export const restoreCommand: RaftCommand = {
     ["restore /mnt/nas/raft --id 1", "when all that is left is a backup"],
     ["restore /mnt/nas/raft --id 1 --cluster trial", "to try one while its cluster runs"],
   ],
-  exits: [7, 8, 130],
+  exits: [4, 7, 8, 130],
   changes: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const id = reader.read("id", parseNodeId, null);
-    if (!reader.typed("id")) reader.problems.push("which node shall this be?  --id 1");
-    reader.check();
-    const wish = { from: args._[0] ?? "", id: id ?? 1, dataDir: reader.text("data-dir") };
-    const run = (session: ClientSession): Promise<ExitCode> => restoreHere(wish, session, context);
+    const id = args.read("id", parseNodeId, 1);
+    if (!args.typed("id")) args.problems.push("which node shall this be?  --id 1");
+    const run = (session: ClientSession): Promise<ExitCode> =>
+      restoreHere(id, args, session, context);
     return withClient(args, context, run, { ofAllClusters: true });
   },
 };
 
-interface Wish {
-  /** A directory, as it was typed. */
-  readonly from: string;
-  readonly id: NodeId;
-  /** The same; null: the usual one. */
-  readonly dataDir: string | null;
-}
-
 async function restoreHere(
-  { from, id, dataDir }: Wish,
+  id: NodeId,
+  args: SettingsReader,
   { client, cluster, hints }: ClientSession,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
+  const [from = ""] = args.words;
+  const dataDir = args.text("data-dir");
   const heard = await client.clusters();
   if (heard.some((other) => other.cluster === cluster))
     throw new CommandError(
@@ -63,21 +56,22 @@ async function restoreHere(
     );
   const directory =
     dataDir === null ? usualDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const place = dataDir === null ? "" : ` --data-dir ${shellQuote(directory)}`;
   const lock = lockOn(directory, clock);
   let identity: Identity | null = null;
   try {
-    finishWipe(openRealDisk(directory, false));
-    if (!isVoid(directory))
+    const disk = openRealDisk(directory, false);
+    finishWipe(disk);
+    if (!isVoid(directory) || othersFile(disk) !== undefined)
       throw new CommandError(
         `${directory} is not empty: move it away first, or name another with --data-dir`,
         8,
       );
-    identity = await copyHere(from, directory, { cluster, id }, context);
+    identity = await copyHere(from, disk, { cluster, id }, context);
   } finally {
     lock.release(identity === null);
   }
   const { founding } = identity;
-  const place = dataDir === null ? "" : ` --data-dir ${shellQuote(directory)}`;
   const upTo = founding?.parent?.index ?? 0;
   const name = founding === null ? "" : clusterIdOf(founding).slice(0, 8);
   await terminal.out(
@@ -89,13 +83,12 @@ async function restoreHere(
 /** Leaves the directory empty when it fails. */
 async function copyHere(
   from: string,
-  directory: string,
+  disk: Disk,
   node: { readonly cluster: string; readonly id: NodeId },
   context: CommandContext,
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
   const source = openOffline(from, context);
-  const disk = openRealDisk(directory, false);
   const born = { incarnation: randomId(systemDice), nowMs: clock.wallMs() };
   const steps = restore(source.log, disk, { ...node, ...born });
   try {

@@ -12,14 +12,14 @@ import {
 import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../base/limits.ts";
 import { listOf } from "../base/lists.ts";
 import { type Parsed, parseDuration, parseTimeout, parseWhole, wrong } from "../base/text.ts";
-import type { NodeId } from "../base/types.ts";
+import type { LogIndex, NodeId } from "../base/types.ts";
 import { ENTRY_BYTES_LEAST } from "../bench/entries.ts";
 import { clusterNameProblem } from "../transport/key.ts";
 import { UsageError } from "./exit-codes.ts";
 
 export { type Parsed, parseDuration, parseTimeout, parseWhole };
 
-/** A flag as citty takes it. Values stay text until they are read through a SettingsReader. */
+/** A flag as citty takes it. Values stay text until a command reads them. */
 export interface FlagDefinition {
   readonly type: "boolean" | "string";
   readonly description: string;
@@ -27,18 +27,11 @@ export interface FlagDefinition {
   readonly alias?: string;
 }
 
-function value(
-  valueHint: string,
-  description: string,
-  alias?: string,
-): FlagDefinition & { readonly type: "string" } {
+function value(valueHint: string, description: string, alias?: string): FlagDefinition {
   return { type: "string", valueHint, description, ...(alias === undefined ? {} : { alias }) };
 }
 
-function toggle(
-  description: string,
-  alias?: string,
-): FlagDefinition & { readonly type: "boolean" } {
+function toggle(description: string, alias?: string): FlagDefinition {
   return { type: "boolean", description, ...(alias === undefined ? {} : { alias }) };
 }
 
@@ -167,6 +160,13 @@ export const FLAGS = {
   ),
 } as const;
 
+/** These of the table, for a command that takes them. */
+export function flagsOf(
+  ...names: readonly (keyof typeof FLAGS)[]
+): Readonly<Record<string, FlagDefinition>> {
+  return Object.fromEntries(names.map((name) => [name, FLAGS[name]]));
+}
+
 /** `bench` means something else by --size, and by --timeout. */
 export const ENTRY_SIZE_FLAG = value(
   "B",
@@ -199,6 +199,11 @@ export const CLIENT_TIMEOUT_MS = 2_000;
 
 export function parseNodeId(text: string): Parsed<NodeId> {
   return parseWhole(text, "an id", 1, NODE_ID_MAX);
+}
+
+/** Of an entry. */
+export function parseIndex(text: string): Parsed<LogIndex> {
+  return parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** A node's id, or one of these words. */
@@ -266,28 +271,33 @@ export function parseHttp(text: string): Parsed<Address> {
   return wrong("this is PORT or HOST:PORT, and HOST an IPv4 address of this machine");
 }
 
-/** Reads a command's settings from its flags, then from the environment, and keeps every
- *  problem. */
+/** Checked and in citty's form: flags by name, words in `_`. */
+export type Typed = Readonly<Record<string, unknown>> & { readonly _?: readonly string[] };
+
+/** What a command was told: its words, and values from its flags, then from the environment. Keeps
+ *  every problem. */
 export class SettingsReader {
+  readonly words: readonly string[];
   readonly problems: string[] = [];
-  readonly #args: Readonly<Record<string, unknown>>;
+  readonly #typed: Typed;
   readonly #environment: Readonly<Record<string, string | undefined>>;
 
-  constructor(
-    args: Readonly<Record<string, unknown>>,
-    environment: Readonly<Record<string, string | undefined>>,
-  ) {
-    this.#args = args;
+  constructor(typed: Typed, environment: Readonly<Record<string, string | undefined>>) {
+    this.words = typed._ ?? [];
+    // That of the parser tries all ways to write a name, each time.
+    this.#typed = { ...typed };
     this.#environment = environment;
   }
 
   /** True when the flag itself was typed. */
   typed(name: keyof typeof FLAGS): boolean {
-    return typeof this.#args[name] === "string" || this.#args[name] === true;
+    return this.on(name) || typeof this.#typed[name] === "string";
   }
 
   on(name: keyof typeof FLAGS): boolean {
-    return this.#args[name] === true;
+    // The parser takes it for the contrary of a flag --wait.
+    if (name === "no-wait") return this.#typed["wait"] === false;
+    return this.#typed[name] === true;
   }
 
   /** The text of a flag or of its environment variable (an empty variable counts as unset). */
@@ -298,29 +308,24 @@ export class SettingsReader {
   /** The checked value, or `otherwise` when nothing was given or what was given is a problem. */
   read<T, D>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>, otherwise: D): T | D {
     const source = this.#source(name);
-    if (source === null) return otherwise;
-    const parsed = parse(source.text);
-    if (parsed.ok) return parsed.value;
-    this.problems.push(`${source.shown}: ${parsed.rule}`);
-    return otherwise;
+    return source === null ? otherwise : this.#parsed(source.text, source.shown, parse, otherwise);
   }
 
-  /** A word rather than a flag, named `shown` in the problem. */
+  /** The same of a whole number; null: nothing, or a problem. */
+  whole(name: keyof typeof FLAGS, what: string, min: number, max: number): number | null {
+    return this.read(name, (text) => parseWhole(text, what, min, max), null);
+  }
+
+  /** The same of a word. */
   word<T>(text: string | undefined, parse: (text: string) => Parsed<T>): T | null {
-    if (text === undefined) return null;
-    const parsed = parse(text);
-    if (parsed.ok) return parsed.value;
-    this.problems.push(`"${text}": ${parsed.rule}`);
-    return null;
+    return text === undefined ? null : this.#parsed(text, `"${text}"`, parse, null);
   }
 
   multicastPort(): number {
-    const text = this.#environment[MULTICAST_PORT_VARIABLE];
-    if (text === undefined || text === "") return DISCOVERY_PORT;
-    const port = parseWhole(text, "a port", 1, 65_535);
-    if (port.ok) return port.value;
-    this.problems.push(`${MULTICAST_PORT_VARIABLE}=${text}: ${port.rule}`);
-    return DISCOVERY_PORT;
+    const text = this.#environment[MULTICAST_PORT_VARIABLE] ?? "";
+    const parse = (port: string): Parsed<number> => parseWhole(port, "a port", 1, 65_535);
+    if (text === "") return DISCOVERY_PORT;
+    return this.#parsed(text, `${MULTICAST_PORT_VARIABLE}=${text}`, parse, DISCOVERY_PORT);
   }
 
   loopbackOnly(): boolean {
@@ -334,8 +339,20 @@ export class SettingsReader {
     if (this.problems.length > 0) throw new UsageError(this.problems.join("\n"));
   }
 
+  #parsed<T, D>(
+    text: string,
+    shown: string,
+    parse: (text: string) => Parsed<T>,
+    otherwise: D,
+  ): T | D {
+    const parsed = parse(text);
+    if (parsed.ok) return parsed.value;
+    this.problems.push(`${shown}: ${parsed.rule}`);
+    return otherwise;
+  }
+
   #source(name: keyof typeof FLAGS): { readonly text: string; readonly shown: string } | null {
-    const typed = this.#args[name];
+    const typed = this.#typed[name];
     if (typeof typed === "string")
       return { text: typed, shown: `--${name} ${typed === "" ? '""' : typed}` };
     const variable = FLAG_ENVIRONMENT[name];

@@ -1,14 +1,10 @@
 /** `raft simulate`: a cluster on virtual time in this process, told line by line. No second machine
  *  is needed to see an election, a partition or a lost datagram. */
 
-import {
-  DATAGRAM_FAULTS,
-  demonstrate,
-  type Demonstration,
-  type Wish,
-} from "../sim/demonstration.ts";
-import type { RaftCommand } from "./command.ts";
-import { FLAGS, parsePart, parseWhole, SettingsReader } from "./settings.ts";
+import { entriesText } from "../explain/wording.ts";
+import { demonstrate, type Demonstration, type Wish } from "../sim/demonstration.ts";
+import { type RaftCommand, typedCommand } from "./command.ts";
+import { flagsOf, parsePart, type SettingsReader } from "./settings.ts";
 
 const SEED_MAX = 0xffff_ffff;
 const NODES_MAX = 9;
@@ -19,19 +15,10 @@ export const simulateCommand: RaftCommand = {
   name: "simulate",
   summary: "runs a whole cluster on virtual time in this process and tells what happens",
   words: { hint: "", min: 0, max: 0 },
-  args: {
-    seed: FLAGS.seed,
-    nodes: FLAGS.nodes,
-    entries: FLAGS.entries,
-    loss: FLAGS.loss,
-    duplicate: FLAGS.duplicate,
-    reorder: FLAGS.reorder,
-    crash: FLAGS.crash,
-    partition: FLAGS.partition,
-    trace: FLAGS.trace,
-    json: FLAGS.json,
-    verbose: FLAGS.verbose,
-  },
+  args: flagsOf(
+    ...(["seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash"] as const),
+    ...(["partition", "trace", "json", "verbose"] as const),
+  ),
   json: "{seed, nodes, entries, crashes, partitions, loss, duplicate, reorder, violations, acknowledged, unknown, leaders, lastIndex, faults, fingerprint, events, worldMs, finished, sound}; with --trace also trace",
   examples: [
     ["simulate", "three nodes are founded, elect a leader and take ten entries"],
@@ -47,13 +34,13 @@ export const simulateCommand: RaftCommand = {
     "Invariants of the Raft paper are checked after every event: a broken one is exit 1.",
   ],
   exits: [130],
+  endsItself: true,
   async run(args, context) {
-    const { terminal, machine, executable, signal } = context;
-    const reader = new SettingsReader(args, machine.environment);
-    const wish = readWish(reader, context.clock.wallMs());
-    const json = reader.on("json");
-    const trace = reader.on("trace");
-    reader.check();
+    const { terminal, signal } = context;
+    const wish = readWish(args, context.clock.wallMs());
+    const json = args.on("json");
+    const trace = args.on("trace");
+    args.check();
     const trail: string[] = [];
     const waiting: string[] = [];
     const verdict = await demonstrate(wish, {
@@ -69,35 +56,31 @@ export const simulateCommand: RaftCommand = {
       },
       isOver: () => signal.aborted,
     });
+    const seed = args.typed("seed") ? "" : ` --seed ${wish.seed}`;
     const text = json
       ? JSON.stringify(asJson(wish, verdict, trace ? trail : null))
-      : `\n${renderVerdict(wish, verdict)}\n${again(wish, executable, trace)}`;
+      : `\n${renderVerdict(wish, verdict)}\nagain: ${typedCommand(context)}${seed}`;
     await terminal.out(`${text}\n`);
     if (verdict.violations.length > 0) return 1;
     return verdict.finished ? 0 : 130;
   },
 };
 
-function readWish(reader: SettingsReader, wallMs: number): Wish {
-  const whole = (name: "nodes" | "entries" | "crash" | "partition", min: number, max: number) =>
-    reader.read(name, (text) => parseWhole(text, "a number here", min, max), null);
-  const part = (name: "loss" | "duplicate" | "reorder"): number => reader.read(name, parsePart, 0);
+function readWish(args: SettingsReader, wallMs: number): Wish {
+  const part = (name: "loss" | "duplicate" | "reorder"): number => args.read(name, parsePart, 0);
+  const what = "a number here";
   const wish = {
-    seed: reader.read(
-      "seed",
-      (text) => parseWhole(text, "a seed", 0, SEED_MAX),
-      Math.floor(wallMs) % 100_000,
-    ),
-    nodes: whole("nodes", 1, NODES_MAX) ?? 3,
-    entries: whole("entries", 0, ENTRIES_MAX) ?? 10,
-    crashes: whole("crash", 0, TROUBLES_MAX) ?? 0,
-    partitions: whole("partition", 0, TROUBLES_MAX) ?? 0,
+    seed: args.whole("seed", "a seed", 0, SEED_MAX) ?? Math.floor(wallMs) % 100_000,
+    nodes: args.whole("nodes", what, 1, NODES_MAX) ?? 3,
+    entries: args.whole("entries", what, 0, ENTRIES_MAX) ?? 10,
+    crashes: args.whole("crash", what, 0, TROUBLES_MAX) ?? 0,
+    partitions: args.whole("partition", what, 0, TROUBLES_MAX) ?? 0,
     loss: part("loss"),
     duplicate: part("duplicate"),
     reorder: part("reorder"),
   };
   if (wish.nodes === 1 && wish.partitions > 0)
-    reader.problems.push("--partition: a single node cannot be cut off from others");
+    args.problems.push("--partition: a single node cannot be cut off from others");
   return wish;
 }
 
@@ -115,47 +98,16 @@ function renderVerdict(wish: Wish, verdict: Demonstration): string {
       ? "the nodes do not hold the same log (yet)"
       : `every node holds the same log up to index ${lastIndex}`;
   const fate = unknown === 0 ? "" : `, ${unknown} of unknown outcome`;
+  const troubles = [...faults].map(([fault, count]) => `${fault} ${count}`).join(", ");
   return [
-    `${acknowledged} of ${counted(wish.entries, "entry", "entries")} acknowledged${fate}; ${logs}`,
-    `${counted(leaders, "term", "terms")} with a leader; ${troublesText(faults)}`,
-    `${counted(events, "event", "events")} in ${(worldMs / 1_000).toFixed(1)} s of simulated time` +
+    `${acknowledged} of ${entriesText(wish.entries)} acknowledged${fate}; ${logs}`,
+    `terms with a leader: ${leaders}; faults: ${troubles || "none"}`,
+    `${events} events in ${(worldMs / 1_000).toFixed(1)} s of simulated time` +
       (verdict.finished ? "" : ", then interrupted"),
     violations.length === 0
       ? "no invariant was broken"
       : `BROKEN: ${violations.join("\nBROKEN: ")}\nThis is a bug in raft: please report the line below.`,
   ].join("\n");
-}
-
-/** "2 kills, 1 partition; of the datagrams 38 lost, 12 stopped at a cut". */
-function troublesText(faults: ReadonlyMap<string, number>): string {
-  const datagrams = Object.entries(DATAGRAM_FAULTS).flatMap(([fault, befell]) => {
-    const count = faults.get(fault) ?? 0;
-    return count === 0 ? [] : [`${count} ${befell}`];
-  });
-  const words = [
-    counted(faults.get("kill") ?? 0, "kill", "kills"),
-    counted(faults.get("partition") ?? 0, "partition", "partitions"),
-  ];
-  const last =
-    datagrams.length === 0 ? "every datagram arrived" : `datagrams: ${datagrams.join(", ")}`;
-  return `${words.join(", ")}; ${last}`;
-}
-
-function counted(count: number, one: string, many: string): string {
-  return `${count} ${count === 1 ? one : many}`;
-}
-
-/** The command that repeats this run. */
-function again(wish: Wish, executable: string, trace: boolean): string {
-  const share = (name: string, value: number): string =>
-    value === 0 ? "" : ` --${name} ${Number((value * 100).toPrecision(12))}%`;
-  const count = (name: string, value: number): string => (value === 0 ? "" : ` --${name} ${value}`);
-  return (
-    `seed ${wish.seed}; again: ${executable} simulate --seed ${wish.seed} --nodes ${wish.nodes} ` +
-    `--entries ${wish.entries}${share("loss", wish.loss)}${share("duplicate", wish.duplicate)}` +
-    `${share("reorder", wish.reorder)}${count("crash", wish.crashes)}${count("partition", wish.partitions)}` +
-    (trace ? " --trace" : "")
-  );
 }
 
 function asJson(wish: Wish, verdict: Demonstration, lines: readonly string[] | null): object {

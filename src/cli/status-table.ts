@@ -12,8 +12,8 @@ import { roughSpanText, spanText, tookText } from "../explain/wording.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { LOCAL_CLUSTER } from "./target.ts";
 import type { ExitCode } from "./exit-codes.ts";
-import { renderTable, type Column } from "./table.ts";
-import { plain, type Paint } from "./terminal.ts";
+import { type Column, left, renderTable, right } from "./table.ts";
+import { styleText } from "node:util";
 
 /** Of a cluster without a majority. */
 export const NOTHING_LOST = "nothing acknowledged is lost, nothing can be added";
@@ -50,14 +50,13 @@ export function checkExitCode(status: ClusterStatus): ExitCode {
 export function renderStatus(
   status: ClusterStatus,
   hints: Hints,
-  paint: Paint = plain,
-  terminalColumns = Infinity,
+  terminalColumns?: number,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): string {
   return [
-    renderTable(COLUMNS, status.rows, paint, terminalColumns),
+    renderTable(COLUMNS, status.rows, terminalColumns),
     "",
-    verdictLine(status, paint),
+    verdictLine(status),
     ...factLines(statusFacts(status, suspended), status, hints),
   ].join("\n");
 }
@@ -73,27 +72,17 @@ export function factLines(
 }
 
 const COLUMNS: readonly Column<StatusRow>[] = [
-  { title: "ID", align: "right", cell: (row) => String(row.id) },
-  { title: "ROLE", align: "left", cell: (row) => roleText(row), colour: (row) => roleColour(row) },
-  { title: "TERM", align: "right", cell: (row) => dash(row.term), givesWay: 3 },
-  { title: "LAST", align: "right", cell: (row) => dash(row.lastIndex) },
-  { title: "COMMIT", align: "right", cell: (row) => dash(row.commitIndex), givesWay: 4 },
-  { title: "LAG", align: "right", cell: (row) => dash(row.lag) },
-  {
-    title: "CONTACT",
-    align: "right",
-    cell: (row) => (row.lastContactMs === null ? "-" : spanText(row.lastContactMs)),
-    givesWay: 5,
-  },
-  { title: "RTT", align: "right", cell: (row) => dash(row.rttMs, tookText), givesWay: 2 },
-  { title: "FSYNC", align: "right", cell: (row) => dash(row.fsyncMs, tookText), givesWay: 1 },
-  {
-    title: "ADDRESS",
-    align: "left",
-    cell: (row) => (row.address === null ? "-" : addressText(row.address)),
-    givesWay: 6,
-  },
-  { title: "HOST", align: "left", cell: (row) => row.host ?? "-" },
+  right("ID", (row) => String(row.id)),
+  left("ROLE", roleText, { colour: roleColour }),
+  right("TERM", (row) => dash(row.term), { givesWay: 3 }),
+  right("LAST", (row) => dash(row.lastIndex)),
+  right("COMMIT", (row) => dash(row.commitIndex), { givesWay: 4 }),
+  right("LAG", (row) => dash(row.lag)),
+  right("CONTACT", (row) => dash(row.lastContactMs, spanText), { givesWay: 5 }),
+  right("RTT", (row) => dash(row.rttMs, tookText), { givesWay: 2 }),
+  right("FSYNC", (row) => dash(row.fsyncMs, tookText), { givesWay: 1 }),
+  left("ADDRESS", ({ address }) => (address ? addressText(address) : "-"), { givesWay: 6 }),
+  left("HOST", (row) => row.host ?? "-"),
 ];
 
 function roleText(row: StatusRow): string {
@@ -114,18 +103,20 @@ function dash(value: number | null, text: (value: number) => string = String): s
 }
 
 /** For a cluster whose nodes may be those of one `up --local`. */
-export function localHints(status: ClusterStatus, hints: Hints): Hints {
-  const addresses = status.rows.flatMap((row) => (row.address === null ? [] : [row.address.host]));
-  const isLocal = addresses.length > 0 && addresses.every(isLoopback);
-  const founders = status.reports[0]?.founders ?? [];
-  const areElsewhere = status.rows.some(({ dataDir }) => dataDir !== null);
-  const together = isLocal ? togetherHints(status.cluster, founders, status.rows, hints) : null;
-  // Where a copy answers beside the original, the id alone does not say whose data is meant.
-  const directoryOf = (id: NodeId): string | null => {
-    const [one, another] = status.reports.filter((report) => report.id === id);
-    return another === undefined ? (one?.dataDir ?? null) : null;
-  };
-  return (together ?? hints.withPlaces({ areElsewhere })).withPlaces({ directoryOf });
+function localHints({ cluster, rows, reports }: ClusterStatus, hints: Hints): Hints {
+  const addresses = rows.flatMap(({ address }) => address?.host ?? []);
+  if (addresses.length > 0 && addresses.every(isLoopback)) {
+    const together = togetherHints(cluster, reports[0]?.founders ?? [], rows, hints);
+    if (together !== null) return together;
+  }
+  return hints.with({
+    areElsewhere: rows.some(({ dataDir }) => dataDir !== null),
+    // Where a copy answers beside the original, the id alone does not say whose data is meant.
+    directoryOf: (id) => {
+      const [one, another] = reports.filter((report) => report.id === id);
+      return another === undefined ? (one?.dataDir ?? null) : null;
+    },
+  });
 }
 
 /** The nodes of `up --local` were started together and are started together again. They are known
@@ -134,46 +125,37 @@ export function localHints(status: ClusterStatus, hints: Hints): Hints {
 export function togetherHints(
   cluster: string,
   founders: readonly NodeId[],
-  nodes: readonly Pick<StatusRow, "id" | "dataDir">[],
+  nodes: readonly Pick<StatusRow, "dataDir">[],
   hints: Hints,
 ): Hints | null {
   const together = founders.length > 0 && founders.every((id, at) => id === at + 1);
   if (cluster !== LOCAL_CLUSTER || !together) return null;
-  const [localDirectory = null] = nodes.flatMap(({ id, dataDir }) => parentOf(id, dataDir));
-  return hints.forLocal(founders.length).withPlaces({ localDirectory });
+  // Their directories lie side by side.
+  const [known = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
+  const directoryOf = (id: NodeId): string | null => known?.replace(/\d+$/, String(id)) ?? null;
+  return hints.forLocal(founders.length).with({ directoryOf });
 }
 
-/** The directory that `--local` keeps the nodes DIR/1, DIR/2, ... in. */
-function parentOf(id: NodeId, dataDir: string | null): readonly string[] {
-  const match = /^(.+)[/\\](\d+)$/.exec(dataDir ?? "");
-  return match !== null && match[2] === String(id) ? [match[1] ?? ""] : [];
-}
-
-function verdictLine(status: ClusterStatus, paint: Paint): string {
+function verdictLine(status: ClusterStatus): string {
   const verdict = verdictOf(status);
   const cluster = `cluster ${status.cluster} (${status.auth})`;
+  if (verdict === "not founded") return `${styleText("yellow", "not founded:")} ${cluster}`;
   const joining = status.rows.filter(({ member }) => member === "joining").length;
   const wanted = status.voters + (verdict === "degraded" ? joining : 0);
   const voters = `${status.reachableVoters} of ${wanted} voters`;
+  if (verdict === "no leader") {
+    const majority = majorityOf(status.voters);
+    const why =
+      status.reachableVoters < majority ? `${majority} are needed` : "an election is under way";
+    const rest =
+      status.lost.length > 0
+        ? `the old data of ${nodesText(status.lost)} is missing`
+        : NOTHING_LOST;
+    const head = status.leader === null ? "no leader:" : "no quorum:";
+    return `${styleText("red", head)} ${cluster}, ${voters}, ${why}; ${rest}`;
+  }
+  const colour = verdict === "healthy" ? "green" : "yellow";
   const since = status.leaderSinceMs === null ? "" : ` for ${roughSpanText(status.leaderSinceMs)}`;
   const lose = `can lose ${status.canLose <= 0 ? "none" : status.canLose}`;
-  switch (verdict) {
-    case "healthy":
-      return `${paint("green", "healthy:")} ${cluster}, ${voters}, leader ${status.leader}${since}, ${lose}`;
-    case "degraded":
-      return `${paint("yellow", "degraded:")} ${cluster}, ${voters}, leader ${status.leader}${since}, ${lose}`;
-    case "no leader": {
-      const majority = majorityOf(status.voters);
-      const why =
-        status.reachableVoters < majority ? `${majority} are needed` : "an election is under way";
-      const rest =
-        status.lost.length > 0
-          ? `the old data of ${nodesText(status.lost)} is missing`
-          : NOTHING_LOST;
-      const head = status.leader === null ? "no leader:" : "no quorum:";
-      return `${paint("red", head)} ${cluster}, ${voters}, ${why}; ${rest}`;
-    }
-    case "not founded":
-      return `${paint("yellow", "not founded:")} ${cluster}`;
-  }
+  return `${styleText(colour, `${verdict}:`)} ${cluster}, ${voters}, leader ${status.leader}${since}, ${lose}`;
 }

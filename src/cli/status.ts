@@ -33,13 +33,13 @@ export const statusCommand: RaftCommand = {
   ],
   exits: [3, 4, 6, 130],
   async run(args, context) {
-    const showJson = args["json"] === true;
-    const isWatch = args["watch"] === true;
+    const showJson = args.on("json");
+    const isWatch = args.on("watch");
     const show = async (session: ClientSession): Promise<ExitCode> => {
       if (isWatch) return watch(session, context, showJson);
       const status = await session.client.status();
       await context.terminal.out(`${statusText(status, session, context, showJson)}\n`);
-      return args["check"] === true ? checkExitCode(status) : 0;
+      return args.on("check") ? checkExitCode(status) : 0;
     };
     return withClient(args, context, show, { saysWait: !isWatch });
   },
@@ -49,14 +49,14 @@ export const statusCommand: RaftCommand = {
 export function statusText(
   status: ClusterStatus,
   { hints }: ClientSession,
-  { terminal, machine }: CommandContext,
+  { machine }: CommandContext,
   asJson = false,
 ): string {
   if (asJson) return JSON.stringify(statusJson(status));
   const near = status.healthy ? [] : nodesNear(machine);
   const suspended = suspendedHere(near, status.cluster);
   const columns = terminalColumns();
-  const text = renderStatus(status, hints, terminal.paintOut, columns, suspended);
+  const text = renderStatus(status, hints, columns, suspended);
   return brokenAtWords(text, columns);
 }
 

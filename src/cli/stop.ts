@@ -12,7 +12,7 @@ import { majorityOf } from "../raft/membership.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { hasEnded, nodesNear, nodesRunning, type NodeHere, signalNode } from "./local-nodes.ts";
-import { FLAGS, parseIdOr, SettingsReader } from "./settings.ts";
+import { FLAGS, parseIdOr } from "./settings.ts";
 import { factLines, NOTHING_LOST, votersThere } from "./status-table.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
@@ -21,7 +21,6 @@ const NEAR_MS = 2_000;
 
 export const stopCommand: RaftCommand = {
   name: "stop",
-  aliases: ["down"],
   summary: "stops a node: this machine's, the one with that id, or the leader; or all here",
   notes: [
     "A leader hands over first, so the log goes on without a pause. Nothing is lost either way.",
@@ -40,22 +39,21 @@ export const stopCommand: RaftCommand = {
   exits: [3, 4, 5, 8, 130],
   changes: true,
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const typed = reader.word(args._[0], parseIdOr("leader", "all"));
-    reader.check();
-    const kill = args["kill"] === true;
+    const typed = args.word(args.words[0], parseIdOr("leader", "all"));
+    const kill = args.on("kill");
+    const { machine, terminal, clock } = context;
+    const near = nodesNear(machine);
     const stop = async (session: ClientSession): Promise<ExitCode> => {
       const { cluster, hints, explain } = session;
-      const { machine, terminal } = context;
+      const all = typed === "all";
       const isHere =
-        typed === null ||
-        typed === "all" ||
-        nodesRunning(nodesNear(machine), cluster).some(({ id }) => id === typed);
-      const before = await statusBefore(session, isHere);
+        typed === null || all || nodesRunning(near, cluster).some(({ id }) => id === typed);
+      const answer = await statusBefore(session, isHere);
+      const before = answer instanceof RaftError ? null : answer;
       const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []);
       const here = nodesRunning(nodesNear(machine, told), cluster);
-      const all = typed === "all";
       const ids = typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
+      if (ids.length === 0 && answer instanceof RaftError && hidesNodes(answer)) throw answer;
       const stopped: NodeId[] = [];
       const failures: CommandError[] = [];
       for (const id of ids) {
@@ -67,34 +65,46 @@ export const stopCommand: RaftCommand = {
           failures.push(error);
         }
       }
-      const left = before === null ? null : leftWithout(before, stopped);
+      const left = leftWithout(before, stopped);
       const lines = failures.map(({ message }) => message);
       if (stopped.length > 0) lines.unshift(stoppedText(stopped, typed === "leader", kill));
       if (ids.length === 0) lines.push(`no node of cluster ${cluster} runs here`);
-      if (before !== null && left?.takesMajority === true)
-        lines.push(...majorityLines(before, stopped, hints, context.clock.wallMs()));
+      if (before !== null && left.takesMajority === true)
+        lines.push(...majorityLines(before, stopped, hints, clock.wallMs()));
       const [failure] = failures;
-      const result = stoppedResult(stopped, kill, left);
+      const [only = null] = stopped.length === 1 ? stopped : [];
+      const result = { id: only, ids: stopped, killed: kill, ...left };
       if (failure !== undefined) throw new CommandError(lines.join("\n"), failure.exitCode, result);
-      if (args["json"] === true) await terminal.out(`${JSON.stringify(result)}\n`);
+      if (args.on("json")) await terminal.out(`${JSON.stringify(result)}\n`);
       else for (const line of lines) terminal.say(line);
       return 0;
     };
     const wanted = typeof typed === "number" ? typed : null;
-    return withClient(args, context, stop, { wanted });
+    // Whoever names a node means the cluster that every other command would ask.
+    const isNamed = typed !== null && typed !== "all";
+    const running = near.flatMap(({ held, cluster }) => (held === null || isNamed ? [] : cluster));
+    return withClient(args, context, stop, { wanted, running });
   },
 };
 
-/** Null when nobody answers, and nodes of this machine are meant: their locks tell of them. */
+/** That nobody answers is no failure when nodes of this machine are meant: their locks tell of
+ *  them. */
 async function statusBefore(
   { client, timeoutMs }: ClientSession,
   isHere: boolean,
-): Promise<ClusterStatus | null> {
+): Promise<ClusterStatus | RaftError> {
   if (!isHere) return client.status();
   return client.status({ timeoutMs: Math.min(timeoutMs, NEAR_MS) }).catch((error: unknown) => {
-    if (error instanceof RaftError) return null;
+    if (error instanceof RaftError) return error;
     throw error;
   });
+}
+
+/** Nodes of this machine are heard that have another key: they may run where nobody looks. */
+function hidesNodes({ nobody }: RaftError): boolean {
+  return (nobody?.facts ?? []).some(
+    (fact) => fact.type === "other key" && nobody?.interfaces.includes(fact.host),
+  );
 }
 
 interface StopAround {
@@ -129,7 +139,7 @@ export async function stopNode(
 
 /** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or
  *  several. */
-export function idsMeant(
+function idsMeant(
   here: readonly NodeHere[],
   cluster: string,
   hints: Hints,
@@ -155,34 +165,36 @@ function stoppedText(ids: readonly NodeId[], led: boolean, kill: boolean): strin
   return `${nodesText(ids)}${led ? ", the leader," : ""} ${how}`;
 }
 
-/** What a cluster is left with when nodes of it stop. */
+/** What a cluster is left with when nodes of it stop, for programs; nulls: it was not founded, or
+ *  nobody knows. */
 export interface Left {
-  /** The voters that go on. */
-  readonly voters: readonly NodeId[];
-  /** So many voters add an entry or elect a leader. */
-  readonly needed: number;
+  /** Those that go on. */
+  readonly votersLeft: readonly NodeId[] | null;
+  /** So many add an entry or elect a leader. */
+  readonly votersNeeded: number | null;
   /** There was a leader with a majority, and now there are too few. */
-  readonly takesMajority: boolean;
+  readonly takesMajority: boolean | null;
 }
 
-/** Null before founding. A voter that cannot vote helps a leader that stays, and elects none. */
-export function leftWithout(before: ClusterStatus, ids: readonly NodeId[]): Left | null {
-  if (!before.founded) return null;
+/** A voter that cannot vote helps a leader that stays, and elects none. */
+export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
+  if (before === null || !before.founded)
+    return { votersLeft: null, votersNeeded: null, takesMajority: null };
   const there = votersThere(before);
   const rest = there.filter((row) => !ids.includes(row.id));
   const leaderStays = before.leader !== null && !ids.includes(before.leader);
-  const voters = rest.filter(({ mute }) => mute === null || leaderStays);
+  const left = rest.filter(({ mute }) => mute === null || leaderStays).map(({ id }) => id);
   const needed = majorityOf(before.voters);
   const hadMajority = before.leader !== null && there.length >= needed;
   return {
-    voters: voters.map((row) => row.id),
-    needed,
-    takesMajority: hadMajority && voters.length < needed,
+    votersLeft: left,
+    votersNeeded: needed,
+    takesMajority: hadMajority && left.length < needed,
   };
 }
 
 /** What that means, as `raft status` says it, and how it is undone. */
-export function majorityLines(
+function majorityLines(
   before: ClusterStatus,
   ids: readonly NodeId[],
   hints: Hints,
@@ -192,20 +204,4 @@ export function majorityLines(
   const gone = before.rows.filter(({ id, member }) => ids.includes(id) && member === "voter");
   const facts = gone.map((row): Fact => ({ type: "silent", peer: nameOf(row), ...silence }));
   return [`that takes the majority away: ${NOTHING_LOST}`, ...factLines(facts, before, hints)];
-}
-
-/** For programs; `left` null: not founded, or not known. */
-export function stoppedResult(
-  ids: readonly NodeId[],
-  killed: boolean,
-  left: Left | null,
-): Record<string, unknown> {
-  return {
-    id: ids.length === 1 ? ids[0] : null,
-    ids,
-    killed,
-    votersLeft: left?.voters ?? null,
-    votersNeeded: left?.needed ?? null,
-    takesMajority: left?.takesMajority ?? null,
-  };
 }

@@ -1,23 +1,20 @@
 /** Which cluster a command works on, with which key, asked for how: read from flags, environment
  *  and disk. */
 
+import { dirname } from "node:path";
 import { Hints } from "../explain/hints.ts";
 import { shellQuote } from "../explain/wording.ts";
-import { canChangeMode, readSmallFile, strangerAt } from "../storage/real-disk.ts";
+import { canChangeMode, isDirectory, readSmallFile, strangerAt } from "../storage/real-disk.ts";
 import { openKey, parseKeyFile } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import { nodesSeen } from "./local-nodes.ts";
 import { absolutePath, configurationDirectory, type Machine, pathRules } from "./places.ts";
-import { FLAGS, parseClusterName, parsePeers, type SettingsReader } from "./settings.ts";
+import { flagsOf, parseClusterName, type SettingsReader } from "./settings.ts";
 
 /** The flags of every command that needs a cluster. */
-export const TARGET_FLAGS = {
-  cluster: FLAGS.cluster,
-  "key-file": FLAGS["key-file"],
-  verbose: FLAGS.verbose,
-} as const;
+export const TARGET_FLAGS = flagsOf("cluster", "key-file", "verbose");
 
 export interface Target {
   readonly cluster: string;
@@ -28,37 +25,35 @@ export interface Target {
 /** The nodes that run here are a clue to the cluster. `instead`: the names that count in their
  *  place: for `up`, which starts a node, and for commands about every cluster. */
 export function readTarget(
-  reader: SettingsReader,
+  args: SettingsReader,
   context: CommandContext,
   instead?: readonly string[],
 ): Target {
-  const named = reader.read("cluster", parseClusterName, null);
-  reader.check();
+  const named = args.read("cluster", parseClusterName, null);
+  args.check();
   const { machine, executable } = context;
-  const found = findKey(reader.text("key-file"), machine);
+  const found = findKey(args.text("key-file"), machine);
   const fromKeyFile = found?.key.cluster ?? null;
   const cluster = named ?? fromKeyFile ?? onlyCluster(instead ?? clustersRunning(machine));
   const key = found === null ? openKey(cluster) : { ...found.key, cluster };
   // What nobody typed other commands find as this one did, the nodes of --local in the usual place.
   const isUsual = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
-  const isElsewhere = cluster === LOCAL_CLUSTER && reader.text("data-dir") !== null;
+  const isElsewhere = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
   const isFound = cluster === fromKeyFile || (named === null && isUsual && !isElsewhere);
-  const typed = found === null ? {} : { keyFile: shellQuote(found.path) };
-  const hints = new Hints(executable, isFound ? "" : ` --cluster ${cluster}`).withPlaces(typed);
-  return { cluster, key, hints };
+  const keyFile = found === null ? "raft.key" : shellQuote(found.path);
+  const flags = [
+    isFound ? "" : ` --cluster ${cluster}`,
+    args.typed("key-file") ? ` --key-file ${keyFile}` : "",
+  ];
+  return { cluster, key, hints: new Hints(executable, flags.join("")).with({ keyFile }) };
 }
 
 /** The cluster that was typed, or the key file's; null when nothing was said. For commands about
  *  data. */
-export function readNamedCluster(reader: SettingsReader, context: CommandContext): string | null {
-  const named = reader.read("cluster", parseClusterName, null);
-  reader.check();
-  return named ?? findKey(reader.text("key-file"), context.machine)?.key.cluster ?? null;
-}
-
-/** `--peers` or RAFT_PEERS. */
-export function readPeers(reader: SettingsReader): readonly string[] {
-  return reader.read("peers", parsePeers, []);
+export function readNamedCluster(args: SettingsReader, context: CommandContext): string | null {
+  const named = args.read("cluster", parseClusterName, null);
+  args.check();
+  return named ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -74,12 +69,12 @@ function clustersRunning(machine: Machine): readonly string[] {
 }
 
 /** What is meant where neither a flag nor a key file names a cluster: the only one of which nodes
- *  run here, else `raft`. Two: a UsageError with both names. */
+ *  are here, else `raft`. Two: a UsageError with both names. */
 export function onlyCluster(running: readonly string[]): string {
   const names = [...new Set(running)].toSorted();
   if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
   throw new UsageError(
-    `nodes of ${names.join(" and ")} run here; which one is meant?  ${names.map((name) => `--cluster ${name}`).join("  or  ")}`,
+    `nodes of ${names.join(" and ")} are here; which one is meant?  ${names.map((name) => `--cluster ${name}`).join("  or  ")}`,
     false,
   );
 }
@@ -116,6 +111,7 @@ export function findKey(typedPath: string | null, machine: Machine): FoundKey | 
     return { key, path };
   }
   for (const path of usualKeyPaths(machine)) {
+    if (!isDirectory(dirname(path))) continue;
     const stranger = strangerAt(path);
     if (stranger !== null) throw new CommandError(strangersText(path, stranger), 8);
     const key = readKeyFile(path, machine);
@@ -133,7 +129,7 @@ function strangersText(path: string, stranger: string): string {
 }
 
 function readKeyFile(path: string, machine: Machine): ClusterKey | null {
-  const file = readOrExplain(path);
+  const file = readNamedFile("the key file", path, KEY_FILE_BYTES_MAX);
   if (file === null) return null;
   const isOpen = machine.platform !== "win32" && (file.mode & OTHERS_MODE) !== 0;
   // On a USB stick every file is open to whoever may enter its folder, for good.
@@ -148,11 +144,17 @@ function readKeyFile(path: string, machine: Machine): ClusterKey | null {
   return parsed.key;
 }
 
-function readOrExplain(path: string): ReturnType<typeof readSmallFile> {
+/** A file that was named, or null when there is none. Throws a UsageError when it cannot be
+ *  read. */
+export function readNamedFile(
+  what: string,
+  path: string,
+  bytesMax: number,
+): ReturnType<typeof readSmallFile> {
   try {
-    return readSmallFile(path, KEY_FILE_BYTES_MAX);
+    return readSmallFile(path, bytesMax);
   } catch (thrown) {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);
-    throw new CommandError(`the key file cannot be read: ${reason}`, 2);
+    throw new UsageError(`${what} cannot be read: ${reason}`, false);
   }
 }

@@ -13,23 +13,13 @@
 
 import type { LogIndex } from "../base/types.ts";
 
-/** Parts of the period. */
-const ASK = 1 / 10;
-const TERMINATE = 1 / 2;
+/** Parts of the period. How long after a question the next one is asked: */
+export const ASK = 1 / 10;
+export const TERMINATE = 1 / 2;
 const KILL = 4 / 5;
 /** Timers stand still while a machine sleeps: one that looks again so soon after it has woken is
  *  not late by T/10. */
 const LOOK = 1 / 20;
-
-/** How long after a question the next one is asked. */
-export function askAgainMs(periodMs: number): number {
-  return periodMs * ASK;
-}
-
-/** An answer that takes longer says nothing of now. */
-export function answerMsMax(periodMs: number): number {
-  return periodMs * TERMINATE;
-}
 
 /** One run of a command. Times are those of a clock that also counts sleep. */
 export class Tenure {

@@ -1,16 +1,11 @@
-/** The two streams of a command: results on stdout, talk on stderr. Colours only where a person
- *  looks. */
+/** The two streams of a command: results on stdout, talk on stderr. */
 
 import { createConsola } from "consola/core";
+import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { Worker } from "node:worker_threads";
 import { brokenAtWords, cutText, dayOf } from "../explain/wording.ts";
 import { type Clock, systemClock } from "../transport/clock.ts";
-
-export type Colour = "bold" | "red" | "green" | "yellow" | "dim";
-
-/** Puts a colour on a text, or leaves it as it is. */
-export type Paint = (colour: Colour, text: string) => string;
 
 export interface Terminal {
   /** A result. Resolves when it has left this process, or never will: await it where much is
@@ -33,30 +28,6 @@ export interface Terminal {
   readonly inputIsTerminal: boolean;
   readonly outIsTerminal: boolean;
   readonly talkIsTerminal: boolean;
-  readonly paintOut: Paint;
-}
-
-const CODES: Readonly<Record<Colour, readonly [number, number]>> = {
-  bold: [1, 22],
-  dim: [2, 22],
-  red: [31, 39],
-  green: [32, 39],
-  yellow: [33, 39],
-};
-
-/** Never colours: files, pipes, tests. */
-export const plain: Paint = (_colour, text) => text;
-
-const ansi: Paint = (colour, text) =>
-  `\u001b[${CODES[colour][0]}m${text}\u001b[${CODES[colour][1]}m`;
-
-/** NO_COLOR counts when it is there and not empty (no-color.org). */
-export function choosePaint(
-  isTerminal: boolean,
-  environment: Readonly<Record<string, string | undefined>>,
-): Paint {
-  const refused = (environment["NO_COLOR"] ?? "") !== "" || environment["TERM"] === "dumb";
-  return isTerminal && !refused ? ansi : plain;
 }
 
 /** Why results did not arrive; `reason` null: nobody reads them any more (`raft log | head`). */
@@ -65,10 +36,7 @@ export interface ResultsLost {
 }
 
 /** The process's own streams. `onLost` is called once, when stdout takes nothing more. */
-export function openTerminal(
-  environment: Readonly<Record<string, string | undefined>>,
-  onLost: (lost: ResultsLost) => void,
-): Terminal {
+export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
   const { stdin, stdout, stderr } = process;
   let thread: OutputThread | null = null;
   const talk = createConsola({
@@ -106,14 +74,14 @@ export function openTerminal(
     },
     async ask(question) {
       stderr.write(question);
-      return firstLine(stdin);
+      const { value } = await createInterface({ input: stdin })[Symbol.asyncIterator]().next();
+      return value?.trim() ?? null;
     },
     input: stdin,
     endInput: () => void stdin.destroy(),
     inputIsTerminal: stdin.isTTY === true,
     outIsTerminal: stdout.isTTY === true,
     talkIsTerminal: stderr.isTTY === true,
-    paintOut: choosePaint(stdout.isTTY === true, environment),
   };
 }
 
@@ -169,15 +137,6 @@ export class Results {
     const isUnread = "code" in error && error.code === "EPIPE";
     this.#onLost({ reason: isUnread ? null : error.message.replace(/, write$/, "") });
   }
-}
-
-async function firstLine(input: AsyncIterable<Uint8Array>): Promise<string | null> {
-  let text = "";
-  for await (const chunk of input) {
-    text += new TextDecoder().decode(chunk);
-    if (text.includes("\n")) break;
-  }
-  return text === "" ? null : (text.split("\n")[0] ?? "").trim();
 }
 
 /** Resolves after `delayMs`, or at once when the signal is aborted. */

@@ -6,7 +6,7 @@ import { addressText, userAndHost } from "../base/hosts.ts";
 import { printable, shellQuote } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { reasonAt, unusableSentence } from "../explain/refusals.ts";
-import type { NodeEnd, NodeEventListener } from "../node/events.ts";
+import type { NodeEnd, NodeEvent, NodeEventListener } from "../node/events.ts";
 import { startNode } from "../node/start.ts";
 import { type NodeOptions, type RunningNode, StartError } from "../node/types.ts";
 import {
@@ -27,8 +27,8 @@ import { isUsualDirectory, type Machine, pathRules, placeWithoutSudo } from "./p
 import { parseNodeId } from "./settings.ts";
 import { DETACHED_VARIABLE } from "./signals.ts";
 import { pause, sayByDay } from "./terminal.ts";
-import { createStartReport, eventLine, runLocal, whenParentEnds } from "./up-local.ts";
-import { type NodeSettings, readUpSettings, UP_FLAGS, type UpSettings } from "./up-settings.ts";
+import { runLocal } from "./up-local.ts";
+import { readUpSettings, UP_FLAGS, type UpSettings } from "./up-settings.ts";
 
 export const upCommand: RaftCommand = {
   name: "up",
@@ -48,7 +48,7 @@ export const upCommand: RaftCommand = {
     ["up --id 1", "node 1; type --id 2 and --id 3 on other machines, or in other terminals"],
     ["up --local 3", "three nodes in this terminal, to try it; again: those that are missing"],
     ["up --id 1 -d", "in the background"],
-    ["up --id 1 --unit", "the same as a service of systemd: raft help running"],
+    ["up --id 1 --unit", "the same as a service of systemd: `raft help running`"],
     [
       "up --id 2 --peers 10.0.0.7",
       "where multicast is blocked: name one of the others, on both sides",
@@ -60,21 +60,21 @@ export const upCommand: RaftCommand = {
   endsItself: true,
   async run(args, context) {
     const settings = readUpSettings(args, context);
-    if (!settings.isChild) refuseSudo(settings, context);
-    if (settings.type === "node" && !settings.isChild) sayOtherData(settings, context);
-    if (settings.type === "node" && args["unit"] === true) return printUnit(settings, context);
-    if (settings.detach) return detach(settings, context);
+    refuseSudo(settings, context);
+    if (settings.hints.local === null) sayOtherData(settings, context);
+    if (args.on("unit")) return printUnit(settings, context);
+    if (args.on("detach")) return detach(settings, context);
     context.terminal.neverBlock();
-    if (settings.type === "local") return runLocal(settings, context);
-    return runNode(settings.node, settings, context);
+    return settings.isParent ? runLocal(settings, context) : runNode(settings, context);
   },
 };
 
 /** Under sudo, a node whose data the user has would begin anew beside it, in root's home: a second
  *  cluster of that name. Throws a CommandError (exit 8). */
-function refuseSudo({ nodes, cluster }: UpSettings, context: CommandContext): void {
+function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
   const { machine } = context;
-  for (const { id, dataDir } of nodes) {
+  for (const { id, dataDir, key } of nodes) {
+    const { cluster } = key;
     const theirs = placeWithoutSudo(machine, cluster, id);
     const isNew = isUsualDirectory(machine, dataDir, cluster, id) && identityOf(dataDir) === null;
     if (theirs === null || !isNew || identityOf(theirs.directory) === null) continue;
@@ -88,29 +88,29 @@ function refuseSudo({ nodes, cluster }: UpSettings, context: CommandContext): vo
 
 /** A node that begins empty in the usual place, while its data lies where the person works, was
  *  probably meant to go on with that. */
-function sayOtherData({ node, hints }: NodeSettings, { terminal, machine }: CommandContext): void {
-  const { id, key, dataDir, dataDirTyped } = node;
+function sayOtherData({ nodes, hints }: UpSettings, { terminal, machine }: CommandContext): void {
+  const [{ id, key, dataDir, dataDirTyped }] = nodes;
   if (dataDirTyped !== null || identityOf(dataDir) !== null) return;
   const other = nodesNear(machine).find(
     (near) => near.id === id && near.cluster === key.cluster && near.directory !== dataDir,
   );
   if (other === undefined) return;
-  const typed = shellQuote(other.directory, machine.platform);
-  const start = hints.up(id, ` --data-dir ${typed}`);
   terminal.say(
-    `${typed} holds data of node ${id} of cluster ${key.cluster}, and this start makes a new, empty one. Was that one meant? Ctrl-C, then ${start}`,
+    `${other.directory} holds data of node ${id} of cluster ${key.cluster}, and this start makes a new, empty one. Was that one meant? Ctrl-C, then ${hints.up(other)}`,
   );
 }
 
 async function printUnit(
-  { node, cluster }: NodeSettings,
+  { nodes }: UpSettings,
   { terminal, machine, selfCommand, typed }: CommandContext,
 ): Promise<ExitCode> {
+  const [{ id, key }] = nodes;
+  const { cluster } = key;
   const command = [...selfCommand, ...typed.filter((word) => word !== "--unit")];
   const user = userAndHost(userAtHost()).user || String(process.getuid?.() ?? "");
-  const unit = renderSystemdUnit({ id: node.id, cluster, user, command, machine });
+  const unit = renderSystemdUnit({ id, cluster, user, command, machine });
   await terminal.out(`${unit}\n`);
-  const name = `raft-${cluster}-${node.id}`;
+  const name = `raft-${cluster}-${id}`;
   terminal.say(
     `to install it, send that to  sudo tee /etc/systemd/system/${name}.service  and type  sudo systemctl enable --now ${name}`,
   );
@@ -119,39 +119,39 @@ async function printUnit(
 
 /** Starts the node, tells what happens to it, and ends when it has ended. */
 async function runNode(
-  options: Omit<NodeOptions, "onEvent">,
-  settings: UpSettings,
+  { nodes, hints, http, isChild }: UpSettings,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { terminal, signal } = context;
+  const { terminal, signal, clock } = context;
+  const [options] = nodes;
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
-  const ending = isDetached ? settings.hints.command(`stop ${options.id}`) : undefined;
-  const narrate = createNarrator(options.id, options.key.cluster, settings.hints, ending);
-  const say = sayByDay(terminal, context.clock);
-  const reportStart = createStartReport(context);
+  const ending = isDetached ? hints.command(`stop ${options.id}`) : undefined;
+  const narrate = createNarrator(options.id, options.key.cluster, hints, ending);
+  // Days are said by whoever has the terminal.
+  const say = isChild ? (line: string) => terminal.say(line) : sayByDay(terminal, clock);
+  let isReported = !isDetached;
   const onEvent: NodeEventListener = (event, wallMs) => {
-    if (settings.isChild) {
-      void terminal.out(eventLine(event, wallMs));
-      return;
-    }
     const text = narrate(event, wallMs);
     if (text === null) return;
     say(text);
-    reportStart(event);
+    if (isReported || BEGINNING.includes(event.type)) return;
+    isReported = true;
+    void terminal.out(`${event.type}\n`);
   };
-  const gateway = settings.http === null ? null : await import("./http.ts");
+  const gateway = http === null ? null : await import("./http.ts");
   const node = await startOrExplain({ ...options, onEvent }, context);
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });
-  if (settings.isChild) whenParentEnds(stop);
-  if (settings.http !== null) {
+  // However the parent ends, the pipe to this process ends then.
+  if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
+  if (http !== null) {
     const { key, peers, listen, loopbackOnly, multicastPort } = options;
     const own = addressText({ host: listen ?? "127.0.0.1", port: node.address.port });
     const client = { key, peers: [own, ...peers], loopbackOnly, multicastPort };
-    const told = (text: string): void => onEvent({ type: "note", text }, context.clock.wallMs());
+    const told = (text: string): void => onEvent({ type: "note", text }, clock.wallMs());
     const { ended } = node;
-    void gateway?.answerBeside(settings.http, node, client, context, { ended, say: told });
+    void gateway?.answerBeside(http, node, client, context, { ended, say: told });
   }
   return exitCodeOf(await node.ended);
 }
@@ -186,7 +186,12 @@ function exitCodeOf(end: NodeEnd): ExitCode {
 
 // ---------------------------------------------------------------------------------------------
 // `raft up -d`: the same command in the background, its log beside the data, its process id
-// printed.
+// printed. A line on its stdout says that a node takes part.
+
+/** What a node says before it is a member that knows the leader, or waits for others. */
+const BEGINNING: readonly NodeEvent["type"][] = [
+  ...(["opened", "note", "trace", "met", "founded", "leads"] as const),
+];
 
 /** A node that has begun to wait hears within this time that its id is in use. */
 const CLASH_MS = 500;
@@ -200,18 +205,18 @@ const LAST_WORDS_BYTES = 4_096;
 async function detach(settings: UpSettings, context: CommandContext): Promise<ExitCode> {
   const { terminal, machine } = context;
   const { dirname, join } = pathRules(machine);
-  const id = settings.type === "node" ? settings.node.id : 1;
-  const directory = settings.type === "node" ? settings.node.dataDir : settings.directoryOf(1);
-  const log = join(dirname(directory), settings.type === "node" ? `${id}.log` : "local.log");
+  const { nodes, hints, isParent } = settings;
+  const [{ id, key, dataDir: directory }] = nodes;
+  const log = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
   // A start that is bound to be refused leaves the running node's log alone.
-  if (settings.type === "node") {
-    const { key, id: nodeId, dataDirTyped: typed } = settings.node;
-    const wanted = { cluster: key.cluster, id: nodeId, typed };
-    const here = nodeSeenIn(directory, wanted) ?? { ...wanted, directory, held: heldBy(directory) };
-    if (here.held !== null) throw takenError(here, context.executable, wanted);
-  } else {
-    const allRun = settings.nodes.every(({ dataDir }) => heldBy(dataDir) !== null);
+  if (isParent) {
+    const allRun = nodes.every(({ dataDir }) => heldBy(dataDir) !== null);
     if (allRun) return runLocal(settings, context);
+  } else {
+    const wanted = { cluster: key.cluster, id };
+    const held = heldBy(directory);
+    const here = nodeSeenIn(directory, wanted) ?? { ...wanted, directory, dataDir: null, held };
+    if (here.held !== null) throw takenError(here, context.executable, wanted);
   }
   const { file, before } = openLog(log, directory, context);
   const [command = "", ...first] = context.selfCommand;
@@ -245,7 +250,7 @@ async function detach(settings: UpSettings, context: CommandContext): Promise<Ex
   for (const line of words) terminal.say(line);
   await terminal.out(`${child.pid}\n`);
   terminal.say(
-    `runs in the background, process ${child.pid}; log in ${shellQuote(log, machine.platform)}; ${settings.hints.command(settings.type === "node" ? `stop ${id}` : "status")}`,
+    `runs in the background, process ${child.pid}; log in ${shellQuote(log, machine.platform)}; ${hints.command(isParent ? "status" : `stop ${id}`)}`,
   );
   return 0;
 }

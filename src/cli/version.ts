@@ -20,10 +20,9 @@ export const versionCommand: RaftCommand = {
   async run(args, { terminal, version, machine: { platform } }) {
     const commit = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
     const { arch } = process;
-    const text =
-      args["json"] === true
-        ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
-        : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
+    const text = args.on("json")
+      ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
+      : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
     await terminal.out(`${text}\n`);
     return 0;
   },

@@ -6,13 +6,12 @@ import type { NodeId } from "../base/types.ts";
 import { clusterFlag } from "../explain/hints.ts";
 import { heirOf } from "../node/formation-record.ts";
 import { wipeDirectory } from "../storage/identity.ts";
-import type { Inspection } from "../storage/inspect.ts";
 import { checkAccess } from "../storage/real-disk.ts";
-import { askPerson, type CommandContext, type RaftCommand, saysYes } from "./command.ts";
+import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import {
   dataOf,
-  lockHere,
+  lockOn,
   nodeSeenIn,
   nodesHere,
   nodesRunning,
@@ -20,8 +19,8 @@ import {
   type NodeHere,
 } from "./local-nodes.ts";
 import { absolutePath } from "./places.ts";
-import { FLAGS, parseIdOr, SettingsReader } from "./settings.ts";
-import { DEFAULT_CLUSTER, readNamedCluster, TARGET_FLAGS } from "./target.ts";
+import { FLAGS, parseIdOr } from "./settings.ts";
+import { DEFAULT_CLUSTER, onlyCluster, readNamedCluster, TARGET_FLAGS } from "./target.ts";
 import { dayAndTime, entriesText } from "../explain/wording.ts";
 
 export const wipeCommand: RaftCommand = {
@@ -39,11 +38,9 @@ export const wipeCommand: RaftCommand = {
   ],
   exits: [4, 7, 8, 130],
   async run(args, context) {
-    const reader = new SettingsReader(args, context.machine.environment);
-    const typed = reader.word(args._[0], parseIdOr("all"));
-    reader.check();
-    const cluster = readNamedCluster(reader, context);
-    const dataDir = reader.text("data-dir");
+    const typed = args.word(args.words[0], parseIdOr("all"));
+    const cluster = readNamedCluster(args, context);
+    const dataDir = args.text("data-dir");
     const nodes =
       dataDir === null
         ? chooseNodes(nodesHere(context.machine), cluster, typed, context.executable)
@@ -55,10 +52,7 @@ export const wipeCommand: RaftCommand = {
       const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
       throw new CommandError(`${nodesText(ids)} already run here. Stop them: ${stop}`, 8);
     }
-    if (args["yes"] !== true && !(await isConfirmed(nodes, context))) {
-      context.terminal.say("nothing was deleted");
-      return 4;
-    }
+    if (!args.on("yes") && !(await isConfirmed(nodes, context))) return 4;
     for (const node of nodes) wipe(node, context);
     return 0;
   },
@@ -91,50 +85,38 @@ export function chooseNodes(
   const matching = here.filter(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
   );
-  const [only] = matching;
-  const clusters = [...new Set(matching.map((node) => node.cluster))];
-  if (matching.length === 1 || (typed === "all" && clusters.length === 1)) return matching;
   const which = id === null ? "node" : `node ${id}`;
   const meant = cluster === null ? which : `${which} of cluster ${cluster}`;
-  if (only === undefined) {
+  if (matching.length === 0) {
     const others = here.map((node) => `${node.id} of ${node.cluster}`);
     const there = others.length === 0 ? "" : ` (there is ${listOf(others)})`;
     throw new CommandError(`no ${meant} has data on this machine${there}`, 2);
   }
-  const command = (word: NodeId | "all", of: string): string =>
-    `${executable} wipe ${word}${clusters.length > 1 ? ` --cluster ${of}` : clusterFlag(of)}`;
-  const commands = [
-    ...(typed === "all" ? [] : matching.map((node) => command(node.id, node.cluster))),
-    ...(id === null ? clusters.map((of) => command("all", of)) : []),
-  ];
+  const of = onlyCluster(matching.map((node) => node.cluster));
+  if (matching.length === 1 || typed === "all") return matching;
+  const words = [...matching.map((node) => node.id), "all"];
+  const commands = words.map((word) => `${executable} wipe ${word}${clusterFlag(of)}`);
   throw new UsageError(`which one?   ${commands.join("   ")}`, false);
 }
 
 async function isConfirmed(nodes: readonly NodeHere[], context: CommandContext): Promise<boolean> {
   for (const node of nodes)
-    for (const line of describeNode(node, dataOf(node.directory), context.executable))
-      context.terminal.say(line);
-  return saysYes(await askPerson("delete it all? y/N ", context));
+    for (const line of describeNode(node, context.executable)) context.terminal.say(line);
+  return agrees("delete it all?", "nothing was deleted", context);
 }
 
-/** What would be lost: entries, age and vote. */
-export function describeNode(
-  node: NodeHere,
-  data: Inspection | null,
-  executable: string,
-): readonly string[] {
+/** What would be lost. */
+function describeNode(node: NodeHere, executable: string): readonly string[] {
+  const data = dataOf(node.directory);
   const place = `data in ${node.directory}`;
   const who = `node ${node.id} of cluster ${node.cluster}`;
   if (data === null) return [`${who}: nothing readable`, place];
   const entries = data.entries === null ? "entries unreadable" : entriesText(data.entries);
-  const { identity, hardState } = data;
+  const { identity } = data;
   const foundedMs = identity?.foundedMs ?? null;
   const founded = foundedMs === null ? "not founded" : `founded ${dayAndTime(foundedMs)}`;
   const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
-  const votedFor = hardState?.votedFor ?? null;
-  const vote = votedFor === null ? "no vote" : `voted for node ${votedFor.id}`;
-  const term = hardState?.term ?? 0;
-  const lines = [`${who}: ${entries}, ${founded}${used}; term ${term}, ${vote}`, place];
+  const lines = [`${who}: ${entries}, ${founded}${used}`, place];
   // Whoever waits for what was founded on its log is no member there.
   if (identity?.member === true && heirOf(identity.children) === undefined) {
     const flag = clusterFlag(node.cluster);
@@ -145,13 +127,12 @@ export function describeNode(
   return lines;
 }
 
-function wipe(node: NodeHere, { terminal, executable, clock }: CommandContext): void {
-  const taken = lockHere(node.directory, clock);
-  if (!taken.ok) throw takenError({ ...node, held: taken }, executable);
+function wipe(node: NodeHere, { terminal, clock }: CommandContext): void {
+  const lock = lockOn(node.directory, clock);
   try {
     wipeDirectory(node.directory);
   } finally {
-    taken.lock.release();
+    lock.release();
   }
   terminal.say(
     `node ${node.id} of cluster ${node.cluster} is wiped: its next start is that of a new node`,

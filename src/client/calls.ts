@@ -6,21 +6,29 @@
  *       │ └──time to resend────┘                                                          │
  *       └──no route: nodes are asked who leads <──────────────────────────────────────────┘
  *
- *  Every copy bears its own request id, so that the ledger knows the fate of each; nodes tell of a
- *  new leader unasked, under number 0. Time, dice and the wire are given; answers are callbacks. */
+ *  Every copy bears its own request id, so that the fate of each is known; nodes tell of a new
+ *  leader unasked, under number 0. */
 
 import { type Address, sameAddress } from "../base/hosts.ts";
-import type { MonotonicMs, NodeId } from "../base/types.ts";
-import type { Clock, Dice } from "../transport/clock.ts";
+import { type Random, seededRandom } from "../base/random.ts";
+import type { MonotonicMs } from "../base/types.ts";
+import { readU32 } from "../storage/bytes.ts";
+import type { Clock } from "../transport/clock.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import { UNASKED_BYTES } from "../transport/intake.ts";
-import { decodeResponse, encodeRequest } from "../transport/requests.ts";
-import type { NodeReport, Request, Response } from "../transport/requests.ts";
-import type { Connection, Frame } from "../transport/types.ts";
+import {
+  decodeResponse,
+  encodeRequest,
+  type ReadRequest,
+  type Request,
+} from "../transport/requests.ts";
+import type { ClusterKey, Connection, Frame } from "../transport/types.ts";
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
-import type { Finder, NodeConnection } from "./finder.ts";
-import { Ledger, type Refusal, REFUSALS, type Verdict } from "./outcomes.ts";
-import type { ClientWire } from "./wire.ts";
+import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
+import { callFailure, type Circumstances } from "./failures.ts";
+import { Finder, isNode, type NodeConnection } from "./finder.ts";
+import { RaftError } from "./types.ts";
+import type { ClientWire, ClientWorld } from "./wire.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
 const LAST_COPY_MS = 50;
@@ -29,7 +37,7 @@ const MEET_LEADER_MS = 300;
 /** Unanswered copies to the leader before another node is asked to pass it on. */
 const UNANSWERED_MAX = 3;
 /** Nodes are asked who leads no more often than this. */
-const PROBE_EVERY_MS = 10;
+const ASK_EVERY_MS = 10;
 /** Nodes are asked what they know, for the sake of error messages, this often while there is no
  *  leader. */
 const ASK_STATUS_MS = 500;
@@ -52,106 +60,108 @@ interface Copy {
   readonly address: Address;
 }
 
-interface CallsOptions {
-  readonly clock: Clock;
-  readonly dice: Dice;
-  readonly wire: ClientWire;
-  readonly finder: () => Finder;
+export interface AskOptions {
+  /** A copy follows after this, ms, however often there was no answer: for whoever must know soon.
+   *  Without it copies become rarer. */
+  readonly everyMs?: number;
+  readonly signal?: AbortSignal;
 }
 
 export class Calls {
-  readonly #clock: Clock;
-  readonly #retryTimes: RetryTimes;
+  readonly clock: Clock;
+  readonly finder: Finder;
   readonly #wire: ClientWire;
-  readonly #finder: () => Finder;
+  readonly #retryTimes: RetryTimes;
   /** In the order of the calls: those of one session are redelivered in the order of their
    *  sequences. */
   readonly #calls = new Set<Call>();
   readonly #copies = new Map<number, Copy>();
-  /** Questions of our own: who leads, what do you know. */
-  readonly #probes = new Map<number, NodeConnection>();
-  /** The last report of each node, kept for error messages. */
-  readonly #reports = new Map<NodeId, NodeReport>();
   /** The leader that did not answer UNANSWERED_MAX copies. */
   #silent: { readonly to: NodeConnection; readonly sinceMs: MonotonicMs } | null = null;
   /** Who answered last what any node may: whoever reads on finds it where it was. */
   #served: NodeConnection | null = null;
   #nextId = 1;
-  #probedMs: MonotonicMs = -Infinity;
+  #askedMs: MonotonicMs = -Infinity;
   #askedStatusMs: MonotonicMs = -Infinity;
   #cancelKeepMet: () => void = nothing;
   /** One timer for all calls: at the first time that any of them waits for, or before it. */
   #wakeMs: MonotonicMs = Infinity;
   #cancelWake: () => void = nothing;
+  #closed = false;
 
-  constructor(options: CallsOptions) {
-    this.#clock = options.clock;
-    this.#retryTimes = new RetryTimes(jitter(options.dice));
-    this.#wire = options.wire;
-    this.#finder = options.finder;
+  constructor({ clock, dice }: ClientWorld, wire: ClientWire, key: ClusterKey) {
+    this.clock = clock;
+    // Each throw of the dice asks the system, so they give the seed only.
+    this.#retryTimes = new RetryTimes(seededRandom(readU32(dice(4), 0)));
+    this.#wire = wire;
+    this.finder = new Finder(wire, key, () => this.#routesChanged());
     this.#keepMet();
   }
 
-  /** What nodes said of themselves while this client looked for a leader. */
-  get reports(): readonly NodeReport[] {
-    return [...this.#reports.values()];
+  /** The answer to one request; rejects with a RaftError. */
+  ask<R extends Request>(
+    request: R,
+    target: Target,
+    deadlineMs: MonotonicMs,
+    { everyMs, signal }: AskOptions = {},
+  ): Promise<AnswerTo<R>> {
+    return new Promise((resolve, reject) => {
+      this.check();
+      signal?.throwIfAborted();
+      const startedMs = this.clock.monotonicMs();
+      const call: Question<R> = new Question(request, target, deadlineMs, (answer) => {
+        signal?.removeEventListener("abort", abort);
+        if (answer !== null) resolve(answer);
+        else reject(callFailure(call, this.around(startedMs)));
+      });
+      call.everyMs = everyMs ?? null;
+      const abort = (): void => {
+        this.cancel(call);
+        reject(signal?.reason instanceof Error ? signal.reason : new Error("aborted"));
+      };
+      signal?.addEventListener("abort", abort, { once: true });
+      this.start(call);
+    });
   }
 
-  start(options: CallOptions): Call {
-    const nowMs = this.#clock.monotonicMs();
-    const call: Call = {
-      options,
-      body: encodeRequest(options.request),
-      ledger: new Ledger(),
-      deadlineMs: options.deadlineMs,
-      unanswered: 0,
-      refusals: 0,
-      wayless: 0,
-      lastCopy: 0,
-      lastSentMs: nowMs,
-      travels: false,
-      lastRefusal: null,
-      followedTerm: 0,
-      resting: false,
-      done: false,
-      attemptMs: Infinity,
-    };
+  /** Throws when nothing may be asked: after the end, and where two clusters answer to the name. */
+  check(): void {
+    if (this.#closed) throw new RaftError("this client is closed", 4);
+    const conflict = this.finder.conflict();
+    if (conflict !== null) throw conflict;
+  }
+
+  /** By what a failure now is explained. */
+  around(startedMs: MonotonicMs): Circumstances {
+    const nowMs = this.clock.monotonicMs();
+    return { finder: this.finder, nowMs, waitedMs: nowMs - startedMs };
+  }
+
+  start(call: Call): void {
     this.#calls.add(call);
     this.#wakeBy(call.deadlineMs);
-    this.#attempt(call, nowMs);
-    return call;
+    this.#attempt(call);
   }
 
   /** Ends a call without a result. */
   cancel(call: Call): void {
     call.done = true;
-    for (const copy of call.ledger.open) this.#copies.delete(copy);
+    for (const copy of call.open) this.#copies.delete(copy);
     this.#calls.delete(call);
     // What no datagram holds was copied for its way, each time.
-    if (call.body.length > DATAGRAM_BYTES_MAX) freeMemory(call.body);
+    if (call.body !== null && call.body.length > DATAGRAM_BYTES_MAX) freeMemory(call.body);
   }
 
   /** Ends every call as if its time were over. */
   close(): void {
+    this.#closed = true;
     this.#cancelKeepMet();
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.clock.monotonicMs();
     for (const call of this.#calls) {
       this.cancel(call);
-      call.options.onResult(this.expire(call), nowMs);
+      call.ended(null, nowMs);
     }
     this.#cancelWake();
-  }
-
-  /** What is known of the call's copies now. */
-  expire(call: Call): CallResult {
-    const { ledger, lastRefusal } = call;
-    return {
-      type: "timeout",
-      verdict: ledger.verdict,
-      lastRefusal,
-      lastTo: ledger.lastTo,
-      copies: ledger.copies,
-    };
   }
 
   setDeadline(call: Call, deadlineMs: MonotonicMs): void {
@@ -164,113 +174,108 @@ export class Calls {
     if (call.resting && !call.done) this.#attempt(call);
   }
 
-  /** A node was met or another leader is believed: whoever waits for that goes on, in order. */
-  routesChanged(): void {
-    const { leader } = this.#finder();
+  /** A node was met, another leader is believed, or a session can begin: whoever waits for that
+   *  goes on, in order. */
+  #routesChanged(): void {
+    const { leader } = this.finder;
     let silent = false;
     for (const call of this.#calls) {
-      const { lastTo } = call.ledger;
-      const moved =
-        call.options.target === "leader" && leader !== null && leader.term > call.followedTerm;
+      const moved = call.target === "leader" && leader !== null && leader.term > call.followedTerm;
       const isNew = moved || this.#isElsewhere(call);
       // The silence of the one before says nothing about this one.
       if (isNew) call.unanswered = 0;
-      if (isNew || lastTo === null) this.#attempt(call);
+      if (isNew || call.lastTo === null) this.#attempt(call);
       silent ||= call.unanswered > 1;
     }
     // Whoever was met just now may know who leads instead.
-    if (silent) this.#probe(this.#clock.monotonicMs());
+    if (silent) this.#askAround();
   }
 
   /** The node that the last copy went to is another process now, or at another address. */
   #isElsewhere(call: Call): boolean {
     const copy = this.#copies.get(call.lastCopy);
-    const met = copy && this.#finder().connection(copy.to.remote.identity.id);
+    const met = copy && this.finder.connection(copy.to.remote.identity.id);
     return copy !== undefined && met !== undefined && !wentTo(copy, met);
   }
 
   /** A response, from whichever node. */
   takeFrame(from: Connection, frame: Frame, nowMs: MonotonicMs): void {
-    if (from.remote.kind !== "node") return;
+    if (!isNode(from)) return;
     if (frame.type === "bye")
       return this.#handleBye(from.remote.identity.bootId, frame.reason, nowMs);
     if (frame.type !== "response") return;
-    const response = ownResponse(decodeResponse(frame.body));
+    const response = decodeResponse(frame.body);
     if (typeof response === "string") return;
-    this.#learn(response, nowMs);
+    this.finder.learn(from, response, nowMs);
     const copy = this.#copies.get(frame.requestId);
-    if (copy === undefined) return void this.#probes.delete(frame.requestId);
+    if (copy === undefined) return;
     const { call } = copy;
     call.unanswered = 0;
     if (response.type === "refused") {
       this.#copies.delete(frame.requestId);
       return this.#refused(copy, frame.requestId, response, nowMs);
     }
-    if (holdMsOf(call.options.request) === 0)
-      this.#retryTimes.measured(call.options.request, nowMs - copy.sentMs);
-    if (call.options.target === "any") this.#served = copy.to;
+    if (!call.isAnsweredBy(response)) return;
+    if (holdMsOf(call.request) === 0) this.#retryTimes.measured(call.request, nowMs - copy.sentMs);
+    if (call.target === "any") this.#served = copy.to;
     this.cancel(call);
-    call.options.onResult({ type: "answered", response, from: copy.to }, nowMs);
+    call.ended(response.type === "records" ? ownPage(response) : response, nowMs);
   }
 
   /** A process that was told to stop is gone, and its answer may be lost. */
-  #handleBye(bootId: string, reason: string, nowMs: MonotonicMs): void {
+  #handleBye(bootId: string, text: string, nowMs: MonotonicMs): void {
     for (const call of this.#calls) {
-      const { request, target } = call.options;
-      const from = typeof target === "number" ? this.#finder().connection(target) : undefined;
-      if (request.type !== "stop" || request.bootId !== bootId || from === undefined) continue;
+      if (call.request.type !== "stop" || call.request.bootId !== bootId) continue;
       this.cancel(call);
-      const response = { type: "done", text: reason, configuration: null } as const;
-      call.options.onResult({ type: "answered", response, from }, nowMs);
+      call.ended({ type: "done", text, configuration: null }, nowMs);
     }
   }
 
-  #refused(copy: Copy, id: number, refusal: Refusal, nowMs: MonotonicMs): void {
-    const { call, to } = copy;
-    const { request } = call.options;
-    call.ledger.refused(id, refusal, "ifLast" in request ? request.ifLast : null);
-    call.lastRefusal = refusal;
+  #refused({ call, to }: Copy, id: number, refusal: Refusal, nowMs: MonotonicMs): void {
+    const { finder } = this;
+    const from = to.remote.identity.id;
+    call.refused(id, refusal);
     const next = REFUSALS[refusal.code];
-    if (next === "elsewhere") this.#finder().deniesLeading(to.remote.identity.id, nowMs);
+    if (next === "elsewhere") finder.deniesLeading(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
-    if (refusal.code === "disk full") this.#probe(nowMs);
-    this.#finder().heardLeader(refusal.leader, nowMs);
+    if (refusal.code === "disk full") this.#askAround(nowMs);
+    finder.heardLeader(refusal.leader, nowMs);
     if (call.done) return;
-    const { verdict } = call.ledger;
-    if (next === "stop" || call.options.stopIf?.(refusal, verdict) === true) {
+    if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
       this.cancel(call);
-      call.options.onResult({ type: "refused", refusal, verdict, from: to }, nowMs);
+      call.endedBy = refusal;
+      call.lastTo = from;
+      call.ended(null, nowMs);
       return;
     }
     // A refusal of an older copy says nothing about the one that is under way.
     if (id !== call.lastCopy) return;
-    const leader = this.#finder().leader;
-    if (leader !== null && leader.term > call.followedTerm && leader.id !== to.remote.identity.id) {
+    const { leader } = finder;
+    if (leader !== null && leader.term > call.followedTerm && leader.id !== from)
       return this.#attempt(call, nowMs);
-    }
     this.#rest(call, nowMs, this.#retryTimes.restMs(call.refusals++));
   }
 
   /** Sends a copy if there is a way, else asks for one. */
-  #attempt(call: Call, nowMs: MonotonicMs = this.#clock.monotonicMs()): void {
+  #attempt(call: Call, nowMs: MonotonicMs = this.clock.monotonicMs()): void {
     if (call.done) return;
+    const { finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
-    const isOne = this.#finder().conflict() === null;
-    const route = isOne ? this.#route(call, nowMs) : null;
-    if (route === null) {
-      this.#finder().look(nowMs);
-      this.#probe(nowMs);
+    const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
+    if (route !== null) call.body ??= call.encode(finder.birth);
+    if (route === null || call.body === null) {
+      finder.look(nowMs);
+      this.#askAround(nowMs);
       const attempt = Math.min(call.wayless++, WAYLESS_MAX);
       return this.#rest(call, nowMs, this.#retryTimes.restMs(attempt));
     }
     // A last copy that cannot be answered in time would only turn "safe to send again" into
     // "unknown".
-    const { ledger, options, body } = call;
     const answerMs = Math.min(
       LAST_COPY_MS,
-      this.#retryTimes.answerMs(call.options.request) ?? LAST_COPY_MS,
+      this.#retryTimes.answerMs(call.request) ?? LAST_COPY_MS,
     );
-    if (ledger.copies > 0 && ledger.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
+    if (call.lastTo !== null && call.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
       return this.#rest(call, nowMs, answerMs);
     const { to, hops } = route;
     if (this.#stillTravels(call, to, nowMs))
@@ -278,23 +283,26 @@ export class Calls {
     const heldUntilMs = this.#heldUntilMs(call, to);
     if (nowMs < heldUntilMs) return this.#arm(call, heldUntilMs);
     const requestId = this.#nextId++;
-    call.followedTerm = Math.max(call.followedTerm, this.#finder().leader?.term ?? 0);
-    ledger.sent(requestId, to.remote.identity.id);
-    call.lastCopy = requestId;
-    call.lastSentMs = nowMs;
+    call.followedTerm = Math.max(call.followedTerm, finder.leader?.term ?? 0);
+    call.sent(requestId, to.remote.identity.id);
     call.unanswered++;
     call.wayless = 0;
     this.#copies.set(requestId, { call, sentMs: nowMs, to, address: to.remote.address });
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
-    call.travels = body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
-    if (call.unanswered > 1) this.#suspect(to, nowMs);
-    const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(options.request));
+    call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
+    if (call.unanswered > 1) {
+      // It may have been started anew, and may lead no more.
+      finder.greet(to.remote.address);
+      finder.look(nowMs);
+      this.#askAround(nowMs);
+    }
+    const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to) + arrivedMs);
   }
 
   /** A long poll that has arrived may be held there. */
-  #heldUntilMs({ options, lastCopy }: Call, to: NodeConnection): MonotonicMs {
-    const holdMs = holdMsOf(options.request);
+  #heldUntilMs({ request, lastCopy }: Call, to: NodeConnection): MonotonicMs {
+    const holdMs = holdMsOf(request);
     const copy = this.#copies.get(lastCopy);
     if (holdMs === 0 || copy === undefined || !wentTo(copy, to)) return -Infinity;
     if (to.lastHeardMs <= copy.sentMs) return -Infinity;
@@ -310,17 +318,16 @@ export class Calls {
     return isOpen && (call.travels || before);
   }
 
-  #resendMs({ options, body, unanswered }: Call, { rttMs }: NodeConnection): number {
-    const { request, everyMs } = options;
-    return everyMs ?? this.#retryTimes.resendMs(request, body.length, unanswered, rttMs);
+  #resendMs({ request, body, everyMs, unanswered }: Call, { rttMs }: NodeConnection): number {
+    return everyMs ?? this.#retryTimes.resendMs(request, body?.length ?? 0, unanswered, rttMs);
   }
 
   #route(
     call: Call,
     nowMs: MonotonicMs,
   ): { readonly to: NodeConnection; readonly hops: number } | null {
-    const finder = this.#finder();
-    const { target } = call.options;
+    const { finder } = this;
+    const { target } = call;
     if (typeof target === "number") {
       const to = finder.connection(target);
       return to === undefined ? null : { to, hops: 0 };
@@ -358,72 +365,53 @@ export class Calls {
     return to !== undefined && to === this.#silent?.to && to.lastHeardMs < this.#silent.sinceMs;
   }
 
-  /** A node that does not answer may have been started anew, and may lead no more. */
-  #suspect(to: NodeConnection, nowMs: MonotonicMs): void {
-    this.#finder().greet(to.remote.address);
-    this.#finder().look(nowMs);
-    this.#probe(nowMs);
-  }
-
   /** A client talks to the leader, and the others would forget it: then none of them could tell it
    *  of the next one. */
   #keepMet(): void {
-    this.#cancelKeepMet = this.#clock.after(KEEP_MET_MS, () => {
-      this.#probe(this.#clock.monotonicMs());
+    this.#cancelKeepMet = this.clock.after(KEEP_MET_MS, () => {
+      this.#askAround();
       this.#keepMet();
     });
   }
 
-  /** Asks every met node who leads, and now and then what it knows. */
-  #probe(nowMs: MonotonicMs): void {
-    if (nowMs - this.#probedMs < PROBE_EVERY_MS) return;
-    this.#probedMs = nowMs;
-    const askStatus = nowMs - this.#askedStatusMs >= ASK_STATUS_MS;
-    if (askStatus) this.#askedStatusMs = nowMs;
-    for (const node of this.#finder().nodes()) {
-      this.#ask(node, { type: "leader" });
-      if (askStatus) this.#ask(node, { type: "status", of: null });
+  /** Asks every met node who leads, and now and then what it knows. The finder learns it. */
+  #askAround(nowMs: MonotonicMs = this.clock.monotonicMs()): void {
+    const nodes = this.finder.nodes();
+    if (nodes.length === 0 || nowMs - this.#askedMs < ASK_EVERY_MS) return;
+    this.#askedMs = nowMs;
+    const questions: Request[] = [{ type: "leader" }];
+    if (nowMs - this.#askedStatusMs >= ASK_STATUS_MS) {
+      this.#askedStatusMs = nowMs;
+      questions.push({ type: "status", of: null });
     }
-  }
-
-  #ask(to: NodeConnection, request: Request): void {
-    const requestId = this.#nextId++;
-    this.#probes.set(requestId, to);
-    // Unanswered questions are forgotten, oldest first.
-    if (this.#probes.size > 256) this.#probes.delete(this.#probes.keys().next().value ?? 0);
-    this.#wire.send(to, { type: "request", requestId, hops: 0, body: encodeRequest(request) });
-  }
-
-  #learn(response: Response, nowMs: MonotonicMs): void {
-    const finder = this.#finder();
-    if ("commitIndex" in response) finder.heardCommitIndex(response.commitIndex);
-    if (response.type === "leader") finder.heardLeader(response.leader, nowMs);
-    if (response.type === "status") this.#reports.set(response.report.id, response.report);
+    for (const body of questions.map(encodeRequest))
+      for (const to of nodes)
+        this.#wire.send(to, { type: "request", requestId: this.#nextId++, hops: 0, body });
   }
 
   /** Waits after a refusal or for a way. */
   #rest(call: Call, nowMs: MonotonicMs, delayMs: number): void {
-    this.#arm(call, nowMs + Math.min(delayMs, call.options.everyMs ?? Infinity));
+    this.#arm(call, nowMs + Math.min(delayMs, call.everyMs ?? Infinity));
     call.resting = true;
   }
 
   #arm(call: Call, attemptMs: MonotonicMs): void {
     call.resting = false;
     call.attemptMs = attemptMs;
-    this.#wakeBy(call.attemptMs);
+    this.#wakeBy(attemptMs);
   }
 
   #wakeBy(ms: MonotonicMs): void {
     if (ms >= this.#wakeMs) return;
     this.#cancelWake();
     this.#wakeMs = ms;
-    const delayMs = Math.max(0, ms - this.#clock.monotonicMs());
-    this.#cancelWake = this.#clock.after(delayMs, () => this.#wake());
+    const delayMs = Math.max(0, ms - this.clock.monotonicMs());
+    this.#cancelWake = this.clock.after(delayMs, () => this.#wake());
   }
 
   #wake(): void {
     // A timer may come a fraction early, and stands for its time all the same.
-    const nowMs = Math.max(this.#wakeMs, this.#clock.monotonicMs());
+    const nowMs = Math.max(this.#wakeMs, this.clock.monotonicMs());
     this.#wakeMs = Infinity;
     let nextMs = Infinity;
     for (const call of this.#calls) {
@@ -435,19 +423,37 @@ export class Calls {
   }
 
   #late(call: Call, nowMs: MonotonicMs): void {
-    const deadlineMs = call.options.onResult(this.expire(call), nowMs);
+    const deadlineMs = call.ended(null, nowMs);
     if (call.done) return;
     if (typeof deadlineMs === "number") this.setDeadline(call, deadlineMs);
     else this.cancel(call);
   }
 }
 
+/** One whose answer a promise waits for. */
+class Question<R extends Request> extends Call<R> {
+  readonly #ended: (answer: AnswerTo<R> | null) => void;
+
+  constructor(
+    request: R,
+    target: Target,
+    deadlineMs: MonotonicMs,
+    ended: (answer: AnswerTo<R> | null) => void,
+  ) {
+    super(request, target, deadlineMs);
+    this.#ended = ended;
+  }
+
+  ended(answer: AnswerTo<R> | null): void {
+    this.#ended(answer);
+  }
+}
+
 /** Whoever asked for records looks at them later; a frame's bytes are lent for the call. */
-function ownResponse(response: Response | string): Response | string {
-  if (typeof response === "string" || response.type !== "records") return response;
-  const bytes = takeWireMemory(response.bytes.length);
-  bytes.set(response.bytes);
-  return { ...response, bytes };
+function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
+  const bytes = takeWireMemory(page.bytes.length);
+  bytes.set(page.bytes);
+  return { ...page, bytes };
 }
 
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */
@@ -463,85 +469,6 @@ function holdMsOf(request: Request): number {
   return request.type === "read" ? request.waitMs : 0;
 }
 
-/** Numbers in [0, 1) for jitter (xorshift). The dice, each throw of which asks the system, give the
- *  seed only. */
-function jitter(dice: Dice): () => number {
-  let state = dice(4).reduce((value, byte) => value * 256 + byte, 0) | 1;
-  return () => {
-    state ^= state << 13;
-    state ^= state >>> 17;
-    state ^= state << 5;
-    return (state >>> 0) / 2 ** 32;
-  };
-}
-
-// ---------------------------------------------------------------------------------------------
-// One request under way: what its caller asked for and gets, and what is known of its copies.
-
-export type Target = "leader" | "any" | NodeId;
-export type Answer = Exclude<Response, { type: "refused" }>;
-
-export type CallResult =
-  | { readonly type: "answered"; readonly response: Answer; readonly from: NodeConnection }
-  | {
-      readonly type: "refused";
-      readonly refusal: Refusal;
-      readonly verdict: Verdict;
-      readonly from: NodeConnection;
-    }
-  /** lastRefusal: why it was not done so far, if any copy was refused. */
-  | {
-      readonly type: "timeout";
-      readonly verdict: Verdict;
-      readonly lastRefusal: Refusal | null;
-      readonly lastTo: NodeId | null;
-      readonly copies: number;
-    };
-
-export interface AskOptions {
-  /** A copy follows after this, ms, however often there was no answer: for whoever must know soon.
-   *  Without it copies become rarer. */
-  readonly everyMs?: number;
-  readonly signal?: AbortSignal;
-}
-
-export interface CallOptions extends Pick<AskOptions, "everyMs"> {
-  readonly request: Request;
-  readonly target: Target;
-  /** Infinity: until it is cancelled. */
-  readonly deadlineMs: MonotonicMs;
-  /** Asked after each refusal that could be waited out: true ends the call with it. `this` is the
-   *  options. */
-  stopIf?(refusal: Refusal, verdict: Verdict): boolean;
-  /** Called once; after a "timeout" a returned deadline lets the call go on with the same ledger.
-   *  `this` is the options. */
-  onResult(result: CallResult, nowMs: MonotonicMs): MonotonicMs | void;
-}
-
-export interface Call {
-  readonly options: CallOptions;
-  readonly body: Uint8Array;
-  readonly ledger: Ledger;
-  deadlineMs: MonotonicMs;
-  /** Since the last answer of any kind. */
-  unanswered: number;
-  refusals: number;
-  /** Attempts in a row without a way to the target. */
-  wayless: number;
-  lastCopy: number;
-  lastSentMs: MonotonicMs;
-  /** The last copy was on its way when it was last looked at, and has to wait for its turn. */
-  travels: boolean;
-  lastRefusal: Refusal | null;
-  /** The highest term whose leader was tried: a redirect within it is followed only after a
-   *  rest. */
-  followedTerm: number;
-  resting: boolean;
-  done: boolean;
-  /** When its next copy is due. */
-  attemptMs: MonotonicMs;
-}
-
 // ---------------------------------------------------------------------------------------------
 // When a copy is sent again: adapts to measured answers, doubles, with jitter.
 
@@ -553,13 +480,13 @@ const FIRST_RESEND_MS = 100;
 const BYTES_PER_MS = 2_000;
 
 class RetryTimes {
-  readonly #fraction: () => number;
+  readonly #fraction: Random;
   /** An append is answered when it is committed, anything else sooner. */
   readonly #append = new RoundTrip();
   readonly #other = new RoundTrip();
 
   /** `fraction` draws from [0, 1). */
-  constructor(fraction: () => number) {
+  constructor(fraction: Random) {
     this.#fraction = fraction;
   }
 
@@ -581,7 +508,9 @@ class RetryTimes {
   /** After a copy: when to send the next if nothing comes back. `unanswered` counts that copy
    *  too. */
   resendMs(request: Request, bodyBytes: number, unanswered: number, rttMs: number | null): number {
-    const measuredMs = this.answerMs(request) ?? Math.max(FIRST_RESEND_MS, 3 * (rttMs ?? 0));
+    // A long poll has the time to arrive besides.
+    const firstMs = holdMsOf(request) > 0 ? 2 * RETRY_FLOOR_MS : FIRST_RESEND_MS;
+    const measuredMs = this.answerMs(request) ?? Math.max(firstMs, 3 * (rttMs ?? 0));
     const doubled = measuredMs * 2 ** Math.min(unanswered - 1, 5) * (1 + 0.5 * this.#fraction());
     return Math.min(RETRY_CEILING_MS, Math.max(RETRY_FLOOR_MS, doubled)) + bodyBytes / BYTES_PER_MS;
   }

@@ -7,12 +7,10 @@ import { commandVoice, type Fact, sentenceOf, silenceText } from "../explain/fac
 import { networkFacts } from "../explain/findings.ts";
 import { waitedText } from "../explain/wording.ts";
 import { majorityOf } from "../raft/membership.ts";
-import type { NodeReport, Request } from "../transport/requests.ts";
-import type { ClusterKey } from "../transport/types.ts";
-import type { CallResult, Target } from "./calls.ts";
+import type { Request } from "../transport/requests.ts";
+import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { type Finder, heardClusters } from "./finder.ts";
 import { sinceText } from "./names.ts";
-import { type Refusal, REFUSALS, type Verdict } from "./outcomes.ts";
 import { diskFacts, mergeStatus, nameOf } from "./status.ts";
 import { type ClusterStatus, RaftError } from "./types.ts";
 
@@ -20,22 +18,23 @@ const LATELY_MS = 1_000;
 /** The network is asked once a second: who waits less has hardly asked, and was hasty. */
 export const HASTY_MS = 950;
 const SAFE = "Safe to send again.";
+const FORGOTTEN =
+  "not added now: the cluster has forgotten this request id since. If it was sent before, look in the log before sending it anew";
+const ADDED_BEFORE = "already added: look in the log for its index, which is no longer known";
 const SAFE_NAMED = "Safe to repeat under the same id: an earlier call may have added it.";
 
 export interface Circumstances {
-  readonly key: ClusterKey;
   readonly finder: Finder;
-  /** What nodes said while a leader was looked for. */
-  readonly reports: readonly NodeReport[];
   readonly waitedMs: number;
   readonly nowMs: MonotonicMs;
 }
 
 /** Exit code 3, with what was tried and heard in it. */
 export function nobodyAnswers(
-  { key, finder, waitedMs }: Circumstances,
+  { finder, waitedMs }: Circumstances,
   name: string | null = null,
 ): RaftError {
+  const { key } = finder;
   const report = finder.report();
   const nobody = {
     cluster: key.cluster,
@@ -45,10 +44,8 @@ export function nobodyAnswers(
     heard: heardClusters(report.heard, key),
     facts: networkFacts(report, key),
   };
-  return new RaftError(`nobody answers for cluster ${key.cluster}`, 3, {
-    nobody,
-    ...named(name),
-  });
+  const details = { nobody, requestId: name };
+  return new RaftError(`nobody answers for cluster ${key.cluster}`, 3, details);
 }
 
 /** Exit code 4: an entry that certainly was not added by this call. `name`: under which its caller
@@ -59,84 +56,41 @@ export function notAdded(
   details: Reason["details"] = {},
 ): RaftError {
   const advice = name === null ? SAFE : SAFE_NAMED;
-  return new RaftError(`${notAddedBy(name)}: ${why}.`, 4, { advice, ...named(name), ...details });
+  return new RaftError(`${notAddedBy(name)}: ${why}.`, 4, { advice, requestId: name, ...details });
 }
 
 function notAddedBy(name: string | null): string {
   return name === null ? "not added" : "not added by this call";
 }
 
-/** Of entries. */
-interface EntryIds {
-  /** Under which their caller sent them; null: it gave none. */
-  readonly name: string | null;
-  /** Under which they can be repeated. */
-  readonly requestId: string | null;
-}
-
-/** Why entries were not acknowledged. `result` null: no copy was ever sent. */
+/** Why entries were not acknowledged. `call` null: none was made for them yet. `name`: under which
+ *  their caller sent them, `requestId`: under which they can be repeated. */
 export function sendFailure(
-  result: CallResult | null,
-  { name, requestId }: EntryIds,
+  call: Call | null,
+  name: string | null,
+  requestId: string | null,
   around: Circumstances,
 ): RaftError {
-  const conflict = around.finder.conflict();
-  if (result === null || result.type === "timeout") {
-    if ((result?.verdict ?? "safe") === "unknown") {
-      return unknown("the entry", result?.lastTo ?? null, requestId, around.waitedMs);
-    }
-    if (conflict !== null) return conflict;
-    if (answering(around).length === 0) return nobodyAnswers(around, name);
-    const refusal = result?.lastRefusal ?? null;
-    const { why, details } = reasonOf(refusal, around);
-    return notAdded(why, name, details);
-  }
-  if (result.type === "answered")
-    return new RaftError("not understood: the node answered something else", 5, named(requestId));
-  return refusedSend(
-    result.refusal,
-    result.verdict,
-    { name, requestId },
-    around,
-    result.from.remote.identity.id,
-  );
+  const refusal = call?.endedBy ?? null;
+  if (refusal?.code === "forgotten")
+    return new RaftError(refusal.number === null ? FORGOTTEN : ADDED_BEFORE, 8);
+  if (call?.verdict === "unknown")
+    return unknown("the entry", call.lastTo, requestId, around.waitedMs);
+  if (refusal !== null) return refusedSend(refusal, name);
+  const silence = noAnswer(around, name);
+  if (silence !== null) return silence;
+  const { why, details } = reasonOf(call?.lastRefusal ?? null, around);
+  return notAdded(why, name, details);
 }
 
-function refusedSend(
-  refusal: Refusal,
-  verdict: Verdict,
-  { name, requestId }: EntryIds,
-  around: Circumstances,
-  from: NodeId,
-): RaftError {
-  switch (refusal.code) {
-    case "forgotten":
-      if (refusal.number !== null)
-        return new RaftError(
-          "already added: look in the log for its index, which is no longer known",
-          8,
-        );
-      return new RaftError(
-        "not added now: the cluster has forgotten this request id since. If it was sent before, look in the log before sending it anew",
-        8,
-      );
-    case "if last": {
-      if (verdict === "unknown") return unknown("the entry", from, requestId, around.waitedMs);
-      const lastIndex = refusal.number ?? 0;
-      return new RaftError(`not added: the last entry is ${lastIndex}`, 8, { lastIndex });
-    }
-    case "lock lost": {
-      const why = sinceText(refusal.text, refusal.number);
-      return new RaftError(`not added: ${why}`, 8, { isLockLost: true });
-    }
-    default:
-      if (verdict === "unknown") return unknown("the entry", from, requestId, around.waitedMs);
-      return new RaftError(
-        `${notAddedBy(name)}: ${refusal.text === "" ? refusal.code : refusal.text}`,
-        8,
-        named(name),
-      );
+function refusedSend({ code, text, number }: Refusal, name: string | null): RaftError {
+  if (code === "if last") {
+    const lastIndex = number ?? 0;
+    return new RaftError(`not added: the last entry is ${lastIndex}`, 8, { lastIndex });
   }
+  if (code === "lock lost")
+    return new RaftError(`not added: ${sinceText(text, number)}`, 8, { isLockLost: true });
+  return new RaftError(`${notAddedBy(name)}: ${text || code}`, 8, { requestId: name });
 }
 
 /** A node refused what was asked of it; `refusal` says why. */
@@ -149,32 +103,39 @@ export class RefusedError extends RaftError {
 }
 
 /** Why a request that is not an append failed. */
-export function callFailure(
-  result: CallResult,
-  request: Request,
-  target: Target,
-  around: Circumstances,
-): RaftError {
-  if (result.type === "answered")
-    return new RaftError("not understood: the node answered something else", 4);
-  if (result.type === "refused") {
-    const { refusal, from } = result;
-    if (refusal.code === "trimmed" && request.type === "read")
+export function callFailure(call: Call, around: Circumstances): RaftError {
+  const { request, target, endedBy: refusal, lastTo } = call;
+  if (refusal !== null) {
+    const { code, text } = refusal;
+    if (code === "trimmed" && request.type === "read")
       return letGo(request.from, refusal.number ?? 1, around);
-    return refusedCall(refusal, from.remote.identity.id);
+    const detail = text || code;
+    const isPassing = code === "outdated" || code === "configuration changed";
+    if (isPassing) return new RefusedError(refusal, `not done: ${detail}`, 4);
+    return new RefusedError(refusal, `refused by node ${lastTo}: ${detail}`, 8);
   }
-  if (changes(request) && result.verdict === "unknown")
-    return unknown("the request", result.lastTo, null, around.waitedMs);
-  const conflict = around.finder.conflict();
-  if (conflict !== null) return conflict;
-  if (answering(around).length === 0) return nobodyAnswers(around);
-  if (result.lastRefusal?.code === "damaged") return new RaftError(result.lastRefusal.text, 7);
-  if (typeof target === "number" && result.lastRefusal === null) {
+  if (call.verdict === "unknown" && changes(request))
+    return unknown("the request", lastTo, null, around.waitedMs);
+  return notDone(call.lastRefusal, target, around);
+}
+
+/** Why nothing came of a request in time, `refusal` being the last one. */
+export function notDone(refusal: Refusal | null, target: Target, around: Circumstances): RaftError {
+  const silence = noAnswer(around);
+  if (silence !== null) return silence;
+  if (refusal?.code === "damaged") return new RaftError(refusal.text, 7);
+  if (typeof target === "number" && refusal === null) {
     const exitCode = membersWithout(target, around) === null ? 4 : 8;
     return new RaftError(`not done: ${whySilent(target, around)}`, exitCode);
   }
-  const { why, details } = reasonOf(result.lastRefusal, around);
+  const { why, details } = reasonOf(refusal, around);
   return new RaftError(`not done: ${why}`, 4, details);
+}
+
+/** Null: somebody answers, and one cluster only. */
+function noAnswer(around: Circumstances, name: string | null = null): RaftError | null {
+  const conflict = around.finder.conflict();
+  return conflict ?? (answering(around).length === 0 ? nobodyAnswers(around, name) : null);
 }
 
 /** Whether somebody has to know what became of it. */
@@ -185,16 +146,16 @@ function changes(request: Request): boolean {
 }
 
 /** Exit code 8: a reader never skips what is gone. */
-function letGo(from: LogIndex, first: LogIndex, { key }: Circumstances): RaftError {
+function letGo(from: LogIndex, first: LogIndex, { finder }: Circumstances): RaftError {
   const fact = { type: "let go", from, first } as const;
-  return new RaftError(sentenceOf(fact, commandVoice(key.cluster)), 8, { fact });
+  return new RaftError(sentenceOf(fact, commandVoice(finder.key.cluster)), 8, { fact });
 }
 
 /** For whom a call waits; null: whoever it needs is heard. `id`: the node that it is about, null:
  *  the leader. */
 export function whomItMisses(id: NodeId | null, around: Circumstances): string | null {
   const heard = answering(around);
-  if (heard.length === 0) return `nobody answers yet for cluster ${around.key.cluster}`;
+  if (heard.length === 0) return `nobody answers yet for cluster ${around.finder.key.cluster}`;
   const wanted = id ?? around.finder.leader?.id ?? null;
   if (wanted !== null && heard.includes(wanted)) return null;
   return id === null ? reasonOf(null, around).why : whySilent(id, around);
@@ -222,20 +183,10 @@ function membersWithout(id: NodeId, around: Circumstances): readonly NodeId[] | 
 
 /** The cluster as the nodes that answer have shown it while the call waited. */
 function statusOf(around: Circumstances): ClusterStatus {
-  const heard = answering(around);
-  const said = around.reports.filter(({ id }) => heard.includes(id));
-  return mergeStatus(
-    said.map((report) => ({ report, rttMs: null, heartbeatMs: null })),
-    around.key,
-  );
-}
-
-function refusedCall(refusal: Refusal, from: NodeId): RaftError {
-  const { code, text } = refusal;
-  const detail = text === "" ? code : text;
-  const passing = code === "outdated" || code === "configuration changed";
-  if (passing) return new RefusedError(refusal, `not done: ${detail}`, 4);
-  return new RefusedError(refusal, `refused by node ${from}: ${detail}`, 8);
+  const { finder } = around;
+  const ids = answering(around);
+  const heard = finder.heardSince(-Infinity).filter(({ report }) => ids.includes(report.id));
+  return mergeStatus(heard, finder.key);
 }
 
 function unknown(
@@ -249,11 +200,7 @@ function unknown(
     waitedMs < HASTY_MS
       ? `has not answered within ${Math.max(1, Math.round(waitedMs))} ms`
       : `fell silent (${(waitedMs / 1_000).toFixed(1)} s)`;
-  return new RaftError(`unknown: ${who} took ${what} and ${silence}`, 5, named(requestId));
-}
-
-function named(requestId: string | null): { requestId?: string } {
-  return requestId === null ? {} : { requestId };
+  return new RaftError(`unknown: ${who} took ${what} and ${silence}`, 5, { requestId });
 }
 
 /** Nodes that were heard while the call waited, or shortly before; sorted. */
@@ -271,7 +218,8 @@ interface Reason {
 }
 
 function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
-  const { key, finder } = around;
+  const { finder } = around;
+  const { cluster } = finder.key;
   if (refusal?.code === "disk full") return fullReason(around);
   if (refusal !== null && saysWhy(refusal))
     return { why: refusal.text || `the leader says ${refusal.code}`, details: {} };
@@ -293,14 +241,14 @@ function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
         : "there is no leader",
     );
   if (!status.founded)
-    return answers(`cluster ${key.cluster} is not founded yet`, { leaderless: status });
+    return answers(`cluster ${cluster} is not founded yet`, { leaderless: status });
   const ids = status.rows
     .filter(({ id, member }) => member === "voter" && !heard.includes(id))
     .map(({ id }) => id);
   const { voters } = status;
   const fact = { type: "no majority", ids, needed: majorityOf(voters), voters } as const;
   return answers(
-    sentenceOf(fact, commandVoice(key.cluster)),
+    sentenceOf(fact, commandVoice(cluster)),
     isDenied && status.leader === null ? { leaderless: status } : {},
   );
 }
@@ -313,5 +261,5 @@ function saysWhy({ code }: Refusal): boolean {
 function fullReason(around: Circumstances): Reason {
   const [fact] = diskFacts(statusOf(around));
   if (fact?.type !== "disk full") return { why: "too many disks are full", details: {} };
-  return { why: sentenceOf(fact, commandVoice(around.key.cluster)), details: { fact } };
+  return { why: sentenceOf(fact, commandVoice(around.finder.key.cluster)), details: { fact } };
 }

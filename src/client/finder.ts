@@ -17,8 +17,9 @@ import { commandVoice, sentenceOf } from "../explain/facts.ts";
 import type { PeerName } from "../explain/wording.ts";
 import { newerOf } from "../storage/child.ts";
 import { hasKeyTag } from "../transport/key.ts";
-import type { LeaderHint } from "../transport/requests.ts";
+import type { LeaderHint, Response } from "../transport/requests.ts";
 import type { ClusterKey, Connection } from "../transport/types.ts";
+import type { Heard } from "./status.ts";
 import { type HeardCluster, RaftError } from "./types.ts";
 import type { ClientWire } from "./wire.ts";
 
@@ -32,8 +33,8 @@ export type NodeConnection = Connection & {
 };
 
 export class Finder {
+  readonly key: ClusterKey;
   readonly #wire: ClientWire;
-  readonly #key: ClusterKey;
   readonly #onChange: () => void;
   readonly #addresses: Address[] = [];
   #queriedMs: MonotonicMs = -Infinity;
@@ -42,17 +43,22 @@ export class Finder {
   #leaderSinceMs: MonotonicMs = 0;
   #denied: { readonly id: NodeId; readonly term: number; readonly untilMs: MonotonicMs } | null =
     null;
-  #commitIndex: LogIndex | null = null;
+  /** The highest commitIndex heard from any node of the cluster. */
+  #commitIndex: LogIndex = 0;
+  /** Whoever was born then, or before, may be forgotten by now. */
+  #forgottenAt: LogIndex = 0;
+  /** What each node said of itself last. */
+  readonly #heard = new Map<NodeId, Heard & { readonly atMs: MonotonicMs }>();
   /** The cluster that all this was heard of. */
   #clusterId: ClusterId | null = null;
   /** Addresses of this machine. */
   #ownHosts: ReadonlySet<string> = new Set();
   #conflict: RaftError | null = null;
 
-  /** `onChange`: a node was met, or another leader is believed. */
+  /** `onChange`: a node was met, another leader is believed, or there is a `birth` now. */
   constructor(wire: ClientWire, key: ClusterKey, onChange: () => void) {
     this.#wire = wire;
-    this.#key = key;
+    this.key = key;
     this.#onChange = onChange;
   }
 
@@ -64,9 +70,21 @@ export class Finder {
     return this.#leaderSinceMs;
   }
 
-  /** The highest commitIndex heard from any node of the cluster. */
-  get commitIndex(): LogIndex | null {
-    return this.#commitIndex;
+  /** Since when a session is that begins now: an index that is committed. Null: none is known that
+   *  is late enough. */
+  get birth(): LogIndex | null {
+    // 0 is said by who knows nothing yet; the log's first entry is nobody's.
+    return this.#commitIndex > this.#forgottenAt ? this.#commitIndex : null;
+  }
+
+  /** The cluster has forgotten a session that was born then. */
+  forgot(bornAt: LogIndex): void {
+    this.#forgottenAt = Math.max(this.#forgottenAt, bornAt);
+  }
+
+  /** What nodes said of themselves since then, each its last words. */
+  heardSince(ms: MonotonicMs): readonly (Heard & { readonly atMs: MonotonicMs })[] {
+    return [...this.#heard.values()].filter(({ atMs }) => atMs >= ms);
   }
 
   /** Met nodes: this machine's first, then the nearest. */
@@ -117,7 +135,25 @@ export class Finder {
 
   /** A beacon of our cluster's name: worth one question, for anybody can make a beacon. */
   hinted({ beacon, address }: Hint): void {
-    if (beacon.cluster === this.#key.cluster && !beacon.bye) this.#wire.greet(address, 1);
+    if (beacon.cluster === this.key.cluster && !beacon.bye) this.#wire.greet(address, 1);
+  }
+
+  /** What any answer says of the cluster. */
+  learn({ remote, rttMs }: NodeConnection, response: Response, nowMs: MonotonicMs): void {
+    if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
+      const couldBegin = this.birth !== null;
+      if (this.#conflict === null) this.#commitIndex = response.commitIndex;
+      if (!couldBegin && this.birth !== null) this.#onChange();
+    }
+    if (response.type === "leader") this.heardLeader(response.leader, nowMs);
+    if (response.type !== "status") return;
+    const { report } = response;
+    const isOwn = remote.identity.id === report.id;
+    const measured = {
+      rttMs: isOwn ? rttMs : null,
+      heartbeatMs: isOwn ? remote.hello.timings.heartbeatMs : null,
+    };
+    this.#heard.set(report.id, { report, atMs: nowMs, ...measured });
   }
 
   /** A node said who leads. Of two clusters under one name neither is believed. */
@@ -145,11 +181,6 @@ export class Finder {
     this.#leader = null;
   }
 
-  heardCommitIndex(index: LogIndex): void {
-    if (this.#conflict !== null) return;
-    this.#commitIndex = Math.max(this.#commitIndex ?? 0, index);
-  }
-
   /** What discovery tried and heard. */
   report(): DiscoveryReport {
     return this.#wire.report();
@@ -159,7 +190,7 @@ export class Finder {
   hearsAnother(): boolean {
     const met = this.nodes().map(({ remote }) => remote.hello.clusterId);
     return this.report().heard.some(({ beacon: { cluster, keyTag, clusterId } }) => {
-      const isOurs = cluster === this.#key.cluster && hasKeyTag(this.#key, keyTag);
+      const isOurs = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
       return isOurs && clusterId !== null && !met.includes(clusterId);
     });
   }
@@ -185,7 +216,7 @@ export class Finder {
     if (two === undefined) return this.#enter(one.remote.hello.clusterId);
     const newer = newerOf(one.remote.hello.founding, two.remote.hello.founding);
     const fact = { type: "two clusters", peers: [nameOf(one), nameOf(two)], newer } as const;
-    this.#conflict = new RaftError(sentenceOf(fact, commandVoice(this.#key.cluster)), 8, { fact });
+    this.#conflict = new RaftError(sentenceOf(fact, commandVoice(this.key.cluster)), 8, { fact });
   }
 
   /** One that was founded anew under the same name has terms and indexes of its own. */
@@ -193,7 +224,8 @@ export class Finder {
     if (this.#clusterId !== null && this.#clusterId !== clusterId) {
       this.#leader = null;
       this.#denied = null;
-      this.#commitIndex = null;
+      this.#commitIndex = 0;
+      this.#forgottenAt = 0;
     }
     this.#clusterId = clusterId;
   }
@@ -212,7 +244,7 @@ function nameOf({ remote: { hello, address } }: NodeConnection): PeerName {
   return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
 }
 
-function isNode(connection: Connection): connection is NodeConnection {
+export function isNode(connection: Connection): connection is NodeConnection {
   return connection.remote.kind === "node";
 }
 

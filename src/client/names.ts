@@ -1,10 +1,11 @@
-/** Locks, readers and jobs, as a program asks for them. What is claimed is judged by who has it,
- *  not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
+/** The part of a client that claims locks, readers and jobs. What is claimed is judged by who has
+ *  it, not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
 
 import {
   holderText,
   isHeldBy,
   isName,
+  NAME_RULE,
   type NameAsk,
   type NameChange,
   type NameKind,
@@ -12,10 +13,11 @@ import {
   shortUserHost,
 } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import { type Clock, hourAndMinute, sleep } from "../transport/clock.ts";
-import type { Request } from "../transport/requests.ts";
-import type { Answer, AskOptions, Target } from "./calls.ts";
-import { RaftError } from "./types.ts";
+import { hourAndMinute, sleep } from "../transport/clock.ts";
+import type { AskOptions, Calls } from "./calls.ts";
+import { RaftError, type TimeOptions } from "./types.ts";
+
+const CALL_TIMEOUT_MS = 2_000;
 
 /** Who changes the same name at the same moment is done by then. */
 const AGAIN_MS = 20;
@@ -24,7 +26,7 @@ const WAIT_MS = 1_000;
 /** Of the period: how long a question waits for its answer before a copy follows. */
 const COPIES = 100;
 
-export interface ClaimOptions {
+export interface ClaimOptions extends TimeOptions {
   /** 32 hex digits, random, the same in all claims of one process. */
   readonly process: string;
   /** "ana@lab-07" */
@@ -54,49 +56,38 @@ export interface HoldsOptions {
   readonly signal?: AbortSignal;
 }
 
-interface NamesHost {
-  readonly clock: Clock;
-  readonly ask: (
-    request: Request,
-    target: Target,
-    timeoutMs: number,
-    options?: AskOptions,
-  ) => Promise<Answer>;
-}
+export class LockClient {
+  protected readonly calls: Calls;
+  readonly #timeoutMs: number;
 
-type Told = Extract<Answer, { type: "names" }>;
-
-export class Names {
-  readonly #host: NamesHost;
-
-  constructor(host: NamesHost) {
-    this.#host = host;
+  constructor(calls: Calls, timeoutMs = CALL_TIMEOUT_MS) {
+    this.calls = calls;
+    this.#timeoutMs = timeoutMs;
   }
 
-  async claim(
-    name: string,
-    kind: NameKind,
-    { process, userHost, periodMs, position, waitFor, signal }: ClaimOptions,
-    timeoutMs: number,
-  ): Promise<Claimed> {
-    if (!isName(name))
-      throw new RaftError("a name has 1 to 64 bytes, none of them a control character", 8);
+  protected get nowMs(): MonotonicMs {
+    return this.calls.clock.monotonicMs();
+  }
+
+  /** When the time of a call is over that begins now. */
+  protected endMs({ timeoutMs }: TimeOptions = {}): MonotonicMs {
+    return this.nowMs + (timeoutMs ?? this.#timeoutMs);
+  }
+
+  /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
+   *  the claim may count or come to count: ask again until somebody has the name. */
+  async claim(name: string, kind: NameKind, options: ClaimOptions): Promise<Claimed> {
+    if (!isName(name)) throw new RaftError(NAME_RULE, 8);
+    const { process, periodMs, position = null, waitFor, signal } = options;
     const waitMs = waitFor === undefined ? 0 : WAIT_MS;
-    const endMs = this.#now() + waitMs + timeoutMs;
-    const holder = { process, userHost: shortUserHost(userHost) };
-    const claim = {
-      type: "claim",
-      name,
-      kind,
-      holder,
-      periodMs,
-      position: position ?? null,
-    } as const;
+    const endMs = this.endMs(options) + waitMs;
+    const holder = { process, userHost: shortUserHost(options.userHost) };
+    const claim = { type: "claim", name, kind, holder, periodMs, position } as const;
     const look = { type: "look", name, token: 0 } as const;
     let question: NameAsk =
       waitFor === undefined ? look : { type: "wait", name, token: waitFor, waitMs };
     for (; ; question = look) {
-      const seen = await this.#ask(question, endMs, signal);
+      const seen = await this.#ask(question, endMs, { signal });
       let [row] = seen.rows;
       checkKind(row, kind);
       if (row === undefined || row.holder === null)
@@ -104,51 +95,53 @@ export class Names {
       // Else somebody's claim or release is not decided yet.
       if (row !== undefined && row.holder !== null)
         return { isYours: row.holder.process === process && row.done === null, row };
-      await sleep(this.#host.clock, AGAIN_MS);
+      await sleep(this.calls.clock, AGAIN_MS);
     }
   }
 
+  /** Whether that token has the name, as a majority confirms it now. Who is told so may count on it
+   *  for less than the period from the moment before this call: ask every tenth of it, and end what
+   *  depends on it in time. False: certainly not. Throws when nobody says either in time. */
   async holds(name: string, token: LogIndex, options: HoldsOptions): Promise<boolean> {
-    const { periodMs, timeoutMs, signal } = options;
-    const ask = { type: "look", name, token } as const;
+    const { periodMs, signal } = options;
     const pace = { everyMs: periodMs / COPIES, signal };
-    const [row] = rowsIn(
-      await this.#host.ask({ type: "names", ask }, "leader", timeoutMs, pace),
-    ).rows;
-    return isHeldBy(row, token);
+    const { rows } = await this.#ask({ type: "look", name, token }, this.endMs(options), pace);
+    return isHeldBy(rows[0], token);
   }
 
-  /** Any answer says that the token has the name no more. */
-  async release(name: string, token: LogIndex, timeoutMs: number): Promise<void> {
-    await this.#ask({ type: "release", name, token, forgets: false }, this.#now() + timeoutMs);
+  /** Gives it back, at once for whoever waits. A position that is owed is written before: it counts
+   *  no more afterwards. */
+  async release(name: string, token: LogIndex): Promise<void> {
+    // Any answer says that the token has the name no more.
+    await this.#ask({ type: "release", name, token, forgets: false });
   }
 
-  setPosition(name: string, token: LogIndex, position: LogIndex, timeoutMs: number): Promise<void> {
+  /** Of a reader: the entries up to `position` are done. It never falls. */
+  setPosition(name: string, token: LogIndex, position: LogIndex): Promise<void> {
     const change = { type: "position", name, token, position } as const;
-    return this.#change(change, (row) => (row.position ?? 0) >= position, timeoutMs);
+    return this.#change(change, (row) => (row.position ?? 0) >= position);
   }
 
+  /** A job has ended: nobody runs it again while it is among the last 10,000. `exit`: 0 to 255. */
   done(
     name: string,
     token: LogIndex,
-    end: { readonly exit: number; readonly tookMs: number },
-    timeoutMs: number,
+    { exit, tookMs }: { readonly exit: number; readonly tookMs: number },
   ): Promise<void> {
-    const tookMs = Math.round(end.tookMs);
-    const change = { type: "done", name, token, exit: end.exit, tookMs } as const;
-    return this.#change(change, (row) => row.done !== null, timeoutMs);
+    const change = { type: "done", name, token, exit, tookMs: Math.round(tookMs) } as const;
+    return this.#change(change, (row) => row.done !== null);
   }
 
-  async list(kind: NameKind | undefined, timeoutMs: number): Promise<readonly NameRow[]> {
-    const { rows } = await this.#ask(
-      { type: "look", name: null, token: 0 },
-      this.#now() + timeoutMs,
-    );
+  /** Everything that is claimed, and readers that nobody runs. */
+  async names(kind?: NameKind): Promise<readonly NameRow[]> {
+    const { rows } = await this.#ask({ type: "look", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
 
-  async forget(name: string, kind: NameKind, timeoutMs: number): Promise<void> {
-    const endMs = this.#now() + timeoutMs;
+  /** Forgets a reader that nobody runs with its position, or a job that was begun and did not
+   *  end. */
+  async forget(name: string, kind: NameKind): Promise<void> {
+    const endMs = this.endMs();
     const [row] = (await this.#ask({ type: "look", name, token: 0 }, endMs)).rows;
     if (row === undefined) throw new RaftError(`nothing is called ${name}`, 8);
     checkKind(row, kind);
@@ -163,24 +156,17 @@ export class Names {
   async #change(
     change: Exclude<NameChange, { type: "claim" }>,
     isDone: (row: NameRow) => boolean,
-    timeoutMs: number,
   ): Promise<void> {
     const { name, token } = change;
-    for (const endMs = this.#now() + timeoutMs; ; await sleep(this.#host.clock, AGAIN_MS)) {
+    for (const endMs = this.endMs(); ; await sleep(this.calls.clock, AGAIN_MS)) {
       const [row] = (await this.#ask(change, endMs)).rows;
       if (row?.token === token && isDone(row)) return;
       if (!isHeldBy(row, token)) throw new RaftError(`not done: ${belongsText(name, row)}`, 8);
     }
   }
 
-  async #ask(ask: NameAsk, endMs: MonotonicMs, signal?: AbortSignal): Promise<Told> {
-    const leftMs = Math.max(1, endMs - this.#now());
-    const options = signal === undefined ? {} : { signal };
-    return rowsIn(await this.#host.ask({ type: "names", ask }, "leader", leftMs, options));
-  }
-
-  #now(): MonotonicMs {
-    return this.#host.clock.monotonicMs();
+  #ask(ask: NameAsk, endMs = this.endMs(), options?: AskOptions) {
+    return this.calls.ask({ type: "names", ask }, "leader", endMs, options);
   }
 }
 
@@ -196,9 +182,4 @@ function belongsText(name: string, row: NameRow | undefined): string {
 /** "vip belongs to ben@lab-08 since 14:07" */
 export function sinceText(text: string, sinceMs: WallMs | null): string {
   return sinceMs === null ? text : `${text} since ${hourAndMinute(sinceMs)}`;
-}
-
-function rowsIn(answer: Answer): Told {
-  if (answer.type === "names") return answer;
-  throw new RaftError("not understood: the leader answered something else", 5);
 }

@@ -1,32 +1,27 @@
-/** What is asked of a cluster and not of its log: who leads, what each node says of itself; and the
- *  orders of an operator: stop, transfer, members, keep. Each order is bound to what it was meant
- *  for (a boot id, a term, the index of the configuration or rule before it), so a repeated one
- *  never hits the next leader. */
+/** The part of a client that asks of a cluster and not of its log: who leads, what each node says
+ *  of itself; and gives the orders of an operator: stop, transfer, members, keep. Each order is
+ *  bound to what it was meant for (a boot id, a term, the index of the configuration or rule before
+ *  it), so a repeated one never hits the next leader. */
 
 import type { KeepRule, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
-import { type Clock, sleep } from "../transport/clock.ts";
-import type { KeepRequest, LeaderHint, NodeReport, Request } from "../transport/requests.ts";
-import type { ClusterKey } from "../transport/types.ts";
-import type { Answer, CallResult, Target } from "./calls.ts";
+import { commandVoice, sentenceOf } from "../explain/facts.ts";
+import { memberOf } from "../raft/membership.ts";
+import type { Configuration, MembershipChange } from "../raft/types.ts";
+import { sleep } from "../transport/clock.ts";
+import type { LeaderHint, NodeReport, RefusalCode } from "../transport/requests.ts";
+import type { Calls } from "./calls.ts";
+import { HASTY_MS, nobodyAnswers, notDone, RefusedError } from "./failures.ts";
+import { LockClient } from "./names.ts";
+import { isComplete, joiningFact, mergeStatus } from "./status.ts";
 import {
-  callFailure,
-  type Circumstances,
-  HASTY_MS,
-  nobodyAnswers,
-  RefusedError,
-} from "./failures.ts";
-import type { Finder } from "./finder.ts";
-import { type Heard, isComplete, joiningFact, mergeStatus } from "./status.ts";
-import {
+  type ClientOptions,
   type ClusterStatus,
   type JoinOptions,
   type KeptLog,
   type LeaderAnswer,
   RaftError,
+  type TimeOptions,
 } from "./types.ts";
-import { commandVoice, sentenceOf } from "../explain/facts.ts";
-import { memberOf } from "../raft/membership.ts";
-import type { Configuration, MembershipChange } from "../raft/types.ts";
 
 /** Nothing has come of a joining for so long: nobody looks on any more. */
 const STANDSTILL_MS = 60_000;
@@ -61,220 +56,176 @@ const LEADER_POLL_FIRST_MS = 5;
  *  why. */
 const LEADERLESS_ROUNDS = 4;
 
-interface OperatorOptions {
-  readonly clock: Clock;
-  readonly finder: Finder;
-  readonly key: ClusterKey;
-  readonly ask: (request: Request, target: Target, timeoutMs: number) => Promise<Answer>;
-  /** Throws when two clusters answer to the name. */
-  readonly throwConflict: () => void;
-  readonly around: (startedMs: MonotonicMs) => Circumstances;
-  /** "ana@lab-07": shown where a node is stopped. */
-  readonly userHost: string;
-}
-
-interface StopOrder {
+interface StopOptions extends TimeOptions {
   /** At once, as a crash would. */
-  readonly kill: boolean;
-  readonly timeoutMs: number;
-  /** It was meant as the leader: the node says so where it is stopped. */
-  readonly asLeader?: boolean;
+  readonly kill?: boolean;
 }
 
-export class Operator {
-  readonly #options: OperatorOptions;
+export class AdminClient extends LockClient {
+  /** Shown where a node is stopped. */
+  readonly #userHost: string;
 
-  constructor(options: OperatorOptions) {
-    this.#options = options;
+  constructor(calls: Calls, { timeoutMs, userHost = "a program" }: ClientOptions) {
+    super(calls, timeoutMs);
+    this.#userHost = userHost;
   }
 
   /** What all reachable nodes say. Rejects with exit code 3 if none does. */
-  async status(timeoutMs: number): Promise<ClusterStatus> {
-    const startedMs = this.#now();
-    const endMs = startedMs + timeoutMs;
-    const heard = new Map<NodeId, Heard>();
+  async status(options: TimeOptions = {}): Promise<ClusterStatus> {
+    const { clock, finder } = this.calls;
+    const startedMs = this.nowMs;
+    const endMs = this.endMs(options);
     const asked = new Set<string>();
-    let firstMs: MonotonicMs | null = null;
+    /** `of`: through the node `by`, which hears it; null: `by` itself. */
+    const ask = (question: string, by: NodeId, of: NodeId | null): void => {
+      if (asked.has(question)) return;
+      asked.add(question);
+      this.calls.ask({ type: "status", of }, by, endMs).then(
+        ({ report: { peers } }) => {
+          for (const { address } of peers) if (address !== null) finder.greet(address);
+        },
+        () => undefined,
+      );
+    };
     for (;;) {
-      this.#options.finder.look(this.#now());
-      for (const node of this.#options.finder.nodes()) {
-        const { id, bootId } = node.remote.identity;
-        if (asked.has(bootId)) continue;
-        asked.add(bootId);
-        this.#options.ask({ type: "status", of: null }, id, timeoutMs).then(
-          (answer) => {
-            if (answer.type !== "status") return;
-            firstMs ??= this.#now();
-            const { heartbeatMs } = node.remote.hello.timings;
-            heard.set(id, { report: answer.report, rttMs: node.rttMs, heartbeatMs });
-            for (const { address } of answer.report.peers)
-              if (address !== null) this.#options.finder.greet(address);
-          },
-          () => undefined,
-        );
+      finder.look(this.nowMs);
+      for (const { remote } of finder.nodes())
+        ask(remote.identity.bootId, remote.identity.id, null);
+      const { nowMs } = this;
+      const heard = finder.heardSince(startedMs);
+      const sinceMs = nowMs - Math.min(...heard.map(({ atMs }) => atMs));
+      const isAll = isComplete(heard) && !finder.hearsAnother();
+      if (isAll || sinceMs >= STATUS_GRACE_MS || nowMs >= endMs) {
+        this.calls.check();
+        if (heard.length === 0) throw nobodyAnswers(this.calls.around(startedMs));
+        return mergeStatus(heard, finder.key);
       }
-      const nowMs = this.#now();
-      if (firstMs !== null && nowMs - firstMs >= STATUS_VIA_MS) this.#askOthers(heard, asked);
-      const late = nowMs >= endMs || (firstMs !== null && nowMs - firstMs >= STATUS_GRACE_MS);
-      const isAll = isComplete([...heard.values()]) && !this.#options.finder.hearsAnother();
-      if (late || isAll) break;
-      await sleep(this.#options.clock, Math.min(STATUS_POLL_MS, endMs - nowMs));
-    }
-    this.#options.throwConflict();
-    if (heard.size === 0) throw nobodyAnswers(this.#options.around(startedMs));
-    return mergeStatus([...heard.values()], this.#options.key);
-  }
-
-  /** Asks for nodes that do not answer here through those that hear them: behind a firewall a
-   *  client reaches only the node on its own machine. */
-  #askOthers(heard: Map<NodeId, Heard>, asked: Set<string>): void {
-    for (const { report } of [...heard.values()]) {
-      for (const { id, lastContactMs } of report.peers) {
-        if (heard.has(id) || lastContactMs === null || lastContactMs > STATUS_CONTACT_MS) continue;
-        const question = `${id} through ${report.id}`;
-        if (asked.has(question)) continue;
-        asked.add(question);
-        this.#options.ask({ type: "status", of: id }, report.id, STATUS_GRACE_MS).then(
-          (answer) => {
-            if (answer.type !== "status" || answer.report.id !== id || heard.has(id)) return;
-            heard.set(id, { report: answer.report, rttMs: null, heartbeatMs: null });
-          },
-          () => undefined,
-        );
-      }
+      // Behind a firewall a client reaches only the node on its own machine: those that do not
+      // answer here are asked for through those that hear them.
+      const ids = heard.map(({ report }) => report.id);
+      for (const { report } of sinceMs >= STATUS_VIA_MS ? heard : [])
+        for (const { id, lastContactMs } of report.peers)
+          if (!ids.includes(id) && (lastContactMs ?? Infinity) <= STATUS_CONTACT_MS)
+            ask(`${id} through ${report.id}`, report.id, id);
+      await sleep(clock, Math.min(STATUS_POLL_MS, endMs - nowMs));
     }
   }
 
   /** Who leads, as a hint: the term is the fencing token. Without `wait` a cluster without a leader
    *  is exit code 4. */
-  async leader(wait: boolean, timeoutMs: number): Promise<LeaderAnswer> {
-    const startedMs = this.#now();
-    const endMs = startedMs + timeoutMs;
-    let leaderless = 0;
-    let pollMs = wait ? LEADER_POLL_FIRST_MS : LEADER_POLL_MS;
-    while (this.#now() < endMs) {
-      const leftMs = endMs - this.#now();
-      const hint = await this.#askWhoLeads(leftMs);
+  leader(options: TimeOptions & { readonly wait?: boolean } = {}): Promise<LeaderAnswer> {
+    return this.#leader(this.endMs(options), options.wait === true);
+  }
+
+  async #leader(endMs: MonotonicMs, waits = true): Promise<LeaderAnswer> {
+    const { calls } = this;
+    const startedMs = this.nowMs;
+    let pollMs = waits ? LEADER_POLL_FIRST_MS : LEADER_POLL_MS;
+    for (let leaderless = 0; this.nowMs < endMs;) {
+      const hint = await this.#askWhoLeads(endMs);
       if (hint !== null) {
-        const address =
-          hint.address ?? this.#options.finder.connection(hint.id)?.remote.address ?? null;
-        return { id: hint.id, address, term: hint.term };
+        const { id, term, address } = hint;
+        return {
+          id,
+          address: address ?? calls.finder.connection(id)?.remote.address ?? null,
+          term,
+        };
       }
-      this.#options.throwConflict();
-      if (this.#options.finder.nodes().length > 0 && ++leaderless % LEADERLESS_ROUNDS === 0) {
-        // What the nodes know says why there is none.
-        const told = Promise.all(
-          this.#options.finder
-            .nodes()
-            .map(({ remote: { identity } }) =>
-              this.#options
-                .ask({ type: "status", of: null }, identity.id, Math.min(leftMs, LEADER_ANSWER_MS))
-                .catch(() => null),
-            ),
+      calls.check();
+      const nodes = calls.finder.nodes();
+      if (nodes.length > 0 && ++leaderless % LEADERLESS_ROUNDS === 0) {
+        // What the nodes know says why there is none; those that were met last know it as well.
+        const untilMs = Math.min(endMs, this.nowMs + LEADER_ANSWER_MS);
+        const told = nodes.map(({ remote: { identity } }) =>
+          calls.ask({ type: "status", of: null }, identity.id, untilMs).catch(() => null),
         );
-        if (!wait) {
-          await told;
+        if (!waits) {
+          await Promise.all(told);
           break;
         }
       }
-      await sleep(this.#options.clock, Math.min(pollMs, leftMs));
+      await sleep(calls.clock, Math.min(pollMs, endMs - this.nowMs));
       pollMs = Math.min(LEADER_POLL_MS, pollMs * 2);
     }
-    const result: CallResult = {
-      type: "timeout",
-      verdict: "safe",
-      lastRefusal: null,
-      lastTo: null,
-      copies: 0,
-    };
-    throw callFailure(result, { type: "leader" }, "leader", this.#options.around(startedMs));
+    throw notDone(null, "leader", calls.around(startedMs));
   }
 
   /** What all met nodes believe: whom two of them name, at once; else the highest term that any
    *  names. */
-  async #askWhoLeads(timeoutMs: number): Promise<LeaderHint | null> {
-    this.#options.finder.look(this.#now());
-    // Promise.withResolvers is missing in Node 20, where the simulator runs too.
-    let resolve = (_leader: LeaderHint | null): void => {};
-    const promise = new Promise<LeaderHint | null>((settle) => (resolve = settle));
-    const named: LeaderHint[] = [];
-    const answers = this.#options.finder.nodes().map(async ({ remote: { identity } }) => {
-      const answer = await this.#options
-        .ask({ type: "leader" }, identity.id, Math.min(timeoutMs, LEADER_ANSWER_MS))
-        .catch(() => null);
-      if (answer?.type !== "leader" || answer.leader === null) return;
-      const { leader } = answer;
-      if (named.some(({ id, term }) => id === leader.id && term === leader.term)) resolve(leader);
-      named.push(leader);
+  #askWhoLeads(endMs: MonotonicMs): Promise<LeaderHint | null> {
+    const { finder } = this.calls;
+    finder.look(this.nowMs);
+    const untilMs = Math.min(endMs, this.nowMs + LEADER_ANSWER_MS);
+    return new Promise((resolve) => {
+      const named: LeaderHint[] = [];
+      const answers = finder.nodes().map(async ({ remote: { identity } }) => {
+        const answer = await this.calls
+          .ask({ type: "leader" }, identity.id, untilMs)
+          .catch(() => null);
+        const leader = answer?.leader ?? null;
+        if (leader === null) return;
+        if (named.some(({ id, term }) => id === leader.id && term === leader.term)) resolve(leader);
+        named.push(leader);
+      });
+      void Promise.all(answers).then(() =>
+        resolve(named.toSorted((a, b) => b.term - a.term)[0] ?? null),
+      );
     });
-    void Promise.all(answers).then(() =>
-      resolve(named.toSorted((a, b) => b.term - a.term)[0] ?? null),
-    );
-    return promise;
   }
 
   // ------------------------------------------------------------------------------------------
   // Orders.
 
-  async stopLeader(order: StopOrder): Promise<LeaderAnswer> {
-    const deadlineMs = this.#now() + order.timeoutMs;
-    const leader = await this.leader(true, order.timeoutMs);
-    await this.stop(leader.id, {
-      ...order,
-      timeoutMs: deadlineMs - this.#now(),
-      asLeader: true,
-    });
+  /** Stops the process that leads now; never its successor. */
+  async stopLeader(options: StopOptions = {}): Promise<LeaderAnswer> {
+    const endMs = this.endMs(options);
+    const leader = await this.#leader(endMs);
+    await this.#stop(leader.id, options, endMs, true);
     return leader;
   }
 
-  async stop(id: NodeId, { kill, timeoutMs, asLeader = false }: StopOrder): Promise<void> {
-    const deadlineMs = this.#now() + timeoutMs;
-    const { bootId } = await this.#meet(id, timeoutMs);
-    const by = this.#options.userHost;
-    try {
-      const leftMs = deadlineMs - this.#now();
-      await this.#options.ask({ type: "stop", bootId, kill, by, asLeader }, id, leftMs);
-    } catch (error) {
+  /** Stops the process that runs as node `id` now. */
+  stop(id: NodeId, options: StopOptions = {}): Promise<void> {
+    return this.#stop(id, options, this.endMs(options), false);
+  }
+
+  /** `asLeader`: it was meant as that, and says so where it is stopped. */
+  async #stop(
+    id: NodeId,
+    { kill = false }: StopOptions,
+    endMs: MonotonicMs,
+    asLeader: boolean,
+  ): Promise<void> {
+    const { bootId } = await this.calls.ask({ type: "leader" }, id, endMs);
+    const order = { type: "stop", bootId, kill, by: this.#userHost, asLeader } as const;
+    await this.calls.ask(order, id, endMs).catch((error: unknown) => {
       // "outdated": that process has ended already, which is what was asked for.
-      if (error instanceof RefusedError && error.refusal.code === "outdated") return;
-      throw error;
-    }
+      if (codeOf(error) !== "outdated") throw error;
+    });
   }
 
-  /** The process that runs as node `id`, met within the time. */
-  async #meet(id: NodeId, timeoutMs: number): Promise<{ readonly bootId: string }> {
-    await this.#options.ask({ type: "leader" }, id, timeoutMs);
-    const identity = this.#options.finder.connection(id)?.remote.identity;
-    if (identity === undefined) throw new RaftError(`node ${id} does not answer`, 3);
-    return identity;
-  }
-
-  /** Ordered again while nobody has taken over, because a leader gives up after an election
-   *  timeout; the term keeps every copy from moving the next leader. */
-  async transfer(to: NodeId | null, timeoutMs: number): Promise<LeaderAnswer> {
-    const deadlineMs = this.#now() + timeoutMs;
-    const before = await this.leader(true, timeoutMs);
+  /** Hands leadership to a voter (null: the best one); resolves when another node leads. */
+  async transfer(to: NodeId | null = null, options: TimeOptions = {}): Promise<LeaderAnswer> {
+    const endMs = this.endMs(options);
+    const before = await this.#leader(endMs);
     if (before.id === to) return before;
-    const refusal = await this.#orderTransfer(before.term, to, deadlineMs);
-    if (refusal !== null) throw refusal;
     let why = "no other voter could take over in time";
-    let orders = 1;
-    let againMs = this.#now() + ORDER_AGAIN_MS;
-    for (;;) {
-      const leftMs = deadlineMs - this.#now();
-      if (leftMs <= 0) throw new RaftError(`node ${before.id} still leads: ${why}`, 4);
-      const now = await this.leader(true, leftMs);
-      if (now.term > before.term) {
-        if (to === null ? now.id !== before.id : now.id === to) return now;
-        throw new RaftError(`not done: node ${now.id} leads, in term ${now.term}`, 4);
-      }
-      if (orders < TRANSFER_ORDERS_MAX && this.#now() >= againMs) {
+    let againMs = -Infinity;
+    for (let orders = 0; ; await sleep(this.calls.clock, LOOK_FOR_LEADER_MS)) {
+      // Ordered again while nobody has taken over, because a leader gives up after an election
+      // timeout; the term keeps every copy from moving the next leader.
+      if (orders < TRANSFER_ORDERS_MAX && this.nowMs >= againMs) {
+        const refusal = await this.#orderTransfer(before.term, to, endMs);
+        if (refusal !== null && orders === 0) throw refusal;
+        why = refusal?.refusal.text || why;
+        againMs = this.nowMs + ORDER_AGAIN_MS;
         orders++;
-        const again = await this.#orderTransfer(before.term, to, deadlineMs);
-        why = again?.refusal.text || why;
-        againMs = this.#now() + ORDER_AGAIN_MS;
       }
-      await sleep(this.#options.clock, LOOK_FOR_LEADER_MS);
+      if (this.nowMs >= endMs) throw new RaftError(`node ${before.id} still leads: ${why}`, 4);
+      const now = await this.#leader(endMs);
+      if (now.term <= before.term) continue;
+      if (to === null ? now.id !== before.id : now.id === to) return now;
+      throw new RaftError(`not done: node ${now.id} leads, in term ${now.term}`, 4);
     }
   }
 
@@ -282,11 +233,10 @@ export class Operator {
   async #orderTransfer(
     term: Term,
     to: NodeId | null,
-    deadlineMs: MonotonicMs,
+    endMs: MonotonicMs,
   ): Promise<RefusedError | null> {
     try {
-      const leftMs = Math.max(1, deadlineMs - this.#now());
-      await this.#options.ask({ type: "transfer", term, to }, "leader", leftMs);
+      await this.calls.ask({ type: "transfer", term, to }, "leader", endMs);
     } catch (error) {
       if (!(error instanceof RefusedError)) throw error;
       if (error.refusal.code !== "outdated") return error;
@@ -294,51 +244,83 @@ export class Operator {
     return null;
   }
 
-  async kept(timeoutMs: number): Promise<KeptLog> {
-    const { keep, firstIndex, commitIndex, disk } = await this.#leaderReport(timeoutMs);
+  /** What the cluster keeps of its log, as its leader knows it. */
+  async kept(options: TimeOptions = {}): Promise<KeptLog> {
+    const report = await this.#leaderReport(this.endMs(options));
+    const { keep, firstIndex, commitIndex, disk } = report;
     return { rule: keep.rule, firstIndex, lastIndex: commitIndex, bytes: disk.logBytes };
   }
 
-  /** The first entry that stays. `isTrial`: nothing is changed. */
-  async keep(rule: KeepRule, isTrial: boolean, timeoutMs: number): Promise<LogIndex> {
-    const deadlineMs = this.#now() + timeoutMs;
-    const { keep } = await this.#leaderReport(timeoutMs);
-    const request = { type: "keep", after: isTrial ? null : keep.index, rule } as const;
-    return this.#firstKept(request, deadlineMs - this.#now());
+  /** From now on the oldest entries go when there are more bytes than that, or when they are older;
+   *  both null: everything is kept, as at first. Segments of up to 32 MB go as a whole, so a little
+   *  more is kept. Resolves to the first entry that stays. `isTrial`: tells it, and changes
+   *  nothing. */
+  async keep(
+    rule: KeepRule,
+    options: TimeOptions & { readonly isTrial?: boolean } = {},
+  ): Promise<LogIndex> {
+    const endMs = this.endMs(options);
+    const { keep } = await this.#leaderReport(endMs);
+    const after = options.isTrial === true ? null : keep.index;
+    return (await this.calls.ask({ type: "keep", after, rule }, "leader", endMs)).firstEntry;
   }
 
-  /** The same, once: entries before that one go. */
-  keepFrom(firstEntry: LogIndex, timeoutMs: number): Promise<LogIndex> {
-    return this.#firstKept({ type: "trim", firstEntry }, timeoutMs);
+  /** Lets all entries before that one go, now and once; it has to be committed. */
+  async keepFrom(firstEntry: LogIndex, options: TimeOptions = {}): Promise<LogIndex> {
+    const endMs = this.endMs(options);
+    return (await this.calls.ask({ type: "trim", firstEntry }, "leader", endMs)).firstEntry;
   }
 
-  async #firstKept(request: KeepRequest, timeoutMs: number): Promise<LogIndex> {
-    const answer = await this.#options.ask(request, "leader", Math.max(1, timeoutMs));
-    if (answer.type === "kept") return answer.firstEntry;
-    throw new RaftError("not understood: the leader answered something else", 5);
+  /** The configuration in force at the leader. */
+  async members(options: TimeOptions = {}): Promise<Configuration> {
+    return configurationOf(await this.#leaderReport(this.endMs(options)));
   }
 
-  async members(timeoutMs: number): Promise<Configuration> {
-    return configurationOf(await this.#leaderReport(timeoutMs));
+  /** Lets a node in that waits outside. It copies the log and then becomes a voter by itself, also
+   *  when nobody looks on any more; this resolves when it is one. With `learner` it stays a
+   *  learner. */
+  addMember(
+    id: NodeId,
+    options: JoinOptions & { readonly learner?: boolean } = {},
+  ): Promise<Configuration> {
+    const type = options.learner === true ? "addLearner" : "add";
+    return this.#join({ type, id, incarnation: "" }, options);
+  }
+
+  /** Lets a learner become a voter, as `addMember` does. */
+  promoteMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+    return this.#join({ type: "promote", id }, options);
+  }
+
+  /** Gives a member's place to the process that now runs under its id with other data: that of a
+   *  learner to a learner, any other as `addMember` does. */
+  replaceMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+    return this.#join({ type: "replace", id, incarnation: "" }, options);
+  }
+
+  removeMember(id: NodeId, options: TimeOptions = {}): Promise<Configuration> {
+    return this.#change({ type: "remove", id }, this.endMs(options));
   }
 
   /** Lets a member in, or on its way to a vote. Whoever leads gives it that; this only looks on
    *  until it has happened. */
-  async join(
+  async #join(
     change: MembershipChange,
     { timeoutMs, onJoining, signal }: JoinOptions,
   ): Promise<Configuration> {
     const { id } = change;
-    let endMs = this.#now() + (timeoutMs ?? STANDSTILL_MS);
-    const changed = await this.change(change, timeoutMs ?? LET_IN_MS).catch((error: unknown) =>
-      this.#refusedJoin(id, error),
+    let endMs = this.nowMs + (timeoutMs ?? STANDSTILL_MS);
+    const changed = await this.#change(change, this.nowMs + (timeoutMs ?? LET_IN_MS)).catch(
+      (error: unknown) => this.#refusedJoin(id, error),
     );
     if (memberOf(changed, id)?.role === "learner") return changed;
     let failure = new RaftError(`node ${id} is joining; it becomes a voter by itself`, 4);
-    for (let entries = -1; this.#now() < endMs;) {
+    for (let entries = -1; this.nowMs < endMs;) {
       if (signal?.aborted === true) break;
-      const leftMs = endMs - this.#now();
-      const report = await this.#leaderReport(Math.min(leftMs, LOOK_MS)).catch(passing);
+      const leftMs = endMs - this.nowMs;
+      const report = await this.#leaderReport(this.nowMs + Math.min(leftMs, LOOK_MS)).catch(
+        passing,
+      );
       if (report instanceof RaftError) {
         if (leftMs >= HASTY_MS) failure = report;
       } else {
@@ -347,52 +329,49 @@ export class Operator {
         const isDecided = report.commitIndex >= Math.max(changed.index, configuration.index);
         if (fact !== null) {
           onJoining?.(fact);
-          failure = new RaftError(sentenceOf(fact, commandVoice(this.#options.key.cluster)), 4);
-          if (timeoutMs === undefined && fact.entries > entries)
-            endMs = this.#now() + STANDSTILL_MS;
+          failure = new RaftError(sentenceOf(fact, this.#voice()), 4);
+          if (timeoutMs === undefined && fact.entries > entries) endMs = this.nowMs + STANDSTILL_MS;
           entries = fact.entries;
         } else if (isDecided) {
           if (memberOf(configuration, id) !== undefined) return configuration;
           throw new RaftError(`node ${id} was removed before it had a vote`, 4);
         }
       }
-      await sleep(this.#options.clock, LOOK_EVERY_MS);
+      await sleep(this.calls.clock, LOOK_EVERY_MS);
     }
     throw failure;
   }
 
   /** Under the id of a member waits another one, which is let in by replacing that. */
   async #refusedJoin(id: NodeId, error: unknown): Promise<never> {
-    if (!(error instanceof RefusedError) || error.refusal.code !== "bad request") throw error;
-    const report = await this.#leaderReport(LOOK_MS);
+    if (codeOf(error) !== "bad request") throw error;
+    const report = await this.#leaderReport(this.nowMs + LOOK_MS);
     const isOther = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!isOther || memberOf(configurationOf(report), id) === undefined) throw error;
     const fact = { type: "fenced", id, foundedMs: null } as const;
-    throw new RaftError(sentenceOf(fact, commandVoice(this.#options.key.cluster)), 8, { fact });
+    throw new RaftError(sentenceOf(fact, this.#voice()), 8, { fact });
+  }
+
+  #voice() {
+    return commandVoice(this.calls.finder.key.cluster);
   }
 
   /** One change, compared with the configuration that it was made for; repeated while others change
    *  it meanwhile, and while the leader is not ready for a change. */
-  async change(change: MembershipChange, timeoutMs: number): Promise<Configuration> {
-    const endMs = this.#now() + timeoutMs;
-    const first = configurationOf(await this.#leaderReport(timeoutMs));
+  async #change(change: MembershipChange, endMs: MonotonicMs): Promise<Configuration> {
+    const first = configurationOf(await this.#leaderReport(endMs));
     for (let before = first; ;) {
-      const leftMs = Math.max(1, endMs - this.#now());
+      const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
-        const answer = await this.#options.ask(
-          { type: "members", configurationIndex: before.index, change },
-          "leader",
-          leftMs,
-        );
-        if (answer.type === "done" && answer.configuration !== null) return answer.configuration;
-        return configurationOf(await this.#leaderReport(leftMs));
+        const { configuration } = await this.calls.ask(request, "leader", endMs);
+        return configuration ?? configurationOf(await this.#leaderReport(endMs));
       } catch (error) {
-        if (!isRefusedChange(error)) throw error;
+        if (codeOf(error) !== "configuration changed") throw error;
         const now = await this.#committedMembers(endMs);
         // The answer to an earlier copy was lost: its effect is there.
         if (now.index > first.index && holds(now, change, first)) return now;
-        if (endMs - this.#now() < ANSWER_MS) throw error;
-        if (now.index === before.index) await sleep(this.#options.clock, LOOK_EVERY_MS);
+        if (endMs - this.nowMs < ANSWER_MS) throw error;
+        if (now.index === before.index) await sleep(this.calls.clock, LOOK_EVERY_MS);
         before = now;
       }
     }
@@ -400,35 +379,28 @@ export class Operator {
 
   /** What is in force and not committed may be an earlier copy's change, and the next leader may
    *  take it back: until that is decided the outcome is unknown (exit code 5). */
-  async #committedMembers(deadlineMs: MonotonicMs): Promise<Configuration> {
+  async #committedMembers(endMs: MonotonicMs): Promise<Configuration> {
     try {
       do {
-        const report = await this.#leaderReport(Math.max(1, deadlineMs - this.#now()));
+        const report = await this.#leaderReport(endMs);
         const configuration = configurationOf(report);
         if (configuration.index <= report.commitIndex) return configuration;
-        await sleep(this.#options.clock, LOOK_EVERY_MS);
-      } while (this.#now() < deadlineMs);
+        await sleep(this.calls.clock, LOOK_EVERY_MS);
+      } while (this.nowMs < endMs);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
     throw new RaftError("unknown: a change of the members is not committed yet", 5);
   }
 
-  async #leaderReport(timeoutMs: number): Promise<NodeReport> {
-    const deadlineMs = this.#now() + timeoutMs;
+  async #leaderReport(endMs: MonotonicMs): Promise<NodeReport> {
     for (;;) {
-      const leftMs = Math.max(1, deadlineMs - this.#now());
-      const leader = await this.leader(true, leftMs);
-      const answer = await this.#options.ask({ type: "status", of: null }, leader.id, leftMs);
-      if (answer.type === "status" && answer.report.role === "leader") return answer.report;
-      if (this.#now() >= deadlineMs)
-        throw new RaftError("no leader stayed long enough to be asked", 4);
-      await sleep(this.#options.clock, LOOK_EVERY_MS);
+      const { id } = await this.#leader(endMs);
+      const { report } = await this.calls.ask({ type: "status", of: null }, id, endMs);
+      if (report.role === "leader") return report;
+      if (this.nowMs >= endMs) throw new RaftError("no leader stayed long enough to be asked", 4);
+      await sleep(this.calls.clock, LOOK_EVERY_MS);
     }
-  }
-
-  #now(): MonotonicMs {
-    return this.#options.clock.monotonicMs();
   }
 }
 
@@ -438,8 +410,9 @@ function passing(error: unknown): RaftError {
   throw error;
 }
 
-function isRefusedChange(error: unknown): error is RefusedError {
-  return error instanceof RefusedError && error.refusal.code === "configuration changed";
+/** Of a refusal. */
+function codeOf(error: unknown): RefusalCode | null {
+  return error instanceof RefusedError ? error.refusal.code : null;
 }
 
 function configurationOf({ configuration }: NodeReport): Configuration {
@@ -448,26 +421,20 @@ function configurationOf({ configuration }: NodeReport): Configuration {
 }
 
 /** Whether a configuration shows that the change was made. */
-function holds(
-  { members }: Configuration,
-  change: MembershipChange,
-  before: Configuration,
-): boolean {
-  const member = members.find(({ id }) => id === change.id);
-  switch (change.type) {
+function holds(now: Configuration, { type, id }: MembershipChange, before: Configuration): boolean {
+  const member = memberOf(now, id);
+  if (member === undefined) return type === "remove";
+  switch (type) {
     case "add":
     case "addLearner":
-      return member !== undefined;
-    case "promote":
-      return member !== undefined && member.role !== "learner";
-    case "demote":
-      return member?.role === "learner";
+      return true;
     case "remove":
-      return member === undefined;
+      return false;
+    case "promote":
+      return member.role !== "learner";
+    case "demote":
+      return member.role === "learner";
     case "replace":
-      return (
-        member !== undefined &&
-        member.incarnation !== before.members.find(({ id }) => id === change.id)?.incarnation
-      );
+      return member.incarnation !== memberOf(before, id)?.incarnation;
   }
 }

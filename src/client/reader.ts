@@ -132,6 +132,14 @@ function entryOf(head: RecordHead, index: LogIndex, bytes: Uint8Array): LogEntry
   return { ...entry, ...(members && { configuration: { index, members } }), ...decision };
 }
 
+/** What is asked for, and of whom. */
+interface Reading extends LogOptions {
+  readonly ask: Ask;
+  /** A question is held so long while there is nothing new; 0: reading ends with what is committed
+   *  at the first page. */
+  readonly waitMs: number;
+}
+
 /** What `log` gives, page by page: what is asked for, as of the call. With `waitMs` also what
  *  `follow` does: every later entry as it commits, until aborted. */
 export async function* readLog(
@@ -140,14 +148,15 @@ export async function* readLog(
   waitMs = 0,
 ): AsyncGenerator<LogPage, void> {
   const { from = 1, to = Infinity, last } = options;
+  const reading = { ...options, ask, waitMs };
   let cursor = new Cursor(Math.max(1, from), options.from !== undefined);
   if (last !== undefined) {
-    const tail = await readLast(ask, options, last);
+    const tail = await readLast(reading, last);
     yield { entries: () => tail.entries, lines: () => linesOf(tail.entries) };
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }
-  yield* readPages(ask, options, cursor, to, waitMs);
+  yield* readPages(reading, cursor, to);
 }
 
 /** The entries of all pages, one by one. */
@@ -161,63 +170,61 @@ function linesOf(entries: readonly LogEntry[]): Uint8Array {
 
 /** The last `count` entries that are wanted, and the cursor behind them. */
 async function readLast(
-  ask: Ask,
-  options: LogOptions,
+  reading: Reading,
   count: number,
 ): Promise<{ readonly entries: readonly LogEntry[]; readonly cursor: Cursor }> {
-  const { commitIndex } = await ask(requestOf(options, Number.MAX_SAFE_INTEGER, 0));
-  const to = Math.min(options.to ?? Infinity, commitIndex);
-  const first = Math.max(1, options.from ?? 1);
+  const once = { ...reading, waitMs: 0 };
+  const { commitIndex } = await once.ask(requestOf(once, Number.MAX_SAFE_INTEGER));
+  const to = Math.min(reading.to ?? Infinity, commitIndex);
+  const first = Math.max(1, reading.from ?? 1);
   let start = Math.max(first, to + 1);
+  /** Where the record of `start` begins: far before it where that stands for a gap. */
+  let begin = start;
   let cursor = new Cursor(start);
   let entries: LogEntry[] = [];
   // No-ops and configurations may stand in between: then again, from further back.
   for (let back = count; entries.length < count && start > first; back *= 2) {
-    start = Math.max(first, to + 1 - back);
-    cursor = new Cursor(start, options.from !== undefined);
+    start = Math.max(first, begin - back);
+    begin = start;
+    cursor = new Cursor(start, reading.from !== undefined);
     entries = [];
-    for await (const more of readPages(ask, options, cursor, to, 0))
-      for (const entry of more.entries()) entries.push(entry);
+    for await (const { page, until } of pagesOf(once, cursor, to)) {
+      begin = Math.min(begin, page.firstIndex);
+      for (const entry of cursor.take(page, until, once.all).entries()) entries.push(entry);
+    }
   }
   return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };
 }
 
-async function* readPages(
-  ask: Ask,
-  options: LogOptions,
-  cursor: Cursor,
-  to: LogIndex,
-  waitMs: number,
-): AsyncGenerator<LogPage, void> {
-  for await (const { page, until } of pagesOf(ask, options, cursor, to, waitMs))
-    yield cursor.take(page, until, options.all);
+async function* readPages(reading: Reading, cursor: Cursor, to: LogIndex): AsyncGenerator<LogPage> {
+  for await (const { page, until } of pagesOf(reading, cursor, to))
+    yield cursor.take(page, until, reading.all);
 }
 
 /** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the
  *  log. */
 export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerator<Records, void> {
   const cursor = new Cursor(options.from ?? 1, options.from !== undefined);
-  for await (const { page } of pagesOf(ask, options, cursor, Infinity, 0))
+  for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity))
     if (page.bytes.length > 0) yield page;
 }
 
-/** What is wanted from the cursor on, up to `to`. Without `waitMs` it ends with what is committed
- *  at the first page: what commits later belongs to the next reader. */
+/** What is wanted from the cursor on, up to `to`. */
 async function* pagesOf(
-  ask: Ask,
-  options: LogOptions,
+  reading: Reading,
   cursor: Cursor,
   to: LogIndex,
-  waitMs: number,
 ): AsyncGenerator<{ readonly page: Records; readonly until: LogIndex }, void> {
+  const isOnce = reading.waitMs === 0;
   let until = to;
-  let asked = cursor.next > to ? null : askFirstPage(ask, options, cursor, waitMs);
+  let asked = cursor.next > to ? null : askFirstPage(reading, cursor);
   while (asked !== null) {
     const page: Records = await asked;
-    if (waitMs === 0) until = Math.min(until, page.commitIndex);
-    const isOver = page.lastIndex >= until || (waitMs === 0 && page.bytes.length === 0);
+    // What commits later belongs to the next reader.
+    if (isOnce) until = Math.min(until, page.commitIndex);
+    const isOver = page.lastIndex >= until || (isOnce && page.bytes.length === 0);
     // The next page comes while this one is looked at. Whoever stops there misses no error of it.
-    asked = isOver ? null : askNextPage(ask, options, page, waitMs);
+    asked = isOver ? null : askNextPage(reading, page);
     asked?.catch(() => {});
     try {
       yield { page, until };
@@ -231,12 +238,11 @@ async function* pagesOf(
 /** What the page before says to be committed never changes, so any member gives it at once, and it
  *  costs the leader nothing. What that member does not have yet is asked of the leader. */
 async function askNextPage(
-  ask: Ask,
-  options: LogOptions,
+  reading: Reading,
   { lastIndex, commitIndex }: Records,
-  waitMs: number,
 ): Promise<Records> {
-  const request = requestOf(options, lastIndex + 1, waitMs);
+  const { ask } = reading;
+  const request = requestOf(reading, lastIndex + 1);
   if (lastIndex < commitIndex) {
     const bytesMax = KNOWN_PAGE_BYTES_MAX;
     const known = ask({ ...request, bytesMax, consistency: "stale", waitMs: 0 });
@@ -248,26 +254,21 @@ async function askNextPage(
 }
 
 /** Nobody skips what is gone: only where no index was named does the log begin where it begins. */
-async function askFirstPage(
-  ask: Ask,
-  options: LogOptions,
-  cursor: Cursor,
-  waitMs: number,
-): Promise<Records> {
+async function askFirstPage(reading: Reading, cursor: Cursor): Promise<Records> {
   for (;;) {
     try {
-      const page = await ask(requestOf(options, cursor.next, waitMs));
+      const page = await reading.ask(requestOf(reading, cursor.next));
       cursor.isFixed = true;
       return page;
     } catch (error) {
       const first = error instanceof RaftError ? error.first : null;
-      if (first === null || cursor.isFixed || first > (options.to ?? Infinity)) throw error;
+      if (first === null || cursor.isFixed || first > (reading.to ?? Infinity)) throw error;
       cursor.next = first;
     }
   }
 }
 
-function requestOf({ stale }: LogOptions, from: LogIndex, waitMs: number): ReadRequest {
+function requestOf({ stale, waitMs }: Reading, from: LogIndex): ReadRequest {
   const consistency = stale === true ? "stale" : "linearizable";
   return { type: "read", from, bytesMax: PAGE_BYTES_MAX, consistency, waitMs };
 }

@@ -5,22 +5,19 @@
  *  To the cluster a session is (client id, sequences from 1, bornAt). Calls of one turn, and
  *  whatever gathers while WINDOW requests are under way, become one request and so one record. A
  *  request that ends without an answer leaves a hole in its session: the session takes nothing new,
- *  what provably never entered the log moves to a fresh one, the rest ends by itself. Pure but for
- *  the callbacks. */
+ *  what provably never entered the log moves to a fresh one, the rest ends by itself. */
 
 import { createHash } from "node:crypto";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { encodePayloads } from "../storage/record.ts";
-import type { Clock, Dice } from "../transport/clock.ts";
+import type { Dice } from "../transport/clock.ts";
 import { hexOf } from "../transport/key.ts";
-import type { AppendRequest, Response } from "../transport/requests.ts";
-import type { ClusterKey } from "../transport/types.ts";
+import { type AppendRequest, encodeRequest } from "../transport/requests.ts";
 import { freeMemory } from "../transport/wire-memory.ts";
-import type { Call, CallOptions, CallResult, Calls, Target } from "./calls.ts";
+import { type AnswerTo, Call, type Refusal, REFUSALS } from "./call.ts";
+import type { Calls } from "./calls.ts";
 import { notAdded, sendFailure } from "./failures.ts";
-import type { Finder } from "./finder.ts";
-import { type Refusal, REFUSALS, type Verdict } from "./outcomes.ts";
-import { checkEntries, isAlone, type Quota, SendQueue, type Submission } from "./send-queue.ts";
+import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.ts";
 import { RaftError, type Receipt, type SendOptions } from "./types.ts";
 
 const SEND_TIMEOUT_MS = 5_000;
@@ -29,54 +26,33 @@ const NO_OPTIONS: SendOptions = {};
 
 /** Requests of one session under way at once, in the order of their sequences. */
 const WINDOW = 4;
-/** Requests that are sessions of their own, at once. */
-const ALONE_MAX = 1_000;
+/** Requests under way at once, most of them sessions of their own. */
+const REQUESTS_MAX = 1_000;
 
 export type Entry = string | Uint8Array;
 
-/** What all sessions of a client share. */
-export interface SharedBySessions {
-  /** Those that are not closed. */
-  readonly open: Set<Session>;
-  /** Throws RaftError when nothing may be sent. */
-  readonly check: () => void;
-  /** Of one call, ms; undefined: the usual one. */
-  readonly timeoutMs: number | undefined;
-  readonly clock: Clock;
-  readonly dice: Dice;
-  readonly calls: Calls;
-  readonly finder: Finder;
-  readonly key: ClusterKey;
-  readonly starts: SessionStarts;
-  readonly turn: Turn;
-  readonly quota: Quota;
-}
-
 export class Session {
-  readonly #shared: SharedBySessions;
+  readonly #shared: Sessions;
   readonly #queue: SendQueue;
-  #session: ClusterSession | null = null;
-  /** In the order of their requests. Hardly ever more than four. */
-  readonly #requests: InflightRequest[] = [];
-  /** Of them, those that are sessions of their own. */
-  #alone = 0;
+  #session: ClusterSession;
+  /** In the order of their making. Hardly ever more than four. */
+  readonly #requests: AppendCall[] = [];
   /** Calls so far. */
   #calls = 0;
   #closed = false;
   #pumpSoon = false;
-  readonly #pumpNow = (): void => {
-    this.#pumpSoon = false;
-    this.#pump();
+  readonly #pumpNow = (): void => this.#pump();
+  readonly #ended: Ended = (request, answer, nowMs) => {
+    if (answer !== null) return this.#landed(request, answer, nowMs);
+    const { endedBy } = request;
+    return endedBy === null ? this.#late(request, nowMs) : this.#refused(request, endedBy);
   };
-  readonly #ended: Ended = (inflight, result, nowMs) => this.#result(inflight, result, nowMs);
 
   /** Made by `RaftClient.session`. */
-  constructor(shared: SharedBySessions) {
+  constructor(shared: Sessions) {
     this.#shared = shared;
-    this.#queue = new SendQueue(shared.clock, (submission) => {
-      this.#reject(null, submission, null);
-      if (this.#queue.first === undefined) shared.starts.leave(this.#pumpNow);
-    });
+    this.#session = newSession(shared.dice);
+    this.#queue = new SendQueue(shared.calls.clock, (submission) => this.#reject(null, submission));
     shared.open.add(this);
   }
 
@@ -84,11 +60,11 @@ export class Session {
    *  enter the log in the order of the calls as long as none of them fails. */
   send(entries: Entry | readonly Entry[], options: SendOptions = NO_OPTIONS): Promise<Receipt> {
     return new Promise((resolve, reject) => {
-      const { check, clock, quota, timeoutMs } = this.#shared;
-      check();
+      const { calls, timeoutMs } = this.#shared;
+      calls.check();
       if (this.#closed) throw new RaftError("this session is closed", 4);
       const payloads = payloadsOf(entries);
-      const startedMs = clock.monotonicMs();
+      const startedMs = calls.clock.monotonicMs();
       const submission: Submission = {
         payloads,
         bytes: checkEntries(payloads),
@@ -97,14 +73,13 @@ export class Session {
         ifLast: options.ifLast ?? null,
         lock: options.lock ?? null,
         startedMs,
-        deadlineMs: startedMs + (options.timeoutMs ?? timeoutMs ?? SEND_TIMEOUT_MS),
+        deadlineMs: startedMs + (options.timeoutMs ?? timeoutMs),
         resolve,
         reject,
         settled: false,
         forget: null,
       };
-      if (!quota.enter(submission))
-        throw notAdded(`${quota.entries} entries wait already`, submission.name);
+      this.#shared.hold(submission);
       this.#queue.push(submission);
       this.#wake();
       if (options.signal !== undefined) this.#heed(options.signal, submission);
@@ -116,28 +91,21 @@ export class Session {
     if (this.#closed) return;
     this.#closed = true;
     this.#shared.open.delete(this);
-    const nowMs = this.#shared.clock.monotonicMs();
-    for (const inflight of this.#requests) {
-      for (const submission of inflight.submissions) {
-        submission.deadlineMs = nowMs;
-        if (inflight.call !== null)
-          this.#reject(inflight, submission, this.#shared.calls.expire(inflight.call));
-      }
-      if (inflight.call !== null) this.#shared.calls.cancel(inflight.call);
+    for (const request of this.#requests) {
+      for (const submission of request.submissions) this.#reject(request, submission);
+      this.#shared.calls.cancel(request);
     }
     this.#requests.length = 0;
     this.#queue.close();
-    this.#shared.starts.leave(this.#pumpNow);
   }
 
   /** When the caller gives up, it is as if its time were over. */
   #heed(signal: AbortSignal, submission: Submission): void {
     const abandon = (): void => {
-      submission.deadlineMs = this.#shared.clock.monotonicMs();
-      const inflight = this.#requests.find(({ submissions }) => submissions.includes(submission));
-      if (inflight === undefined) this.#queue.expire();
-      else if (inflight.call !== null)
-        this.#shared.calls.setDeadline(inflight.call, submission.deadlineMs);
+      submission.deadlineMs = this.#shared.calls.clock.monotonicMs();
+      const request = this.#requests.find(({ submissions }) => submissions.includes(submission));
+      if (request === undefined) this.#queue.expire();
+      else this.#shared.calls.setDeadline(request, submission.deadlineMs);
     };
     signal.addEventListener("abort", abandon);
     submission.forget = () => signal.removeEventListener("abort", abandon);
@@ -148,103 +116,49 @@ export class Session {
   #wake(): void {
     if (this.#pumpSoon) return;
     this.#pumpSoon = true;
-    this.#shared.turn.after(this.#pumpNow);
+    this.#shared.afterTurn(this.#pumpNow);
   }
 
   #pump(): void {
+    this.#pumpSoon = false;
     for (let next = this.#queue.first; next !== undefined; next = this.#queue.first) {
-      if (isAlone(next) ? this.#alone >= ALONE_MAX : this.#windowIsFull()) return;
-      const inflight = this.#take(next);
-      if (inflight === null) return;
-      this.#enter(inflight);
-      inflight.call = this.#shared.calls.start(inflight);
-      // The call has them in its body.
-      freeMemory(inflight.request.payloads);
+      if (isAlone(next) ? this.#requests.length >= REQUESTS_MAX : this.#windowIsFull()) return;
+      const request = this.#take(next);
+      this.#requests.push(request);
+      request.session.inflight++;
+      this.#shared.calls.start(request);
     }
   }
 
   /** Those left over in a broken session do not hold up the next one, unless they are about to move
    *  to it: whoever came first must not find the later ones there. */
   #windowIsFull(): boolean {
-    if (this.#session === null) return false;
     const { inflight, broken, forgotten } = this.#session;
     return broken ? forgotten && inflight > 0 : inflight >= WINDOW;
   }
 
-  /** The next request, which begins with `next`; null: no session can begin now, and `starts` calls
-   *  again. */
-  #take(next: Submission): InflightRequest | null {
-    const alone = isAlone(next);
-    let session: ClusterSession | null = null;
-    if (next.name === null) session = alone ? this.#newSession() : this.#openSession();
-    const id = next.name === null ? session : this.#named(next.name);
-    if (id === null) return null;
+  /** The next request, which begins with `next`. */
+  #take(next: Submission): AppendCall {
+    const { dice } = this.#shared;
+    let session = this.#session;
+    if (isAlone(next)) session = newSession(dice, next.name);
+    else if (session.broken) this.#session = session = newSession(dice);
     const submissions = this.#queue.takeBatch();
-    const request = requestOf(id, next, submissions);
-    if (session !== null) session.firstSequence += request.count;
-    return new InflightRequest(request, alone ? null : session, submissions, this.#ended);
-  }
-
-  #openSession(): ClusterSession | null {
-    if (this.#session === null || this.#session.broken) this.#session = this.#newSession();
-    return this.#session;
-  }
-
-  #newSession(): ClusterSession | null {
-    const bornAt = this.#shared.starts.take(this.#pumpNow);
-    if (bornAt === null) return null;
-    const clientId = newClientId(this.#shared.dice);
-    return { clientId, bornAt, firstSequence: 1, inflight: 0, broken: false, forgotten: false };
-  }
-
-  /** A name of the user's own is born with the call, so that no late copy of the call enters the
-   *  log again when the name was forgotten meanwhile. */
-  #named(name: string): RequestId | null {
-    const id = parseRequestId(name);
-    if (id.bornAt !== 0) return id;
-    const bornAt = this.#shared.starts.take(this.#pumpNow);
-    return bornAt === null ? null : { ...id, bornAt };
-  }
-
-  #result(inflight: InflightRequest, result: CallResult, nowMs: MonotonicMs): MonotonicMs | void {
-    switch (result.type) {
-      case "answered":
-        if (result.response.type === "appended") this.#landed(inflight, result.response, nowMs);
-        else this.#fail(inflight, result);
-        return undefined;
-      case "refused": {
-        // In a session that was forgotten or has a hole, and nothing of this request is open.
-        const { code } = result.refusal;
-        const isForgotten = code === "forgotten" && result.refusal.number === null;
-        const moves = isForgotten || REFUSALS[code] !== "stop";
-        // What was printed stands for copies that this process knows nothing of.
-        const { name } = inflight;
-        const isPrinted = name !== null && parseRequestId(name).bornAt !== 0;
-        if (moves && result.verdict === "safe" && !isPrinted) {
-          if (isForgotten) {
-            this.#shared.starts.tooOld();
-            if (inflight.session?.broken === false) inflight.session.forgotten = true;
-          }
-          return this.#dissolve(inflight);
-        }
-        return this.#fail(inflight, result);
-      }
-      case "timeout":
-        return this.#late(inflight, result, nowMs);
-    }
+    const request = requestOf(session, next, submissions);
+    session.firstSequence += request.count;
+    return new AppendCall(request, session, submissions, this.#ended);
   }
 
   #landed(
-    inflight: InflightRequest,
-    response: Extract<Response, { type: "appended" }>,
+    request: AppendCall,
+    { index: firstIndex, term, timeMs, holders, duplicate: wasThere }: Appended,
     nowMs: MonotonicMs,
   ): void {
-    this.#leave(inflight);
-    const { term, timeMs, holders } = response;
+    this.#leave(request);
     // Without a name it is this call's own copy that was there already.
-    const duplicate = inflight.name !== null && response.duplicate;
-    let { index } = response;
-    for (const submission of inflight.submissions) {
+    const duplicate = request.name !== null && wasThere;
+    let index = firstIndex;
+    for (const submission of request.submissions) {
       const count = submission.payloads.length;
       const tookMs = nowMs - submission.startedMs;
       if (!submission.settled) {
@@ -253,112 +167,81 @@ export class Session {
       }
       index += count;
     }
-    for (const { session, call } of this.#requests) {
-      if (session !== null && session === inflight.session && call !== null)
-        this.#shared.calls.nudge(call);
-    }
+    for (const other of this.#requests)
+      if (other.session === request.session) this.#shared.calls.nudge(other);
     if (this.#queue.first !== undefined) this.#wake();
   }
 
-  #fail(inflight: InflightRequest, result: CallResult): void {
-    this.#leave(inflight);
-    this.#abandonSession(inflight);
-    for (const submission of inflight.submissions) this.#reject(inflight, submission, result);
-    this.#wake();
+  #refused(request: AppendCall, { code, number }: Refusal): void {
+    const { session, name, verdict } = request;
+    // In a session that was forgotten or has a hole, and nothing of this request is open.
+    const isForgotten = code === "forgotten" && number === null;
+    const moves = isForgotten || REFUSALS[code] !== "stop";
+    // What was printed stands for copies that this process knows nothing of.
+    const isPrinted = name !== null && parseRequestId(name).bornAt !== 0;
+    if (!moves || verdict !== "safe" || isPrinted) {
+      for (const submission of request.submissions) this.#reject(request, submission);
+    } else if (isForgotten) {
+      this.#shared.calls.finder.forgot(session.bornAt);
+      session.forgotten ||= !session.broken;
+    }
+    this.#dissolve(request);
   }
 
   /** Some of its callers have waited long enough. */
-  #late(
-    inflight: InflightRequest,
-    result: Extract<CallResult, { type: "timeout" }>,
-    nowMs: MonotonicMs,
-  ): MonotonicMs | void {
-    for (const submission of inflight.submissions) {
-      if (submission.deadlineMs <= nowMs) this.#reject(inflight, submission, result);
-    }
-    const waiting = inflight.submissions.filter(({ settled }) => !settled);
-    if (waiting.length > 0 && result.verdict === "unknown") {
-      return Math.min(...waiting.map(({ deadlineMs }) => deadlineMs));
-    }
+  #late(request: AppendCall, nowMs: MonotonicMs): MonotonicMs | void {
+    for (const submission of request.submissions)
+      if (submission.deadlineMs <= nowMs) this.#reject(request, submission);
+    const waiting = request.submissions.filter(({ settled }) => !settled);
+    if (waiting.length > 0 && request.verdict === "unknown") return firstDeadlineMs(waiting);
     // Those that were told "safe to send again" must not be added by this client any more.
-    inflight.submissions = waiting;
-    return this.#dissolve(inflight);
+    this.#dissolve(request);
   }
 
-  /** Nothing of it is in the log: whoever still waits goes back to its place in the queue, for a
-   *  fresh session. */
-  #dissolve(inflight: InflightRequest): void {
-    this.#leave(inflight);
-    this.#abandonSession(inflight);
-    this.#queue.putBack(inflight.submissions.filter(({ settled }) => !settled));
+  /** The session can take nothing more, and the later requests in it can no longer follow. Nothing
+   *  of this one is in the log, or nobody waits for it: whoever still waits goes back to its place
+   *  in the queue, for a fresh session, with those of the others that never entered. */
+  #dissolve(request: AppendCall): void {
+    const { session } = request;
+    const moving = [request];
+    if (!session.broken) {
+      session.broken = true;
+      for (const other of this.#requests) {
+        if (other.session !== session || other === request) continue;
+        if (other.verdict === "safe") moving.push(other);
+        else other.isAbandoned = true;
+      }
+    }
+    for (const one of moving) {
+      this.#shared.calls.cancel(one);
+      this.#leave(one);
+    }
+    const submissions = moving.flatMap((one) => one.submissions);
+    this.#queue.putBack(submissions.filter(({ settled }) => !settled));
     this.#wake();
   }
 
-  /** The later requests of the session can no longer follow; those that never entered move with the
-   *  others. */
-  #abandonSession({ session }: InflightRequest): void {
-    if (session === null || session.broken) return;
-    session.broken = true;
-    const moving = this.#requests.filter(
-      (inflight) => inflight.session === session && inflight.call?.ledger.verdict === "safe",
-    );
-    for (const inflight of moving) {
-      if (inflight.call !== null) this.#shared.calls.cancel(inflight.call);
-      this.#leave(inflight);
-    }
-    this.#queue.putBack(
-      moving.flatMap(({ submissions }) => submissions).filter(({ settled }) => !settled),
-    );
-  }
-
-  #enter(inflight: InflightRequest): void {
-    this.#requests.push(inflight);
-    if (inflight.session === null) this.#alone++;
-    else inflight.session.inflight++;
-  }
-
-  #leave(inflight: InflightRequest): void {
-    const at = this.#requests.indexOf(inflight);
+  #leave(request: AppendCall): void {
+    const at = this.#requests.indexOf(request);
     if (at < 0) return;
     if (at === 0) this.#requests.shift();
     else this.#requests.splice(at, 1);
-    if (inflight.session === null) this.#alone--;
-    else inflight.session.inflight--;
+    request.session.inflight--;
   }
 
   #settle(submission: Submission): void {
     submission.settled = true;
     submission.forget?.();
-    this.#shared.quota.leave(submission);
+    this.#shared.release(submission);
   }
 
-  /** `result` null: it was never sent. */
-  #reject(
-    inflight: InflightRequest | null,
-    submission: Submission,
-    result: CallResult | null,
-  ): void {
+  /** `request` null: it was never in one. */
+  #reject(request: AppendCall | null, submission: Submission): void {
     if (submission.settled) return;
     this.#settle(submission);
-    const { calls, finder, clock, key } = this.#shared;
-    let requestId = submission.name;
-    if (inflight !== null && requestId === null) {
-      const before = inflight.submissions.slice(0, inflight.submissions.indexOf(submission));
-      const skipped = before.reduce((sum, { payloads }) => sum + payloads.length, 0);
-      requestId = renderRequestId({
-        ...inflight.request,
-        firstSequence: inflight.request.firstSequence + skipped,
-      });
-    }
-    const nowMs = clock.monotonicMs();
-    const waitedMs = nowMs - submission.startedMs;
-    submission.reject(
-      sendFailure(
-        result,
-        { name: submission.name, requestId },
-        { key, waitedMs, nowMs, finder, reports: calls.reports },
-      ),
-    );
+    const requestId = request?.idOf(submission) ?? null;
+    const around = this.#shared.calls.around(submission.startedMs);
+    submission.reject(sendFailure(request, submission.name, requestId, around));
   }
 }
 
@@ -372,10 +255,12 @@ function payloadsOf(entries: Entry | readonly Entry[]): readonly Uint8Array[] {
 // One request for entries on its way into the log, and the calls whose entries are in it.
 
 /** A session as the cluster knows it: a row in its table. A `Session` uses one after the other, for
- *  each hole ends one. As a RequestId it is the name of its next request, so it is
- *  copied before it moves on. */
+ *  each hole ends one, and a request with --request-id or --if-last is one by itself. As a
+ *  RequestId it is the name of its next request. */
 interface ClusterSession extends RequestId {
   firstSequence: number;
+  /** 0: it begins with the first copy of its first request. */
+  bornAt: LogIndex;
   /** Requests under way. */
   inflight: number;
   /** Something in it ended without an answer: it takes nothing new. */
@@ -384,48 +269,79 @@ interface ClusterSession extends RequestId {
   forgotten: boolean;
 }
 
-/** One request under way, and whose entries are in it. */
-class InflightRequest implements CallOptions {
-  readonly target = "leader";
-  readonly request: AppendRequest;
-  readonly deadlineMs: MonotonicMs;
-  /** null: a request of its own, with --request-id or --if-last. */
-  readonly session: ClusterSession | null;
-  /** As its caller wrote it; null: it has none. */
-  readonly name: string | null;
-  submissions: Submission[];
-  call: Call | null = null;
+/** `name`: its caller's own, or one that was printed. */
+function newSession(dice: Dice, name: string | null = null): ClusterSession {
+  const fresh = { inflight: 0, broken: false, forgotten: false };
+  if (name !== null) return { ...parseRequestId(name), ...fresh };
+  return { clientId: newClientId(dice), firstSequence: 1, bornAt: 0, ...fresh };
+}
+
+type Appended = AnswerTo<AppendRequest>;
+
+/** What becomes of it; a returned deadline lets it go on. */
+type Ended = (
+  request: AppendCall,
+  answer: Appended | null,
+  nowMs: MonotonicMs,
+) => MonotonicMs | void;
+
+class AppendCall extends Call<AppendRequest> {
+  readonly session: ClusterSession;
+  readonly submissions: readonly Submission[];
   readonly #ended: Ended;
 
   constructor(
     request: AppendRequest,
-    session: ClusterSession | null,
-    submissions: Submission[],
+    session: ClusterSession,
+    submissions: readonly Submission[],
     ended: Ended,
   ) {
-    this.request = request;
+    super(request, "leader", firstDeadlineMs(submissions));
     this.session = session;
-    this.name = submissions[0]?.name ?? null;
     this.submissions = submissions;
-    this.deadlineMs = firstDeadlineMs(submissions);
     this.#ended = ended;
   }
 
-  stopIf(_: Refusal, verdict: Verdict): boolean {
-    return this.session?.broken === true && verdict === "safe";
+  /** As its caller wrote it; null: it has none. */
+  get name(): string | null {
+    return this.submissions[0]?.name ?? null;
   }
 
-  onResult(result: CallResult, nowMs: MonotonicMs): MonotonicMs | void {
-    return this.#ended(this, result, nowMs);
+  /** The session is born with the first copy: by that a leader tells one that was forgotten from a
+   *  new one, and no late copy of a call enters the log a second time. */
+  override encode(birth: LogIndex | null): Uint8Array | null {
+    const { session, request } = this;
+    session.bornAt ||= birth ?? 0;
+    const { bornAt } = session;
+    if (bornAt === 0) return null;
+    const body = encodeRequest(request.bornAt === bornAt ? request : { ...request, bornAt });
+    // The body has them.
+    freeMemory(request.payloads);
+    return body;
+  }
+
+  /** A session of this client may be forgotten before it began, where the first node that was met
+   *  is far behind: then it begins anew, once no other copy is open. */
+  override isEndedBy(refusal: Refusal): boolean {
+    const isOwn = refusal.code === "forgotten" && this.name === null;
+    return super.isEndedBy(refusal) && (!isOwn || this.verdict === "safe");
+  }
+
+  ended(answer: Appended | null, nowMs: MonotonicMs): MonotonicMs | void {
+    return this.#ended(this, answer, nowMs);
+  }
+
+  /** Under which the entries of one of its calls can be repeated. */
+  idOf(submission: Submission): string {
+    if (submission.name !== null) return submission.name;
+    let { firstSequence } = this.request;
+    for (const before of this.submissions) {
+      if (before === submission) break;
+      firstSequence += before.payloads.length;
+    }
+    return renderRequestId({ ...this.session, firstSequence });
   }
 }
-
-/** What becomes of it; a returned deadline lets it go on. */
-type Ended = (
-  inflight: InflightRequest,
-  result: CallResult,
-  nowMs: MonotonicMs,
-) => MonotonicMs | void;
 
 /** One request for the entries of all these calls. */
 function requestOf(
@@ -458,104 +374,53 @@ function firstDeadlineMs(submissions: readonly Submission[]): MonotonicMs {
 // ---------------------------------------------------------------------------------------------
 // What all sessions of a client share.
 
-/** Nobody is asked more often: whoever answers may not know better for a while. */
-const ASK_EVERY_MS = 20;
+/** Further calls are refused, and safe to repeat. */
+const HELD_ENTRIES_MAX = 100_000;
+/** 64 MiB of entries, and at most 10 bytes around each. */
+const HELD_BYTES_MAX = 65 << 20;
 
-/** Since when sessions are: an index that is committed when a session begins. Before the first one
- *  of a client any node is asked for it; the leader, when the cluster had forgotten a session that
- *  was born too long ago (one that was elected just now may not know of enough yet: then the next
- *  session is forgotten as well, and asks again). One question serves all sessions that wait. */
-export class SessionStarts {
-  readonly #clock: Clock;
-  readonly #calls: Calls;
-  readonly #finder: Finder;
-  /** In the order of their asking. */
-  readonly #waiting = new Set<() => void>();
-  #asking: Call | null = null;
-  /** What was heard of the log is so old that a session born after it would be refused. */
-  #isOld = false;
-  #askedMs: MonotonicMs = -Infinity;
-  #cancelRest: (() => void) | null = null;
+export class Sessions {
+  readonly calls: Calls;
+  readonly dice: Dice;
+  /** Of one call, ms. */
+  readonly timeoutMs: number;
+  /** Those that are not closed. */
+  readonly open = new Set<Session>();
+  #afterTurn: (() => void)[] = [];
+  /** Held for the callers: what waits and what is under way, until its call is answered. */
+  #entries = 0;
+  #bytes = 0;
 
-  constructor(clock: Clock, calls: Calls, finder: Finder) {
-    this.#clock = clock;
-    this.#calls = calls;
-    this.#finder = finder;
-  }
-
-  /** The birth of a session that begins now; null: not known yet, and `whenKnown` is called
-   *  once. */
-  take(whenKnown: () => void): LogIndex | null {
-    const commitIndex = this.#finder.commitIndex ?? 0;
-    // 0 is said by who knows nothing yet; the log's first entry is nobody's.
-    if (!this.#isOld && commitIndex > 0) return commitIndex;
-    this.#waiting.add(whenKnown);
-    this.#ask();
-    return null;
-  }
-
-  /** Whoever waited waits no more. */
-  leave(whenKnown: () => void): void {
-    if (!this.#waiting.delete(whenKnown) || this.#waiting.size > 0) return;
-    this.#cancelRest?.();
-    this.#cancelRest = null;
-    if (this.#asking !== null) this.#calls.cancel(this.#asking);
-    this.#asking = null;
-  }
-
-  /** A session was forgotten of which nothing is open: the next one must be born later. */
-  tooOld(): void {
-    this.#isOld = true;
-  }
-
-  #ask(): void {
-    if (this.#asking !== null || this.#cancelRest !== null) return;
-    const nowMs = this.#clock.monotonicMs();
-    const restMs = this.#askedMs + ASK_EVERY_MS - nowMs;
-    if (restMs > 0) {
-      this.#cancelRest = this.#clock.after(restMs, () => {
-        this.#cancelRest = null;
-        this.#ask();
-      });
-      return;
-    }
-    this.#askedMs = nowMs;
-    const target: Target = this.#isOld || this.#finder.commitIndex === 0 ? "leader" : "any";
-    this.#asking = this.#calls.start({
-      request: { type: "leader" },
-      target,
-      deadlineMs: Infinity,
-      onResult: () => {
-        this.#asking = null;
-        if (target === "leader") this.#isOld = false;
-        const waiting = [...this.#waiting];
-        this.#waiting.clear();
-        for (const whenKnown of waiting) whenKnown();
-      },
-    });
-  }
-}
-
-/** The end of a turn, shared by all sessions of a client: what they gathered leaves together, and
- *  one order to the clock serves them all. */
-export class Turn {
-  readonly #clock: Clock;
-  #waiting: (() => void)[] = [];
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  constructor(calls: Calls, dice: Dice, timeoutMs = SEND_TIMEOUT_MS) {
+    this.calls = calls;
+    this.dice = dice;
+    this.timeoutMs = timeoutMs;
   }
 
   /** Calls `run` once after everything that has already arrived was taken in, in the order of the
-   *  asking. */
-  after(run: () => void): void {
-    if (this.#waiting.push(run) === 1) this.#clock.soon(() => this.#end());
+   *  asking. What all sessions gathered leaves together, and one order to the clock serves them
+   *  all. */
+  afterTurn(run: () => void): void {
+    if (this.#afterTurn.push(run) > 1) return;
+    this.calls.clock.soon(() => {
+      const waiting = this.#afterTurn;
+      this.#afterTurn = [];
+      for (const each of waiting) each();
+    });
   }
 
-  #end(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const run of waiting) run();
+  /** Throws when there is no room; otherwise it is counted until its release. */
+  hold({ payloads, bytes, name }: Submission): void {
+    const entries = this.#entries + payloads.length;
+    if (entries > HELD_ENTRIES_MAX || this.#bytes + bytes > HELD_BYTES_MAX)
+      throw notAdded(`${this.#entries} entries wait already`, name);
+    this.#entries = entries;
+    this.#bytes += bytes;
+  }
+
+  release({ payloads, bytes }: Submission): void {
+    this.#entries -= payloads.length;
+    this.#bytes -= bytes;
   }
 }
 

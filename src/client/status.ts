@@ -50,7 +50,7 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
   // Strangers stand below the members; before founding nobody is one.
   const isStranger = ({ member }: StatusRow): boolean => member === "none" && members.length > 0;
   const rows = [
-    ...members.map(({ id, incarnation, role }) => memberRow(id, incarnation, role, context)),
+    ...members.map((member) => memberRow(member, context)),
     ...founders.map((id) => founderRow(id, context)),
     ...strangers.map((one) => reachableRow(one, "none", context)),
     ...unheardStrangers(known, heard, leader).map(strangerRow),
@@ -128,31 +128,19 @@ function newestConfiguration(reports: readonly NodeReport[]): NodeReport["config
     ({ state, clusterId }) =>
       state === "member" && (leader === null || clusterId === leader.clusterId),
   );
-  const all = founded.flatMap(({ configuration, commitIndex }) =>
-    configuration === null
-      ? []
-      : [{ configuration, committed: configuration.index <= commitIndex }],
-  );
-  const committed = all
-    .filter((one) => one.committed)
-    .toSorted((a, b) => b.configuration.index - a.configuration.index);
-  return (
-    (committed[0] ?? all.toSorted((a, b) => a.configuration.index - b.configuration.index)[0])
-      ?.configuration ?? null
-  );
+  const known = founded
+    .flatMap(({ configuration, commitIndex }) =>
+      configuration ? { configuration, commitIndex } : [],
+    )
+    .sort((a, b) => a.configuration.index - b.configuration.index);
+  const committed = known.findLast((one) => one.configuration.index <= one.commitIndex);
+  return (committed ?? known[0])?.configuration ?? null;
 }
 
-function memberRow(
-  id: NodeId,
-  incarnation: string,
-  member: Member["role"],
-  context: Context,
-): StatusRow {
-  const own = context.heard.find(
-    ({ report }) => report.id === id && report.incarnation === incarnation,
-  );
-  if (own !== undefined) return reachableRow(own, member, context);
-  return unreachableRow(id, member, context);
+function memberRow({ id, incarnation, role }: Member, context: Context): StatusRow {
+  const isOwn = ({ report }: Heard) => report.id === id && report.incarnation === incarnation;
+  const own = context.heard.find(isOwn);
+  return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
 }
 
 function reachableRow(
@@ -164,38 +152,28 @@ function reachableRow(
     ({ id, incarnation }) => id === report.id && incarnation === report.incarnation,
   );
   const leads = leader?.id === report.id;
-  const isRemoved = member === "none" && report.state === "member" && report.role !== "leader";
-  const role = isRemoved ? "outside" : report.state === "member" ? report.role : report.state;
   const founded = report.state === "member";
+  const isRemoved = member === "none" && founded && report.role !== "leader";
+  const role = isRemoved ? "outside" : report.state === "member" ? report.role : report.state;
   const isMember = member !== "none" && founded;
   const cutOff = isMember && leader !== null && isCutOff(report, leader, withinMs);
+  const { term, lastIndex, commitIndex, firstIndex } = report;
+  const { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir } = report;
+  const own = { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir };
   return {
-    id: report.id,
-    member,
-    role,
-    term: founded ? report.term : null,
-    lastIndex: founded ? report.lastIndex : null,
-    commitIndex: founded ? report.commitIndex : null,
-    lag: leads || leader === null || !founded ? null : lagOf(leader, report.commitIndex),
+    ...emptyRow(report.id, member, role),
+    ...own,
+    ...(founded && { term, lastIndex, commitIndex, firstIndex }),
+    lag: leads || leader === null || !isMember ? null : lagOf(leader, commitIndex),
     lastContactMs: leads ? null : (seen?.lastContactMs ?? null),
     lastHeardWallMs: seen?.lastHeardWallMs ?? null,
     there: true,
     cutOff: cutOff ? hearersOf(report.id, reports) : null,
-    stopped: false,
     rttMs: leads ? null : (seen?.rttMs ?? rttMs),
     fsyncMs: report.syncMs,
     longestPauseMs: report.longestPauseMs,
-    address: report.address,
     host: hostOf(report.userHost),
-    uptimeMs: report.uptimeMs,
-    version: report.version,
-    firstIndex: founded ? report.firstIndex : null,
-    mute: report.mute,
-    lostData: report.lostData,
-    networkDisk: report.networkDisk,
     diskFull: !report.acceptsEntries,
-    disk: report.disk,
-    dataDir: report.dataDir,
   };
 }
 
@@ -271,8 +249,9 @@ function unheardStrangers(
   heard: readonly Heard[],
   leader: NodeReport | null,
 ): readonly PeerReport[] {
-  return (leader?.peers ?? []).filter(({ id, incarnation, member: isMember, lastContactMs }) => {
-    if (isMember || lastContactMs === null) return false;
+  return (leader?.peers ?? []).filter((peer) => {
+    const { id, incarnation, lastContactMs } = peer;
+    if (peer.member || peer.stopped || lastContactMs === null) return false;
     const isHeard = heard.some(
       ({ report }) =>
         report.id === id && (report.incarnation === incarnation || !known.has(report.id)),
@@ -305,7 +284,11 @@ function lastSeen(id: NodeId, reports: readonly NodeReport[]): PeerReport | null
   return seen.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
 }
 
-function emptyRow(id: NodeId, member: StatusRow["member"], role: StatusRow["role"]): StatusRow {
+export function emptyRow(
+  id: NodeId,
+  member: StatusRow["member"],
+  role: StatusRow["role"],
+): StatusRow {
   return {
     id,
     member,
@@ -404,8 +387,6 @@ export function statusFacts(
   facts.push(...diskFacts(status));
   const meant = votersMeant(status.voters, status.reports);
   if (meant > status.voters) facts.push({ type: "fewer voters", voters: status.voters, meant });
-  const ids = rows.filter((row) => row.networkDisk).map((row) => row.id);
-  if (ids.length > 1) facts.push({ type: "network disks", ids });
   return [...facts, ...troubles(status)];
 }
 
@@ -494,8 +475,7 @@ function strangerFact(row: StatusRow, rows: readonly StatusRow[]): Fact {
   if (own?.there === true) return { type: "second node", peer: nameOf(row) };
   if (own !== undefined) return { type: "fenced", id, foundedMs: null };
   const ids = members.map((other) => other.id);
-  // It has a term: it was a member.
-  return { type: row.term === null ? "outside" : "removed", id, members: ids };
+  return { type: "outside", id, members: ids };
 }
 
 /** Too few voters still have their data: what would help, and who holds most of the rest. */

@@ -25,6 +25,11 @@ export interface ClientOptions {
   readonly userHost?: string;
 }
 
+export interface TimeOptions {
+  /** How long the call may take, ms. */
+  readonly timeoutMs?: number;
+}
+
 export interface Receipt {
   /** Index of the first entry. */
   readonly index: LogIndex;
@@ -239,20 +244,7 @@ export class RaftError extends Error {
   readonly first: LogIndex | null;
   /** What `what` says, for whoever can name the command that helps as it is typed there. */
   readonly fact: Fact | null;
-  constructor(
-    what: string,
-    exitCode: 3 | 4 | 5 | 7 | 8,
-    details: {
-      /** A sentence behind `what`. */
-      advice?: string;
-      requestId?: string;
-      nobody?: NobodyAnswers;
-      leaderless?: ClusterStatus;
-      lastIndex?: LogIndex;
-      isLockLost?: boolean;
-      fact?: Fact;
-    } = {},
-  ) {
+  constructor(what: string, exitCode: RaftError["exitCode"], details: ErrorDetails = {}) {
     super(details.advice === undefined ? what : `${what} ${details.advice}`);
     this.what = what;
     this.exitCode = exitCode;
@@ -265,6 +257,11 @@ export class RaftError extends Error {
     this.first = this.fact?.type === "let go" ? this.fact.first : null;
   }
 }
+
+type Told = "requestId" | "nobody" | "leaderless" | "lastIndex" | "isLockLost" | "fact";
+
+/** `advice`: a sentence behind `what`. */
+type ErrorDetails = Partial<Pick<RaftError, Told>> & { readonly advice?: string };
 
 export interface NobodyAnswers {
   readonly cluster: string;

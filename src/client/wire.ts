@@ -92,10 +92,8 @@ async function openWire(
   listener: WireListener,
 ): Promise<ClientWire> {
   const { clock } = ground;
-  const early: { readonly datagram: Uint8Array; readonly from: Address }[] = [];
-  let receive = (datagram: Uint8Array, from: Address): void => {
-    early.push({ datagram: new Uint8Array(datagram), from });
-  };
+  // Nobody knows this port yet.
+  let receive = (_datagram: Uint8Array, _from: Address): void => undefined;
   const host = options.loopbackOnly === true ? "127.0.0.1" : "0.0.0.0";
   const opened = await ground.openUdpSocket({
     host,
@@ -122,13 +120,11 @@ async function openWire(
     endpoint.receive(datagram, from, clock.monotonicMs());
     pump.later();
   };
-  for (const { datagram, from } of early) receive(datagram, from);
   const lookAround: DiscoveryOptions = {
     host,
     peers: options.peers ?? [],
     remembered: options.remembered ?? [],
     beacon: null,
-    bootId: null,
     onHint: listener.onHint,
     onAddress: listener.onAddress,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,

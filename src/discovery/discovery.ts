@@ -15,7 +15,7 @@ import {
   type PeerSpec,
   usualPort,
 } from "../base/hosts.ts";
-import type { BootId, MonotonicMs } from "../base/types.ts";
+import type { MonotonicMs } from "../base/types.ts";
 import { type Dice, randomId, systemDice } from "../transport/clock.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import {
@@ -61,8 +61,6 @@ export interface DiscoveryOptions {
   readonly remembered: readonly Address[];
   /** What this node says of itself now; null for a client (asks only). */
   readonly beacon: (() => Beacon) | null;
-  /** The own data port's beacon identity, to recognise the own voice. */
-  readonly bootId: BootId | null;
   readonly onHint: (hint: Hint) => void;
   /** An address to greet, once: typed ("host" stands for its ports 7401 to 7409), remembered, or
    *  found for a typed name, however late. Comes with `query` or after it. */
@@ -104,12 +102,11 @@ export const systemDiscoveryWorld: DiscoveryWorld = {
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #world: DiscoveryWorld;
-  readonly #peers: readonly PeerSpec[];
-  readonly #peerProblems: readonly string[];
+  readonly #typed: ReturnType<typeof parsePeers>;
   readonly #voice: string;
   readonly #heard = new HeardTable();
-  readonly #intake: Allowance;
-  readonly #limit: HostLimit;
+  readonly #intake = new Allowance(INTAKE_BURST, INTAKE_PER_SECOND);
+  readonly #limit = new HostLimit();
   readonly #selfHearing = new SelfHearing();
   readonly #names = new Map<string, { readonly isKnown: boolean; readonly againMs: number }>();
   /** Typed, remembered and resolved ones, by their text. */
@@ -122,11 +119,7 @@ export class Discovery {
     this.#options = options;
     this.#world = world;
     this.#voice = randomId(world.dice);
-    this.#intake = new Allowance(INTAKE_BURST, INTAKE_PER_SECOND, options.now());
-    this.#limit = new HostLimit(options.now());
-    const { peers, problems } = parsePeers(options.peers);
-    this.#peers = peers;
-    this.#peerProblems = problems;
+    this.#typed = parsePeers(options.peers);
   }
 
   /** Opens the sockets and begins to listen; asks nothing by itself. Peers that cannot be parsed
@@ -207,7 +200,7 @@ export class Discovery {
       deaf: problem === null ? this.#selfHearing.deaf(interfaces, nowMs) : [],
       problems: [
         ...(problem === null ? [] : [problem]),
-        ...this.#peerProblems,
+        ...this.#typed.problems,
         ...unknown.map(([name]) => `no IPv4 address is known for ${name} (--peers)`),
       ],
     };
@@ -221,7 +214,7 @@ export class Discovery {
   }
 
   #hear(beacon: Beacon, from: Address): void {
-    if (beacon.bootId === this.#options.bootId) return;
+    if (beacon.bootId === this.#options.beacon?.().bootId) return;
     const hint = {
       beacon,
       address: { host: from.host, port: beacon.port },
@@ -261,10 +254,10 @@ export class Discovery {
   /** Unicast to every data port that was typed or is remembered, and to the discovery port of
    *  its host (one of the nodes there hears that). */
   #askKnown(): void {
-    if (this.#peers.length > 0) this.#ways.add("peers");
+    if (this.#typed.peers.length > 0) this.#ways.add("peers");
     if (this.#options.remembered.length > 0) this.#ways.add("remembered");
     this.#ask([...this.#addresses.values()]);
-    for (const peer of this.#peers) {
+    for (const peer of this.#typed.peers) {
       if (isIpv4(peer.host)) this.#learn(expandPeer(peer, peer.host));
       else this.#lookUp(peer.host);
     }
@@ -306,7 +299,8 @@ export class Discovery {
       const againMs = this.#options.now() + LOOK_UP_AGAIN_MS;
       this.#names.set(name, { isKnown: wasKnown || host !== null, againMs });
       if (host === null || this.#lan === null) return;
-      for (const peer of this.#peers) if (peer.host === name) this.#learn(expandPeer(peer, host));
+      for (const peer of this.#typed.peers)
+        if (peer.host === name) this.#learn(expandPeer(peer, host));
     };
     // Through the clock, as all that comes from outside and may break.
     void this.#world.resolve(name).then((host) => this.#options.after(0, () => learn(host)));
@@ -360,13 +354,12 @@ class Allowance {
   readonly #burst: number;
   readonly #perSecond: number;
   #left: number;
-  #atMs: MonotonicMs;
+  #atMs: MonotonicMs = 0;
 
-  constructor(burst: number, perSecond: number, nowMs: MonotonicMs) {
+  constructor(burst: number, perSecond: number) {
     this.#burst = burst;
     this.#perSecond = perSecond;
     this.#left = burst;
-    this.#atMs = nowMs;
   }
 
   /** True, and counted, while there is one left. */
@@ -391,16 +384,12 @@ const HOSTS_MAX = 256;
 /** Says how often hosts are served: each of them, and all together. */
 export class HostLimit {
   readonly #hosts = new Map<string, Allowance>();
-  readonly #total: Allowance;
-
-  constructor(nowMs: MonotonicMs) {
-    this.#total = new Allowance(TOTAL_BURST, TOTAL_PER_SECOND, nowMs);
-  }
+  readonly #total = new Allowance(TOTAL_BURST, TOTAL_PER_SECOND);
 
   /** True, and counted, when this host may be served now. */
   allows(host: string, nowMs: MonotonicMs): boolean {
     const known = this.#hosts.get(host);
-    const allowance = known ?? new Allowance(HOST_BURST, HOST_PER_SECOND, nowMs);
+    const allowance = known ?? new Allowance(HOST_BURST, HOST_PER_SECOND);
     this.#hosts.delete(host);
     this.#hosts.set(host, allowance);
     const oldest = this.#hosts.keys().next();

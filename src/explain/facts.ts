@@ -6,7 +6,7 @@ import type { ClusterId, LogIndex, NodeId, WallMs } from "../base/types.ts";
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { hourAndMinute } from "../transport/clock.ts";
-import { foundersFlag, Hints } from "./hints.ts";
+import { clusterFlag, foundersFlag, Hints } from "./hints.ts";
 import {
   dayAndTime,
   dayOf,
@@ -103,7 +103,6 @@ export type Fact = Readonly<
       needed: number;
       best: Readonly<{ id: NodeId; entries: number; knowsCommitted: boolean }> | null;
     }
-  | { type: "network disks"; ids: Ids }
   /** That node sees something that nobody else can see; already a sentence. */
   | { type: "trouble"; id: NodeId; text: string }
   /** A process under the id of a member that is there. */
@@ -113,10 +112,8 @@ export type Fact = Readonly<
   | { type: "id in use"; peer: PeerName; sinceMs: WallMs; freeId: NodeId; founded: boolean }
   /** Nothing founded is heard, and this id is no founder's. */
   | { type: "not a founder"; id: NodeId; founders: Ids }
-  /** A living cluster does not name this id. */
+  /** A living cluster does not name this id, or does so no more. */
   | { type: "outside"; id: NodeId; members: Ids }
-  /** It did once. */
-  | { type: "removed"; id: NodeId; members: Ids }
   /** A living cluster knows this id by another data directory. */
   | { type: "fenced"; id: NodeId; foundedMs: WallMs | null }
   /** That node's directory was copied from a member's. `lost`: voters that are here with other data
@@ -184,11 +181,13 @@ export interface Voice {
   readonly hints: Hints;
   /** What ends that node: "Ctrl-C", or a command where no terminal is left to type that in. */
   readonly ending: string;
+  /** Where it is, for whoever reads this: "here", or "on lab-08". */
+  readonly here: string;
 }
 
 /** Of a command; without hints, of the library. */
 export function commandVoice(cluster: string, hints = new Hints("raft")): Voice {
-  return { self: 0, cluster, hints, ending: "Ctrl-C" };
+  return { self: 0, cluster, hints, ending: "Ctrl-C", here: "here" };
 }
 
 /** `seconds`: for how long it has held. */
@@ -196,16 +195,16 @@ type Sentence<Of extends Fact> = (fact: Of, voice: Voice, seconds: number) => st
 
 /** One row for each fact. What there is to type may stand in lines of its own. */
 export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>> } = {
-  "other version": ({ host, version }) =>
+  "other version": ({ host, version }, { here }) =>
     version === "older"
       ? `${host} is heard, but its raft is older than this one: copy this raft there`
-      : `${host} is heard, but its raft is newer than this one: copy that raft here`,
+      : `${host} is heard, but its raft is newer than this one: copy that raft ${here}`,
 
-  "other key": ({ host, keyed }, { hints }) => {
+  "other key": ({ host, keyed }, { hints, here }) => {
     const how = {
       both: "its key differs: copy the same raft.key to both",
-      theirs: "that cluster has a key, and here is none: copy its raft.key beside this raft",
-      ours: `that cluster has no key, and here is one: copy ${hints.keyFile} beside that raft, or remove it`,
+      theirs: `that cluster has a key, and ${here} is none: copy its raft.key beside this raft`,
+      ours: `that cluster has no key, and ${here} is one: copy ${hints.keyFile} beside that raft, or remove it`,
     };
     return `${host} is heard, but ${how[keyed]}`;
   },
@@ -221,8 +220,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     `Allow UDP 7400-7499, or name it: --peers HOST-OF-${unheard}`,
 
   "not founded": ({ ids }, { hints }) => {
-    const start = hints.local === null ? hints.upBeside(ids[0] ?? 0) : hints.up(0);
-    return `waiting for ${nodesText(ids)} before the cluster is founded: ${start}`;
+    const where = hints.local === null ? " on another machine, or in another terminal" : "";
+    return `waiting for ${nodesText(ids)} before the cluster is founded: ${hints.up(ids[0] ?? 0)}${where}`;
   },
 
   "other founders": ({ said }) => {
@@ -340,9 +339,6 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       : `${heading}\nnode ${best.id} holds ${entriesText(best.entries)}: keep its data until then`;
   },
 
-  "network disks": ({ ids }) =>
-    `${nodesText(ids)} keep their data on network disks: if those are one server, ${numberWord(ids.length)} nodes fail with it`,
-
   trouble: ({ id, text }) => `node ${id} says: ${text}`,
 
   "second node": ({ peer }) =>
@@ -373,19 +369,13 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     );
   },
 
-  outside: ({ id, members }, voice) =>
+  outside: ({ id, members }, { self, cluster, hints, ending }) =>
     block(
-      `node ${id} is not a member of cluster ${voice.cluster} (members: ${members.join(", ")}); it waits outside.`,
+      `node ${id} is not a member of cluster ${cluster} (members: ${members.join(", ")}); it waits outside.`,
       [
         "Let it in, on any node of the cluster:",
-        `${voice.hints.command(`members add ${id}`)}          Typed wrongly? ${endingOf(id, voice)}`,
+        `${hints.command(`members add ${id}`)}          Not wanted? ${id === self ? ending : hints.command(`stop ${id}`)}`,
       ],
-    ),
-
-  removed: ({ id, members }, voice) =>
-    block(
-      `node ${id} is no longer a member of cluster ${voice.cluster} (members: ${members.join(", ")}): it copies nothing any more. ${endingOf(id, voice)} ends it.`,
-      ["To let it in again:", voice.hints.command(`members add ${id}`)],
     ),
 
   fenced: ({ id, foundedMs }, { cluster, hints, self }) => {
@@ -409,7 +399,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     return block(heading, ["If that is gone, on any node of the cluster:", replace]);
   },
 
-  "older cluster": (fact, { cluster, hints, self, ending }) => {
+  "older cluster": (fact, { cluster, hints, self, ending, here }) => {
     const { peer, foundedMs, entries, otherMembers, lost, selfIsOlder } = fact;
     const [older, renewed] = selfIsOlder ? [self, peer.id] : [peer.id, self];
     const founded = foundedMs === null ? "" : `, founded ${dayOf(foundedMs)}`;
@@ -430,28 +420,31 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       // This may be the last copy, so what deletes it comes last.
       ["To go on with the old one:", goOn],
       selfIsOlder
-        ? ["To delete the old one, here:", `${ending}, ${hints.wipe(self)}, then ${hints.up(self)}`]
+        ? [
+            `To delete the old one, ${here}:`,
+            `${ending}, ${hints.wipe(self)}, then ${hints.up(self)}`,
+          ]
         : [`To delete the old one, ${onHost(peer, false)}:`, renewText(peer, hints)],
     );
   },
 
-  "left behind": ({ id, own, child, entries, from, dataDir }, { hints, ending }) => {
+  "left behind": ({ id, own, child, entries, from, dataDir }, { hints, ending, here }) => {
     const [old, renewed] = [own.slice(0, 8), child.slice(0, 8)];
     const what =
       entries === 0
         ? "All it holds is there"
-        : `${entries === null ? "Its last entries may be" : `${entriesText(entries)} are`} only here`;
+        : `${entries === null ? "Its last entries may be" : `${entriesText(entries)} are`} only ${here}`;
     const log = `${hints.executable} log --offline ${shellQuote(dataDir)}`;
     const shown = entries === null ? `${log} -n 100` : `${log} --from ${from}`;
     return block(
       `this node belongs to cluster ${old}, which was founded anew as ${renewed}: it waits. ${what}.`,
-      ...(entries === 0 ? [] : [["To read them, here:", `${ending}, then ${shown}`] as const]),
+      ...(entries === 0 ? [] : [[`To read them, ${here}:`, `${ending}, then ${shown}`] as const]),
       // Only then is it known whether that one has a member of this id.
       [
-        "To let it in there, here:",
+        `To let it in there, ${here}:`,
         `${ending}, ${hints.wipe(id)}, then ${hints.up(id)}, which says how`,
       ],
-      [`Was ${renewed} a mistake?`, `Stop it, then here ${hints.recover(id)}`],
+      [`Was ${renewed} a mistake?`, `Stop it, then ${here} ${hints.recover(id)}`],
     );
   },
 
@@ -464,11 +457,11 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         : ` That of node ${peers[newer].id} is the newer one, founded on the other's log.`;
     return (
       `two clusters are named ${cluster}: ${listOf(those)}.${which} They do not mix, and what is sent may reach either: ` +
-      `stop all nodes of one, or give it a key of its own, on one of its machines: ${hints.command("key new")}`
+      `stop all nodes of one, or give it a key of its own, on one of its machines: ${hints.executable} key new${clusterFlag(cluster)}`
     );
   },
 
-  "two foundings": ({ peers, members, selfIsMember }, { cluster, hints, self }) => {
+  "two foundings": ({ peers, members, selfIsMember }, { cluster, hints, self, here }) => {
     const named = listOf([...members, ...peers].map((peer) => peerText(peer)));
     const isFounded = selfIsMember || members.length > 0;
     return block(
@@ -476,7 +469,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         (isFounded
           ? "\nWho is no member holds no entry and may be wiped:"
           : " Nobody is a member yet.\nA node that says so holds no entry and may be wiped:"),
-      ...(selfIsMember ? [] : [["  here:", renewText(self, hints)] as const]),
+      ...(selfIsMember ? [] : [[`  ${here}:`, renewText(self, hints)] as const]),
       ...peers.map((peer) => [`  ${onHost(peer, false)}:`, renewText(peer, hints)] as const),
     );
   },
@@ -525,10 +518,6 @@ function bringBackText(peer: PeerName, hints: Hints): string {
 
 function renewText(node: NodeId | PeerName, hints: Hints): string {
   return `Ctrl-C, ${hints.wipe(node)}, then ${hints.up(node)}`;
-}
-
-function endingOf(id: NodeId, { self, ending, hints }: Voice): string {
-  return id === self ? ending : hints.command(`stop ${id}`);
 }
 
 /** Where commands begin: in the same column for all of a fact. */

@@ -3,28 +3,29 @@
 import type { NodeId } from "../base/types.ts";
 import { type PeerName, shellQuote } from "./wording.ts";
 
-/** What a command knows of directories and files. */
-export interface TypedPlaces {
+/** What was typed when nodes were started, and is typed again. */
+export interface Typed {
   /** The data of this command's own nodes, when it is not in the usual place. */
   readonly directoryOf: (id: NodeId) => string | null;
   /** Others of the cluster have their data elsewhere: so may one of which nothing is known. */
   readonly areElsewhere: boolean;
-  /** What `--local N` needs to find the same nodes; null: nothing. */
-  readonly localDirectory: string | null;
-  /** The key file that was found, as it is typed. */
+  /** Flags that all nodes of the cluster have alike; called when they are needed. */
+  readonly timingFlags: () => string;
+  /** The key file that was found. */
   readonly keyFile: string;
 }
 
-const USUAL_PLACES: TypedPlaces = {
+const NOTHING: Typed = {
   directoryOf: () => null,
   areElsewhere: false,
-  localDirectory: null,
+  timingFlags: () => "",
   keyFile: "raft.key",
 };
-/** Of a node that is named by its id alone. */
-const KNOWN_PLACE = { dataDir: null, userHost: "" };
 /** What a person fills in. */
 const UNKNOWN_DIRECTORY = "DIR";
+
+/** A node whose place is known, or by its id alone one that runs nowhere yet, or here. */
+type Node = NodeId | (Pick<PeerName, "id" | "dataDir"> & Partial<PeerName>);
 
 /** How these founders were typed: `--size 3` or `--voters 1,2,5`. */
 export function foundersFlag(founders: readonly NodeId[]): string {
@@ -44,49 +45,41 @@ export class Hints {
   readonly clusterFlag: string;
   /** Nodes of `--local N`: they are started together, not one by one. */
   readonly local: number | null;
-  readonly #places: TypedPlaces;
+  readonly #typed: Typed;
 
   constructor(
     executable: string,
     clusterFlag = "",
     local: number | null = null,
-    places: TypedPlaces = USUAL_PLACES,
+    typed: Typed = NOTHING,
   ) {
     this.executable = executable;
     this.clusterFlag = clusterFlag;
     this.local = local;
-    this.#places = places;
+    this.#typed = typed;
   }
 
   /** The same for the nodes of `--local count`. */
   forLocal(count: number): Hints {
-    return new Hints(this.executable, this.clusterFlag, count, this.#places);
+    return new Hints(this.executable, this.clusterFlag, count, this.#typed);
   }
 
-  /** The same where nodes have their data elsewhere. */
-  withPlaces(known: Partial<TypedPlaces>): Hints {
-    const places = { ...this.#places, ...known };
-    return new Hints(this.executable, this.clusterFlag, this.local, places);
+  /** The same where that was typed. */
+  with(typed: Partial<Typed>): Hints {
+    const all = { ...this.#typed, ...typed };
+    return new Hints(this.executable, this.clusterFlag, this.local, all);
   }
 
   get keyFile(): string {
-    return this.#places.keyFile;
-  }
-
-  /** How node `id`, which runs nowhere yet, is started beside this one. */
-  upBeside(id: NodeId): string {
-    return `${this.up(id)} on another machine, or in another terminal`;
+    return this.#typed.keyFile;
   }
 
   /** How a node is started: a new one by its id, one that was there where its data is. `more`:
    *  further flags, as they are typed. */
-  up(node: NodeId | PeerName, more = ""): string {
-    if (this.local !== null) {
-      const { localDirectory } = this.#places;
-      const where = localDirectory === null ? "" : ` --data-dir ${shellQuote(localDirectory)}`;
-      return `${this.executable} up --local ${this.local}${this.clusterFlag}${where}`;
-    }
-    return `${this.executable} up --id ${idOf(node)}${this.clusterFlag}${this.#dataFlag(node)}${more}`;
+  up(node: Node, more = ""): string {
+    const which = this.local === null ? `--id ${idOf(node)}` : `--local ${this.local}`;
+    const place = this.#dataFlag(node, this.local !== null);
+    return this.command(`up ${which}`, `${place}${this.#typed.timingFlags()}${more}`);
   }
 
   /** The same node under a cluster name of its own. */
@@ -95,38 +88,40 @@ export class Hints {
   }
 
   /** How a stopped node is made new. */
-  wipe(node: NodeId | PeerName): string {
-    return `${this.executable} wipe ${idOf(node)}${this.clusterFlag}${this.#dataFlag(node)}`;
+  wipe(node: Node): string {
+    return this.command(`wipe ${idOf(node)}`, this.#dataFlag(node));
   }
 
   /** How a new cluster begins with what that node holds. */
-  recover(node: NodeId | PeerName): string {
-    return `${this.executable} recover${this.clusterFlag}${this.#dataFlag(node)}`;
+  recover(node: Node): string {
+    return this.command("recover", this.#dataFlag(node));
   }
 
-  /** The same for a cluster whose first node here is `id`: data in a typed place is wiped one by
-   *  one. */
+  /** How all nodes of a cluster are made new whose first one here is `id`: data in a typed place is
+   *  wiped one by one. */
   wipeAll(id: NodeId): string {
     if (this.#dataFlag(id) !== "") return `${this.wipe(id)}, and so for each of its nodes`;
-    return `${this.executable} wipe all${this.clusterFlag}`;
+    return this.command("wipe all");
   }
 
-  /** Any other command: "status", "members add 4". `words`: what follows all flags. */
-  command(rest: string, words = ""): string {
-    return `${this.executable} ${rest}${this.clusterFlag}${words}`;
+  /** Any other command: "status", "members add 4". `more`: what follows. */
+  command(rest: string, more = ""): string {
+    return `${this.executable} ${rest}${this.clusterFlag}${more}`;
   }
 
   /** Where data is not in the usual place a command without this would mean another node, an empty
-   *  one. */
-  #dataFlag(node: NodeId | PeerName): string {
-    const { directoryOf, areElsewhere } = this.#places;
-    const { dataDir, userHost } = typeof node === "number" ? KNOWN_PLACE : node;
+   *  one. `ofAll`: the nodes of `--local` have theirs side by side. */
+  #dataFlag(node: Node, ofAll = false): string {
+    const { directoryOf, areElsewhere } = this.#typed;
+    const known: Partial<PeerName> = typeof node === "number" ? {} : node;
+    const { dataDir = null, userHost = "" } = known;
     const directory = directoryOf(idOf(node)) ?? dataDir;
-    if (directory !== null) return ` --data-dir ${shellQuote(directory)}`;
+    if (directory !== null)
+      return ` --data-dir ${shellQuote(ofAll ? directory.replace(/.\d+$/, "") : directory)}`;
     return areElsewhere && userHost === null ? ` --data-dir ${UNKNOWN_DIRECTORY}` : "";
   }
 }
 
-function idOf(node: NodeId | PeerName): NodeId {
+function idOf(node: Node): NodeId {
   return typeof node === "number" ? node : node.id;
 }

@@ -5,7 +5,7 @@ import { DiskFailure, type IdentityProblem } from "../storage/types.ts";
 import type { LockHolder } from "../storage/lock.ts";
 import { isSuspended, machineBootId } from "../storage/real-disk.ts";
 import { hourAndMinute } from "../transport/clock.ts";
-import { clusterFlag } from "./hints.ts";
+import { clusterFlag, Hints } from "./hints.ts";
 
 /** A node and its cluster. */
 export interface NodeOfCluster {
@@ -16,38 +16,34 @@ export interface NodeOfCluster {
 /** What was asked for. */
 export interface Refused extends NodeOfCluster {
   readonly path: string;
-  /** What a person types after --data-dir to mean it; null: it is the usual place. */
-  readonly typed: string | null;
-  /** "./raft" */
-  readonly executable: string;
+  readonly hints: Hints;
 }
 
 /** Somebody else holds the lock: here, suspended here, or on another machine that shares the
  *  directory. `owner`: whose it is, which may be another node than the one that was to start. */
 export function heldSentence(
   holder: LockHolder | null,
-  { path, typed, cluster, id, executable }: Refused,
+  { path, cluster, id, hints }: Refused,
   owner: NodeOfCluster,
 ): string {
-  const shown = typed ?? path;
-  if (holder === null) return `${shown} is in use by another process, which left no name`;
+  if (holder === null) return `${path} is in use by another process, which left no name`;
   const { host, address, pid, sinceMs } = holder;
   if (isElsewhere(holder)) {
     const at = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
     return (
       `this directory is in use on another machine, ${at}: your home is shared. ` +
-      `Give this machine its own id: ${executable} up --id ${id + 1}${clusterFlag(cluster)}`
+      `Give this machine its own id: ${hints.up(id + 1)}`
     );
   }
   const isWanted = owner.id === id && owner.cluster === cluster;
   const node = `node ${owner.id} of cluster ${owner.cluster}`;
-  const who = isWanted ? node : `${shown} belongs to ${node}, which`;
+  const who = isWanted ? node : `${path} belongs to ${node}, which`;
   const suspended = suspendedText(holder);
   if (suspended !== null) return `${who} is ${suspended}`;
   const flag = clusterFlag(owner.cluster);
   return (
     `${who} already runs here: pid ${pid}, since ${hourAndMinute(sinceMs)}.    ` +
-    `See it: ${executable} status${flag}    Stop it: ${executable} stop ${owner.id}${flag}`
+    `See it: ${hints.executable} status${flag}    Stop it: ${hints.executable} stop ${owner.id}${flag}`
   );
 }
 
@@ -66,38 +62,24 @@ export function suspendedText(holder: LockHolder | null): string | null {
 
 /** The directory is somebody else's, or cannot be read. */
 export function identitySentence(
-  problem: IdentityProblem,
-  { path, typed, cluster, id, executable }: Refused,
+  { problem, found, reason }: IdentityProblem,
+  { path, cluster, id, hints }: Refused,
 ): string {
-  const { found, reason } = problem;
-  const shown = typed ?? path;
-  const dataFlag = typed === null ? "" : ` --data-dir ${typed}`;
-  const wipe = `${executable} wipe${typed === null ? ` ${id}${clusterFlag(cluster)}` : dataFlag}`;
-  switch (problem.problem) {
-    case "unreadable":
-      return `storage damaged: ${shown}: ${reason}. Nothing was changed. To start this node empty: ${wipe}`;
-    case "other cluster":
-    case "other id": {
-      const owner = found ?? { cluster, id };
-      const flag = owner.cluster === cluster ? clusterFlag(cluster) : ` --cluster ${owner.cluster}`;
-      return (
-        `${shown}: ${reason}. Start that one: ${executable} up --id ${owner.id}${flag}${dataFlag}; ` +
-        `or name another directory: --data-dir DIR`
-      );
-    }
-  }
+  if (problem === "unreadable")
+    return `storage damaged: ${path}: ${reason}. Nothing was changed. To start this node empty: ${hints.wipe(id)}`;
+  const another = "name another directory: --data-dir DIR";
+  if (problem === "other files") return `${path}: ${reason}; ${another}`;
+  const owner = found ?? { cluster, id };
+  const flag = owner.cluster === cluster ? hints.clusterFlag : ` --cluster ${owner.cluster}`;
+  const start = new Hints(hints.executable, flag).up({ id: owner.id, dataDir: path });
+  return `${path}: ${reason}. Start that one: ${start}; or ${another}`;
 }
 
 /** A file that a running node writes to is no longer the one under its name. */
-export function goneSentence(
-  file: string,
-  { path, typed, cluster, id, executable }: Refused,
-): string {
-  const flag = clusterFlag(cluster);
-  const up = `${executable} up --id ${id}${flag}${typed === null ? "" : ` --data-dir ${typed}`}`;
+export function goneSentence(file: string, { path, cluster, id, hints }: Refused): string {
   return (
     `storage damaged: ${path}/${file} was removed or replaced while this node ran, so it acknowledges nothing more. ` +
-    `Start it again: ${up}, then on any other node of cluster ${cluster} ${executable} members replace ${id}${flag}`
+    `Start it again: ${hints.up(id)}, then on any other node of cluster ${cluster} ${hints.command(`members replace ${id}`)}`
   );
 }
 

@@ -58,12 +58,9 @@ export function spanText(spanMs: number): string {
   return `${Math.floor(spanMs / DAY_MS)}d${twoDigits((spanMs % DAY_MS) / HOUR_MS)}h`;
 }
 
-/** A span in its largest unit: "41s", "7m", "3h", "2d". */
+/** The same in its larger unit: "41s", "7m", "3h", "2d". */
 export function roughSpanText(spanMs: number): string {
-  if (spanMs < MINUTE_MS) return `${Math.floor(Math.max(0, spanMs) / SECOND_MS)}s`;
-  if (spanMs < HOUR_MS) return `${Math.floor(spanMs / MINUTE_MS)}m`;
-  if (spanMs < DAY_MS) return `${Math.floor(spanMs / HOUR_MS)}h`;
-  return `${Math.floor(spanMs / DAY_MS)}d`;
+  return spanText(spanMs).replace(/(?<=[a-z])\d.*/, "");
 }
 
 /** How long a call took: "0.3ms", "12ms", "1.9s". */
@@ -131,20 +128,9 @@ export function unlessRunning({ address }: PeerName): string {
   return address !== null && isLoopback(address.host) ? "" : "unless it runs, ";
 }
 
-/** How wide a text is on a terminal, in columns. */
-export function textColumns(text: string): number {
-  return Bun.stringWidth(text);
-}
-
 /** At most `columnsMax` columns; what is too long is cut and ends in "…". */
 export function cutText(text: string, columnsMax: number): string {
-  if (textColumns(text) <= columnsMax) return text;
-  let cut = "";
-  for (const character of text) {
-    if (textColumns(cut + character) > columnsMax - 1) break;
-    cut += character;
-  }
-  return `${cut}…`;
+  return Bun.sliceAnsi(text, 0, columnsMax, "…");
 }
 
 /** What stands before a sentence: the number of a node, a time or a name with its gap. */
@@ -160,7 +146,7 @@ const SENTENCE_COLUMNS_MIN = 20;
 export function brokenAtWords(text: string, columns: number): string {
   const lines = text.split("\n");
   return lines
-    .map((line) => (textColumns(line) > columns ? filled(line, columns) : line))
+    .map((line) => (Bun.stringWidth(line) > columns ? filled(line, columns) : line))
     .join("\n");
 }
 
@@ -171,10 +157,10 @@ function filled(line: string, columns: number): string {
   let shown = margin;
   let at = indent;
   for (const word of line.slice(indent).match(WORDS) ?? []) {
-    const goesBelow = at !== indent && at + textColumns(word) > columns;
+    const goesBelow = at !== indent && at + Bun.stringWidth(word) > columns;
     const next = goesBelow ? word.trimStart() : word;
     shown += goesBelow ? " ".repeat(columns - at + indent) + next : next;
-    at = (goesBelow ? indent : at) + textColumns(next);
+    at = (goesBelow ? indent : at) + Bun.stringWidth(next);
     // A word that is longer than a line was broken by the terminal.
     if (at > columns) at %= columns;
   }

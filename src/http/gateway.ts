@@ -33,6 +33,8 @@ export function openGateway({ host, port }: Address, answering: Answering): Gate
     hostname: host,
     port,
     development: false,
+    // Else two that serve different clusters could share a port, and each get half of what is sent.
+    reusePort: false,
     idleTimeout: IDLE_S,
     // What this refuses is told no reason: routes.ts reads no more than it takes.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,

@@ -36,7 +36,9 @@ export class Problem extends Error {
 export function problemOf(error: unknown): Problem {
   if (error instanceof Problem) return error;
   if (!(error instanceof RaftError)) return new Problem(500, `a bug in raft: ${String(error)}`);
-  const { what, requestId } = error;
+  const { first, requestId } = error;
+  // The sentence of the commands ends with one of them.
+  const what = first === null ? error.what : `entries before ${first} were let go: from=${first}`;
   const fields = { ...failureJson(error), ...(requestId !== null && { requestId }) };
   return new Problem(statusOf(error), what, fields);
 }

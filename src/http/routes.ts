@@ -2,6 +2,7 @@
  *  those of `--json`. */
 
 import { Hono, type HonoRequest } from "hono";
+import { splitLines } from "../base/lines.ts";
 import { listOf } from "../base/lists.ts";
 import { isName } from "../base/names.ts";
 import { PAYLOADS_BYTES_MAX } from "../base/limits.ts";
@@ -22,7 +23,6 @@ const INDEX_MAX = Number.MAX_SAFE_INTEGER;
 /** Monitors wait for about a second: a cluster that needs longer is not ready, ms. */
 const READY_MS = 1_000;
 const METHODS = ["POST", "GET"];
-const NEWLINE = 10;
 const SPACE = Uint8Array.of(32);
 
 export interface Answering {
@@ -146,14 +146,8 @@ async function bodyOf(request: Request): Promise<Uint8Array> {
 
 /** Empty lines are entries, as they are for `raft send -`. */
 function linesOf(body: Uint8Array): readonly Uint8Array[] {
-  const lines: Uint8Array[] = [];
-  let start = 0;
-  for (let end = body.indexOf(NEWLINE); end >= 0; end = body.indexOf(NEWLINE, start)) {
-    lines.push(body.subarray(start, end));
-    start = end + 1;
-  }
-  if (start < body.length) lines.push(body.subarray(start));
-  return lines;
+  const { lines, rest } = splitLines(body);
+  return rest.length > 0 ? [...lines, rest] : lines;
 }
 
 // ---------------------------------------------------------------------------------------------

@@ -5,10 +5,14 @@
  *      offered ──next in order──> appended ──committed──> "appended"
  *        │                           └──leadership lost──> "unknown"
  *        ├──already in the log───────^
- *        ├──later in order, or its condition not decided──> held ──its turn──> appended
- *        │                                                ├──a round confirmed──> "if last", "lock lost"
- *        │                                                └──time over──> "expected" / "busy"
+ *        ├──later in order, large, or its condition not decided──> held ──its turn──> appended
+ *        │                                                       ├──a round confirmed──> "if last", "lock lost"
+ *        │                                                       └──time over──> "expected" / "busy"
  *        └──anything else──> refused at once
+ *
+ *  The log is one order, so a small entry waits for everything that was appended before it. A large
+ *  request is therefore held until little is on its way to commitment, or its time is over; small
+ *  ones of other clients go past it.
  *
  *  Pure: time is an argument, the log takes what is appended into memory. The work is per record,
  *  never per entry. */
@@ -16,18 +20,21 @@
 import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
+import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import { placeIn } from "../base/lists.ts";
 import { type HeldLock, holderText } from "../base/names.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Core } from "../raft/types.ts";
-import { encodePayloads, headsOf, PAYLOADS_OFFSET, payloadsOf } from "../storage/record.ts";
-import { type LogStore, RECORD_KIND, type RecordHead } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
-import type { AppendRequest, RefusalCode, Response } from "../transport/requests.ts";
-import type { Machines } from "./machines.ts";
-import type { Peers } from "./peers.ts";
-import type { Reads } from "./reads.ts";
-import type { Turns } from "./loop.ts";
+import {
+  checkPayloads,
+  encodePayloads,
+  headsOf,
+  PAYLOADS_OFFSET,
+  payloadsOf,
+} from "../storage/record.ts";
+import { RECORD_KIND, type RecordHead } from "../storage/types.ts";
+import type { AppendRequest, Response } from "../transport/requests.ts";
+import type { MemberParts } from "./member.ts";
+import { type Answer, refused } from "./types.ts";
 
 /** Records whose requesters wait for an answer. */
 export const WAITERS_MAX = 262_144;
@@ -42,31 +49,20 @@ const SEARCH_PIECES_MAX = 512;
 
 /** Appended and not yet given to this node's own disk: beyond that it takes no entries. */
 const UNFLUSHED_BYTES_MAX = 32 << 20;
+/** Larger than what a client merges out of small entries. */
+const LARGE_BYTES = 393_216;
+/** A large request enters when no more than this is appended and not committed, or not written
+ *  here. */
+const CALM_BYTES_MAX = 524_288;
 /** Read of the log at once to find a record in it. */
 const PIECE_BYTES = 32_768;
 
-export interface AppendParts {
-  readonly core: Core;
-  readonly log: LogStore;
-  readonly reads: Pick<Reads, "offer">;
-  readonly machines: Pick<Machines, "isShort" | "timeMs">;
-  readonly clock: Clock;
-  readonly peers: Pick<Peers, "leaderHint">;
-  readonly turns: Pick<Turns, "ask">;
-}
-
-interface Answer<Requester> {
-  readonly requester: Requester;
-  readonly response: Response;
-}
+type Parts = Pick<MemberParts, "core" | "log" | "reads" | "machines" | "clock" | "turns">;
 
 /** A record in this leader's log that is not known to be committed. */
-interface Waiter<Requester> extends Pick<
-  RecordHead,
-  "firstIndex" | "lastIndex" | "term" | "timeMs"
-> {
+interface Waiter extends Pick<RecordHead, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
   readonly requesters: {
-    readonly requester: Requester;
+    readonly answer: Answer;
     readonly offset: number;
     readonly count: number;
     readonly duplicate: boolean;
@@ -75,44 +71,34 @@ interface Waiter<Requester> extends Pick<
   readonly sinceMs?: MonotonicMs;
 }
 
-type Decision =
-  | { readonly type: "append" }
-  | { readonly type: "duplicate"; readonly lastSequence: number }
-  | { readonly type: "hold" }
-  | {
-      readonly type: "refuse";
-      readonly code: RefusalCode;
-      readonly text: string;
-      readonly number: number | null;
-    };
+/** What becomes of a request; a response refuses it. */
+type Decision = "append" | "duplicate" | "hold" | Response;
 
-const APPEND: Decision = { type: "append" };
-const HOLD: Decision = { type: "hold" };
-const BUSY = { ok: false, reason: "busy" } as const;
 const UNDECIDED = "an earlier entry is not decided yet";
 
-export class AppendQueue<Requester> {
-  readonly #parts: AppendParts;
+export class AppendQueue {
+  readonly #parts: Parts;
   /** Sorted by index; those before #waitersFrom have been answered. */
-  #waiters: Waiter<Requester>[] = [];
+  #waiters: Waiter[] = [];
   #waitersFrom = 0;
-  readonly #held = new HeldRequests<Requester>();
-  #answers: Answer<Requester>[] = [];
-  /** Requests that were offered and have no answer yet. */
-  #unanswered = 0;
+  readonly #held = new HeldRequests();
 
   /** From the log to the disks of a majority, ms. */
   readonly took = new Histogram(LATENCY_BOUNDS_MS);
 
-  constructor(parts: AppendParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** Takes one request of a client; call only on the leader. The answer comes through takeAnswers,
-   *  once. */
-  offer(request: AppendRequest, requester: Requester, nowMs: MonotonicMs): void {
-    this.#unanswered += 1;
-    if (this.#take(request, requester, nowMs)) this.#releaseHeld(request.clientId, nowMs);
+  /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
+  offer(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
+    const count = checkPayloads(request.payloads, ENTRY_BYTES_MAX);
+    if (typeof count === "string") return answer(refused("bad request", count));
+    if (count !== request.count) return answer(refused("bad request", "count differs"));
+    const decision = this.#decide(request, null);
+    if (decision === "hold") this.#hold(request, answer, nowMs);
+    else if (this.#settle(decision, request, answer, nowMs))
+      this.#releaseHeld(request.clientId, nowMs);
   }
 
   /** Everything up to `commitIndex` is committed here. */
@@ -128,45 +114,51 @@ export class AppendQueue<Requester> {
       this.#appended(waiter);
     }
     this.#compact();
-    // What waits for the fate of an uncommitted entry may be decided now.
-    if (this.#held.count > 0) {
-      for (const clientId of this.#held.comparing()) this.#releaseHeld(clientId, nowMs);
-    }
+  }
+
+  /** Lets in what waited for the fate of an uncommitted entry, or until little was on its way. Call
+   *  in every turn. Returns whether any entered. */
+  release(nowMs: MonotonicMs): boolean {
+    if (this.#held.count === 0) return false;
+    const { lastIndex } = this.#parts.log;
+    for (const clientId of this.#held.comparing()) this.#releaseHeld(clientId, nowMs);
+    return this.#parts.log.lastIndex > lastIndex;
   }
 
   /** This node no longer leads. What was held was never appended; what was appended may still
    *  commit, which the next leader tells whoever asks again. */
   leadershipLost(): void {
-    for (const { requester } of this.#held.takeAll()) this.#refuse(requester, "not leader", "");
-    for (const { requesters } of this.#waiters.slice(this.#waitersFrom))
-      for (const { requester } of requesters) this.#refuse(requester, "unknown", "");
-    this.#waiters = [];
+    for (const { answer } of this.#held.takeExpired(Infinity)) answer(refused("not leader"));
+    const waiters = this.#waiters.splice(0).slice(this.#waitersFrom);
     this.#waitersFrom = 0;
+    for (const { requesters } of waiters)
+      for (const { answer } of requesters) answer(refused("unknown"));
   }
 
   /** Call at nextDeadlineMs. */
   tick(nowMs: MonotonicMs): void {
     if (nowMs < this.#held.nextDeadlineMs) return;
-    for (const held of this.#held.takeExpired(nowMs)) this.#refuseHeld(held);
+    for (const held of this.#held.takeExpired(nowMs)) {
+      const { request, answer, readIndex } = held;
+      const decision = this.#decide(request, readIndex, true);
+      if (decision === "hold") this.#refuseHeld(held);
+      else if (this.#settle(decision, request, answer, nowMs))
+        this.#releaseHeld(request.clientId, nowMs);
+    }
   }
 
   nextDeadlineMs(): MonotonicMs {
     return this.#held.nextDeadlineMs;
   }
 
-  /** The answers since the last call, in the order in which they became known. */
-  takeAnswers(): readonly Answer<Requester>[] {
-    const { held, waiting } = this.sizes;
-    assert(held + waiting > 0 || this.#unanswered === 0, "each request has one answer");
-    if (this.#answers.length === 0) return [];
-    const answers = this.#answers;
-    this.#answers = [];
-    return answers;
+  /** Clients' requests in memory, from their arrival until they are committed, and written here. */
+  get heldBytes(): number {
+    return this.#held.bytes + this.#pendingBytes;
   }
 
-  /** Of the requests that wait for their turn. */
-  get heldBytes(): number {
-    return this.#held.bytes;
+  get #pendingBytes(): number {
+    const { core, log } = this.#parts;
+    return Math.max(core.uncommittedBytes, log.unflushedBytes);
   }
 
   /** Requests that wait for their turn, and records that wait for commitment, with those that did a
@@ -176,37 +168,27 @@ export class AppendQueue<Requester> {
   }
 
   /** True when the request entered the log now. */
-  #take(
+  #settle(
+    decision: Exclude<Decision, "hold">,
     request: AppendRequest,
-    requester: Requester,
+    answer: Answer,
     nowMs: MonotonicMs,
-    readIndex: LogIndex | null = null,
   ): boolean {
-    const decision = this.#decide(request, readIndex);
-    switch (decision.type) {
-      case "append":
-        return this.#append(request, requester, nowMs);
-      case "duplicate":
-        this.#duplicate(request, requester, decision.lastSequence);
-        return false;
-      case "hold":
-        this.#hold(request, requester, nowMs);
-        return false;
-      case "refuse":
-        this.#refuse(requester, decision.code, decision.text, decision.number);
-        return false;
-    }
+    if (decision === "append") return this.#append(request, answer, nowMs);
+    if (decision === "duplicate") this.#duplicate(request, answer);
+    else answer(decision);
+    return false;
   }
 
   /** What has a condition asks at once for the round that a refusal needs. */
-  #hold(request: AppendRequest, requester: Requester, nowMs: MonotonicMs): void {
-    const held = this.#held.add(request, requester, nowMs);
-    if (held === null) this.#refuseHeld({ request, requester });
+  #hold(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
+    const held = this.#held.add(request, answer, nowMs);
+    if (held === null) this.#refuseHeld({ request, answer });
     else if (isConditional(request)) this.#askMembers(held);
   }
 
   /** Whether this node still leads, in a round sent from now on. */
-  #askMembers(held: Held<Requester>): void {
+  #askMembers(held: Held): void {
     const { reads, clock, turns } = this.#parts;
     const answer = (response: Response): void => {
       const index = response.type === "readIndex" ? response.index : null;
@@ -216,40 +198,43 @@ export class AppendQueue<Requester> {
     reads.offer(null, answer, clock.monotonicMs());
   }
 
-  #confirmed(held: Held<Requester>, index: LogIndex | null, nowMs: MonotonicMs): void {
+  #confirmed(held: Held, index: LogIndex | null, nowMs: MonotonicMs): void {
     if (!this.#held.has(held)) return;
     held.readIndex = index;
     if (index === null) {
       this.#held.remove(held);
-      this.#refuse(held.requester, "busy", "nobody confirmed the leader in time");
+      held.answer(refused("busy", "nobody confirmed the leader in time"));
     }
     this.#releaseHeld(held.request.clientId, nowMs);
   }
 
   /** The rules of a session, in the order that matters: a duplicate is recognised before anything
-   *  refuses it. `readIndex`: see Held. */
-  #decide(request: AppendRequest, readIndex: LogIndex | null): Decision {
+   *  refuses it. `readIndex`: see Held. `isOver`: it has waited for long enough. */
+  #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
     const { core, log, machines } = this.#parts;
     const row = log.session(request.clientId);
     const last = row?.lastSequence ?? 0;
     const first = request.firstSequence;
-    if (first + request.count - 1 <= last) return { type: "duplicate", lastSequence: last };
+    if (first + request.count - 1 <= last) return "duplicate";
     if (first <= last)
-      return refuse(
+      return refused(
         "bad request",
         `that request id was used for fewer entries, at index ${row?.lastIndex ?? 0} the last of them. Choose another id`,
       );
     if (row === undefined && request.bornAt < log.forgottenAt) {
       // Nobody can be born later than what this leader knows to be committed.
-      if (core.commitIndex < log.forgottenAt) return refuse("busy", "");
-      return refuse("forgotten", "this session was forgotten: look in the log");
+      if (core.commitIndex < log.forgottenAt) return refused("busy");
+      return refused("forgotten", "this session was forgotten: look in the log");
     }
-    if (first > last + 1) return HOLD;
-    if (!log.acceptsEntries || machines.isShort()) return refuse("disk full", "");
-    if (this.sizes.waiting >= WAITERS_MAX || buggify("busy append")) return refuse("busy", "");
+    if (first > last + 1) return "hold";
+    if (!log.acceptsEntries || machines.isShort()) return refused("disk full");
+    // A majority may be faster than this node's own disk, for long.
+    const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX || this.#waiters.length >= WAITERS_MAX;
+    if (isBusy || buggify("busy append")) return refused("busy");
+    if (isLarge(request) && !isOver && this.#pendingBytes > CALM_BYTES_MAX) return "hold";
     const byLock =
-      request.type === "lockedAppend" ? this.#decideLock(request.lock, readIndex) : APPEND;
-    if (byLock !== APPEND || request.ifLast === null) return byLock;
+      request.type === "lockedAppend" ? this.#decideLock(request.lock, readIndex) : "append";
+    if (byLock !== "append" || request.ifLast === null) return byLock;
     return this.#decideIfLast(request.ifLast, readIndex);
   }
 
@@ -257,12 +242,11 @@ export class AppendQueue<Requester> {
    *  its leader, and then a late copy of the entry would enter after all. */
   #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#parts;
-    if (log.names.holds(lock)) return APPEND;
+    if (log.names.holds(lock)) return "append";
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
-    if (!isKnown || log.names.holds(lock, core.commitIndex)) return HOLD;
+    if (!isKnown || log.names.holds(lock, core.commitIndex)) return "hold";
     const row = log.names.get(lock.name, core.commitIndex);
-    const text = holderText(lock.name, row);
-    return { type: "refuse", code: "lock lost", text, number: row?.sinceMs ?? null };
+    return refused("lock lost", holderText(lock.name, row), row?.sinceMs);
   }
 
   /** Compares with the last user entry in the log, but refuses only on a committed one, and only
@@ -270,24 +254,22 @@ export class AppendQueue<Requester> {
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#parts;
     const last = log.lastUserIndex;
-    if (last === ifLast) return APPEND;
-    if (readIndex === null || readIndex > core.commitIndex) return HOLD;
+    if (last === ifLast) return "append";
+    if (readIndex === null || readIndex > core.commitIndex) return "hold";
     const committed = log.lastUserIndexAt(core.commitIndex);
     // After a restart the log tells of entries that nobody has said to be committed.
     const isKnown = committed <= core.commitIndex;
-    if (!isKnown || (committed <= ifLast && committed !== last)) return HOLD;
-    return { type: "refuse", code: "if last", text: "", number: committed };
+    if (!isKnown || (committed <= ifLast && committed !== last)) return "hold";
+    return refused("if last", "", committed);
   }
 
   /** The record is made once, here: the payloads are copied into it and never again. */
-  #append(request: AppendRequest, requester: Requester, nowMs: MonotonicMs): boolean {
+  #append(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): boolean {
     const { core, log, machines } = this.#parts;
     const { clientId, firstSequence, payloads } = request;
-    // A majority may be faster than this node's own disk, for long.
-    const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX;
-    const proposed = isBusy ? BUSY : core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
+    const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
-      this.#refuse(requester, proposed.reason, "");
+      answer(refused(proposed.reason));
       return false;
     }
     const { firstIndex, term } = proposed;
@@ -299,7 +281,7 @@ export class AppendQueue<Requester> {
       previous === undefined || previous.lastIndex < firstIndex,
       () => `appended at ${firstIndex} behind ${previous?.lastIndex}`,
     );
-    const requesters = [{ requester, offset: 0, count: request.count, duplicate: false }];
+    const requesters = [{ answer, offset: 0, count: request.count, duplicate: false }];
     this.#waiters.push({
       firstIndex,
       lastIndex: firstIndex + request.count - 1,
@@ -312,40 +294,32 @@ export class AppendQueue<Requester> {
   }
 
   /** Answers with the place of the original: at once if it is committed, else when it is. */
-  #duplicate(request: AppendRequest, requester: Requester, lastSequence: number): void {
+  #duplicate(request: AppendRequest, answer: Answer): void {
     const { core, log } = this.#parts;
     const head = this.#find(request);
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
     const isHeld = head !== undefined && this.#isIn(head, offset, request);
-    const lastIndex = log.session(request.clientId)?.lastIndex ?? 0;
+    const { lastIndex = 0, lastSequence = 0 } = log.session(request.clientId) ?? {};
     if (!isHeld && log.isSought(lastIndex))
-      return this.#refuse(requester, "unknown", "it is in the log already, and is looked for");
+      return answer(refused("unknown", "it is in the log already, and is looked for"));
     if (head === undefined) {
       // Until then another leader may overwrite it.
-      if (lastIndex > core.commitIndex) return this.#refuse(requester, "unknown", UNDECIDED);
-      return this.#refuse(
-        requester,
-        "forgotten",
-        "it is in the log already; where is no longer known: look in the log",
-        lastSequence,
-      );
+      if (lastIndex > core.commitIndex) return answer(refused("unknown", UNDECIDED));
+      const text = "it is in the log already; where is no longer known: look in the log";
+      return answer(refused("forgotten", text, lastSequence));
     }
     // A name that a person chose may have been used for something else.
     if (!isHeld) {
       const index = head.firstIndex + offset;
       const text = `that request id was used for other text, at index ${index}. Choose another id`;
-      return this.#refuse(requester, "bad request", text, index);
+      return answer(refused("bad request", text, index));
     }
-    if (head.lastIndex <= core.commitIndex) {
-      const requesters = [{ requester, offset, count: request.count, duplicate: true }];
-      return this.#appended({ ...head, requesters });
-    }
-    const waiter = this.#waiterFor(head);
-    if (waiter.requesters.length >= REQUESTERS_PER_RECORD_MAX) {
-      waiter.requesters.shift();
-      this.#unanswered -= 1;
-    }
-    waiter.requesters.push({ requester, offset, count: request.count, duplicate: true });
+    const requester = { answer, offset, count: request.count, duplicate: true };
+    if (head.lastIndex <= core.commitIndex)
+      return this.#appended({ ...head, requesters: [requester] });
+    const { requesters } = this.#waiterFor(head);
+    if (requesters.length >= REQUESTERS_PER_RECORD_MAX) requesters.shift();
+    requesters.push(requester);
   }
 
   /** The record that holds all of the request's sequences, looked for from the client's last one
@@ -392,20 +366,24 @@ export class AppendQueue<Requester> {
   }
 
   /** Whether the payloads of that record from `offset` on are those of the request. */
-  #isIn(head: RecordHead, offset: number, request: AppendRequest): boolean {
+  #isIn(head: RecordHead, offset: number, { count, payloads }: AppendRequest): boolean {
     const read = this.#parts.log.read(head.firstIndex, 0);
-    return read !== null && holdsPayloads(read.bytes, offset, request);
+    const all = read === null ? null : payloadsOf(read.bytes, 0);
+    const held = all?.slice(offset, offset + count) ?? [];
+    // One set of payloads has one encoding. A large one comes again under load: byte by byte in
+    // script would stall the node.
+    return held.length === count && Buffer.compare(encodePayloads(held), payloads) === 0;
   }
 
   /** The waiter of a record that is in the log: this leader's own, or one inherited from an earlier
    *  term. */
-  #waiterFor(head: RecordHead): Waiter<Requester> {
-    const isBefore = (waiter: Waiter<Requester>) => waiter.firstIndex < head.firstIndex;
+  #waiterFor(head: RecordHead): Waiter {
+    const isBefore = (waiter: Waiter) => waiter.firstIndex < head.firstIndex;
     const at = Math.max(this.#waitersFrom, placeIn(this.#waiters, isBefore));
     const found = this.#waiters[at];
     if (found?.firstIndex === head.firstIndex && found.term === head.term) return found;
     const { firstIndex, lastIndex, term, timeMs } = head;
-    const waiter: Waiter<Requester> = { firstIndex, lastIndex, term, timeMs, requesters: [] };
+    const waiter: Waiter = { firstIndex, lastIndex, term, timeMs, requesters: [] };
     this.#waiters.splice(at, 0, waiter);
     return waiter;
   }
@@ -415,45 +393,30 @@ export class AppendQueue<Requester> {
     for (;;) {
       const next = this.#held.first(clientId);
       if (next === undefined) return;
-      const { request, requester, readIndex } = next;
-      if (this.#decide(request, readIndex).type === "hold") return;
+      const { request, answer, readIndex } = next;
+      const decision = this.#decide(request, readIndex);
+      if (decision === "hold") return;
       this.#held.remove(next);
-      this.#take(request, requester, nowMs, readIndex);
+      this.#settle(decision, request, answer, nowMs);
     }
   }
 
-  #refuseHeld({ request, requester }: Pick<Held<Requester>, "request" | "requester">): void {
+  #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
     const expected = (this.#parts.log.session(request.clientId)?.lastSequence ?? 0) + 1;
-    if (request.firstSequence > expected) this.#refuse(requester, "expected", "", expected);
-    else this.#refuse(requester, "busy", UNDECIDED);
+    const isGap = request.firstSequence > expected;
+    answer(isGap ? refused("expected", "", expected) : refused("busy", UNDECIDED));
   }
 
-  #appended(record: Waiter<Requester>): void {
+  #appended(record: Waiter): void {
     const { firstIndex, lastIndex, term, timeMs, requesters } = record;
     const { core } = this.#parts;
     const { commitIndex } = core;
     const holders = core.holdersOf(lastIndex);
     const type = "appended" as const;
-    for (const { requester, offset, count, duplicate } of requesters) {
+    for (const { answer, offset, count, duplicate } of requesters) {
       const index = firstIndex + offset;
-      const place = { type, index, count, term, timeMs, duplicate, holders, commitIndex };
-      this.#answer(requester, place);
+      answer({ type, index, count, term, timeMs, duplicate, holders, commitIndex });
     }
-  }
-
-  #refuse(
-    requester: Requester,
-    code: RefusalCode,
-    text: string,
-    number: number | null = null,
-  ): void {
-    const leader = this.#parts.peers.leaderHint();
-    this.#answer(requester, { type: "refused", code, text, leader, number });
-  }
-
-  #answer(requester: Requester, response: Response): void {
-    this.#unanswered -= 1;
-    this.#answers.push({ requester, response });
   }
 
   /** Drops the answered front once it is the larger part: constant work per record. */
@@ -469,32 +432,18 @@ export class AppendQueue<Requester> {
   }
 }
 
-/** Whether more than the order of its client decides if it enters. */
+function isLarge({ payloads }: AppendRequest): boolean {
+  return payloads.length > LARGE_BYTES;
+}
+
+/** Whether it is for the log to decide if it enters. */
 function isConditional(request: AppendRequest): boolean {
   return request.ifLast !== null || request.type === "lockedAppend";
 }
 
-function refuse(code: RefusalCode, text: string): Decision {
-  return { type: "refuse", code, text, number: null };
-}
-
-/** Whether the record's payloads from `offset` on are those of the request, byte for byte. */
-export function holdsPayloads(
-  record: Uint8Array,
-  offset: number,
-  { count, payloads }: Pick<AppendRequest, "count" | "payloads">,
-): boolean {
-  const held = payloadsOf(record, 0)?.slice(offset, offset + count) ?? [];
-  if (held.length !== count) return false;
-  // One set of payloads has one encoding.
-  const encoded = encodePayloads(held);
-  // A large one comes again under load: byte by byte in script would stall the node.
-  return Buffer.compare(encoded, payloads) === 0;
-}
-
 // ---------------------------------------------------------------------------------------------
-// Requests that wait for their turn: later in the order of their client, or compared with an entry
-// whose fate is open. Bounded per client, in all, and in time.
+// Requests that wait for their turn: later in the order of their client, large, or compared with an
+// entry whose fate is open. Bounded per client, in all, and in time.
 
 /** Later requests of one client kept until the earlier ones arrive. */
 const HELD_PER_CLIENT_MAX = 16;
@@ -502,91 +451,89 @@ export const HELD_MAX = 4_096;
 const HELD_BYTES_MAX = 64 << 20;
 /** A gap that lasts longer is a lost datagram: the client is told what is expected. */
 const HOLD_MS = 200;
+/** Where there is always much on its way, one of the large requests enters each time. */
+const LARGE_EVERY_MS = 100;
 
-interface Held<Requester> {
+interface Held {
   readonly request: AppendRequest;
-  readonly requester: Requester;
+  readonly answer: Answer;
   readonly untilMs: MonotonicMs;
   /** What was acknowledged before it arrived ends here, at the latest; null: not known yet. */
   readIndex: LogIndex | null;
 }
 
-class HeldRequests<Requester> {
+class HeldRequests {
   /** Sorted by sequence. */
-  readonly #byClient = new Map<string, Held<Requester>[]>();
-  #count = 0;
-  #bytes = 0;
+  readonly #byClient = new Map<string, Held[]>();
+  count = 0;
+  bytes = 0;
   /** A lower bound of when the next one is over. */
-  #deadlineMs: MonotonicMs = Infinity;
-
-  get count(): number {
-    return this.#count;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  get nextDeadlineMs(): MonotonicMs {
-    return this.#deadlineMs;
-  }
+  nextDeadlineMs: MonotonicMs = Infinity;
 
   /** null when there is no room. */
-  add(request: AppendRequest, requester: Requester, nowMs: MonotonicMs): Held<Requester> | null {
+  add(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): Held | null {
     const queue = this.#byClient.get(request.clientId) ?? [];
+    const isCopy = ({ request: { firstSequence } }: Held): boolean =>
+      firstSequence === request.firstSequence && isLarge(request);
+    const before = queue.find(isCopy);
+    // The answer to the later copy settles both.
+    if (before !== undefined) this.remove(before);
     const bytes = request.payloads.length;
-    const full = this.#count >= HELD_MAX || this.#bytes + bytes > HELD_BYTES_MAX;
+    const full = this.count >= HELD_MAX || this.bytes + bytes > HELD_BYTES_MAX;
     if (full || queue.length >= HELD_PER_CLIENT_MAX) return null;
     const at = queue.findIndex((other) => other.request.firstSequence > request.firstSequence);
     // The payloads alias a datagram whose buffer is used again (and a Buffer's slice would alias it
     // too).
     const copy = { ...request, payloads: new Uint8Array(request.payloads) };
-    const untilMs = nowMs + HOLD_MS;
-    const held = { request: copy, requester, untilMs, readIndex: null };
+    const dueMs = isLarge(request) ? this.#afterLarge(nowMs) : nowMs + HOLD_MS;
+    const untilMs = before?.untilMs ?? dueMs;
+    const held = { request: copy, answer, untilMs, readIndex: null };
     queue.splice(at < 0 ? queue.length : at, 0, held);
     this.#byClient.set(request.clientId, queue);
-    this.#count++;
-    this.#bytes += bytes;
-    this.#deadlineMs = Math.min(this.#deadlineMs, untilMs);
+    this.count++;
+    this.bytes += bytes;
+    this.nextDeadlineMs = Math.min(this.nextDeadlineMs, untilMs);
     return held;
   }
 
-  has(held: Held<Requester>): boolean {
+  #afterLarge(nowMs: MonotonicMs): MonotonicMs {
+    const large = [...this.#byClient.values()].flat().filter(({ request }) => isLarge(request));
+    return Math.max(nowMs, ...large.map(({ untilMs }) => untilMs)) + LARGE_EVERY_MS;
+  }
+
+  has(held: Held): boolean {
     return this.#byClient.get(held.request.clientId)?.includes(held) ?? false;
   }
 
   /** The next one of a client. */
-  first(clientId: string): Held<Requester> | undefined {
+  first(clientId: string): Held | undefined {
     return this.#byClient.get(clientId)?.[0];
   }
 
-  /** Clients whose next one has a condition. */
+  /** Clients whose next one waits for more than their order. */
   comparing(): readonly string[] {
-    const all = [...this.#byClient.entries()];
-    return all
-      .filter(([, [first]]) => first !== undefined && isConditional(first.request))
-      .map(([clientId]) => clientId);
+    return [...this.#byClient].flatMap(([clientId, [first]]) =>
+      first !== undefined && (isLarge(first.request) || isConditional(first.request))
+        ? clientId
+        : [],
+    );
   }
 
-  remove(held: Held<Requester>): void {
+  remove(held: Held): void {
     const { clientId } = held.request;
     const queue = this.#byClient.get(clientId) ?? [];
     queue.splice(queue.indexOf(held), 1);
     if (queue.length === 0) this.#byClient.delete(clientId);
-    this.#count--;
-    this.#bytes -= held.request.payloads.length;
+    this.count--;
+    this.bytes -= held.request.payloads.length;
   }
 
-  takeExpired(nowMs: MonotonicMs): readonly Held<Requester>[] {
+  takeExpired(nowMs: MonotonicMs): readonly Held[] {
     const all = [...this.#byClient.values()].flat();
     const expired = all.filter(({ untilMs }) => untilMs <= nowMs);
     for (const held of expired) this.remove(held);
-    const rest = all.filter(({ untilMs }) => untilMs > nowMs).map(({ untilMs }) => untilMs);
-    this.#deadlineMs = Math.min(Infinity, ...rest);
+    const rest = all.map(({ untilMs }) => untilMs).filter((untilMs) => untilMs > nowMs);
+    this.nextDeadlineMs = Math.min(...rest);
     return expired;
-  }
-
-  takeAll(): readonly Held<Requester>[] {
-    return this.takeExpired(Infinity);
   }
 }

@@ -42,16 +42,12 @@ import {
   type Refused,
   unusableSentence,
 } from "../explain/refusals.ts";
-import { clusterFlag } from "../explain/hints.ts";
 import { StartError } from "./types.ts";
 
 /** Where data directories are. */
 export interface DataGround {
   /** Throws DiskFailure where the directory cannot be written. */
-  readonly lock: (
-    path: string,
-    holder: Omit<LockHolder, "pid" | "machineBootId">,
-  ) => ReturnType<typeof acquireLock>;
+  readonly lock: (path: string, holder: Holder) => ReturnType<typeof acquireLock>;
   /** Makes the directory when missing. */
   readonly openDisk: (path: string) => Disk;
   readonly isNetworkDisk: (path: string) => boolean;
@@ -90,16 +86,20 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   const sinceMs = options.clock.wallMs();
   const { user, host } = userAndHost(options.userHost);
   const holder: Holder = { user, host, address: "", sinceMs };
-  const taken = refusing(path, () => ground.lock(path, holder));
-  if (!taken.ok) {
-    const owner = refusing(path, () => identityIn(ground.openDisk(path))) ?? options;
-    throw new StartError(heldSentence(taken.holder, options, owner), 8);
-  }
+  let lock: DirectoryLock | null = null;
   try {
-    return refusing(path, () => openLocked(options, taken.lock, holder));
+    const taken = ground.lock(path, holder);
+    if (!taken.ok) {
+      const owner = identityIn(ground.openDisk(path)) ?? options;
+      throw new StartError(heldSentence(taken.holder, options, owner), 8);
+    }
+    lock = taken.lock;
+    return openLocked(options, lock, holder);
   } catch (error) {
-    taken.lock.release();
-    throw error;
+    lock?.release(true);
+    if (error instanceof StartError) throw error;
+    // The operating system's refusals become sentences.
+    throw new StartError(unusableSentence(path, error), 8, error);
   }
 }
 
@@ -345,8 +345,7 @@ export class DataDirectory {
     this.#lock.release();
   }
 
-  /** Lets go of the directory after a start that failed. What only that start has made goes too:
-   *  nobody has met this node. */
+  /** Lets go of the directory after a start that failed. What only that start has made goes. */
   giveUp(): void {
     if (this.#closed || this.past !== null || this.#identity.founding !== null) return this.close();
     this.#closed = true;
@@ -399,28 +398,16 @@ export class DataDirectory {
   }
 
   #problemSentence({ problem, reason, file, offset }: StoreProblem): string {
-    const { path, typed, id, cluster, executable } = this.#options;
+    const { path, id, cluster, hints } = this.#options;
     const where = `${path}/${file}`;
-    const flag = clusterFlag(cluster);
-    const own = `${flag}${typed === null ? "" : ` --data-dir ${typed}`}`;
     if (problem === "refused")
-      return `cannot open ${path}: ${reason}. Once that is put right: ${executable} up --id ${id}${own}`;
+      return `cannot open ${path}: ${reason}. Once that is put right: ${hints.up(id)}`;
     const next =
-      `Let this node back in empty: ${executable} wipe ${id}${own}, then ${executable} up --id ${id}${own}, ` +
-      `then on any other node of cluster ${cluster} ${executable} members replace ${id}${flag}`;
+      `Let this node back in empty: ${hints.wipe(id)}, then ${hints.up(id)}, ` +
+      `then on any other node of cluster ${cluster} ${hints.command(`members replace ${id}`)}`;
     return problem === "damaged"
       ? `storage damaged: ${where} at offset ${offset}: ${reason}. Nothing was changed. ${next}`
       : `storage damaged: ${where}: ${reason}. It can never vote under this identity. ${next}`;
-  }
-}
-
-/** The operating system's refusals become sentences. */
-function refusing<T>(path: string, open: () => T): T {
-  try {
-    return open();
-  } catch (error) {
-    if (error instanceof StartError) throw error;
-    throw new StartError(unusableSentence(path, error), 8, error);
   }
 }
 

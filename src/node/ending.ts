@@ -14,17 +14,18 @@ import type { NodeHello } from "../transport/types.ts";
 import { diskFailedText } from "./data-directory.ts";
 import type { NodeEnd } from "./events.ts";
 import { claimOfId } from "./formation-record.ts";
-import type { Peers } from "./peers.ts";
-import type { SelfDescription } from "./self-description.ts";
-import { FRESH_DOUBLE_MS, HAND_OVER_MS, type NodeEdges, StartError } from "./types.ts";
+import { type NodeEdges, type NodeParts, StartError } from "./types.ts";
+
+/** A fresh node whose id another one keeps ends after this: all founders have met both by then. */
+export const FRESH_DOUBLE_MS = 1_000;
+
+/** A handover on stop may take this long; then the node goes without. */
+const HAND_OVER_MS = 1_500;
 
 /** How often a leader that hands over looks whether another leads. */
 const LOOK_MS = 5;
 
-export interface EndingParts extends NodeEdges {
-  readonly peers: Peers;
-  readonly description: SelfDescription;
-}
+type Parts = NodeEdges & Pick<NodeParts, "description">;
 
 export class Ending {
   readonly ended: Promise<NodeEnd>;
@@ -33,10 +34,10 @@ export class Ending {
   /** It takes no more requests, and says goodbye. */
   isLeaving = false;
   isOver = false;
-  readonly #parts: EndingParts;
+  readonly #parts: Parts;
   #settle: (end: NodeEnd) => void = () => {};
 
-  constructor(parts: EndingParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
     this.ended = new Promise((resolve) => {
       this.#settle = resolve;
@@ -149,7 +150,8 @@ export class Ending {
       await this.discovery?.close();
       await socket.close();
       peers.membership?.log.close();
-      if (end.type === "stopped") directory.close();
+      // Others may have just signed with this node: what it is stays on its disk.
+      if (end.type === "stopped" || end.type === "id in use") directory.close();
       this.#settle(end);
     } catch (error) {
       this.#settle(end.type === "stopped" ? endOf(error, options.dataDir) : end);

@@ -43,27 +43,16 @@ export type NodeEvent =
       readonly term: Term;
       readonly votes: readonly NodeId[];
     }
-  /** This node took over from a leader that fell silent. */
   | { readonly type: "leader silent"; readonly leader: NodeId; readonly seconds: number }
-  | {
-      readonly type: "took over";
-      readonly term: Term;
-      readonly votes: readonly NodeId[];
-      readonly from: NodeId | null;
-      readonly afterSeconds: number | null;
-      readonly entries: number;
-    }
   | { readonly type: "ready"; readonly self: NodeId }
-  | { readonly type: "peer back"; readonly peer: PeerName; readonly behind: number }
+  /** One that was missed is heard again, and has caught up. */
   | {
-      readonly type: "peer caught up";
+      readonly type: "peer back";
       readonly peer: PeerName;
       readonly votersHere: number;
       readonly voters: number;
     }
   | { readonly type: "leadership lost"; readonly reason: string }
-  /** The leadership ended because this node gave it away. */
-  | { readonly type: "handed over"; readonly to: NodeId }
   | {
       readonly type: "stopping";
       readonly leader: NodeId | null;
@@ -76,7 +65,6 @@ export type NodeEvent =
       /** As the leader, not by its id. */ readonly asLeader: boolean;
     }
   | { readonly type: "admitted"; readonly role: Member["role"] }
-  | { readonly type: "healed"; readonly from: LogIndex; readonly to: LogIndex; readonly by: NodeId }
   /** verbose: a message that was taken in, or what the core did. */
   | { readonly type: "trace"; readonly of: "message" | "core"; readonly text: string };
 
@@ -169,27 +157,17 @@ function keyOf(fact: Fact): string {
 // Raft messages and what the core did, a line each: what `up --verbose` and `simulate --trace`
 // show.
 
-/** "1 -> 2  append  term 3  40..44  commit 39": a message as it was taken in. `records`: the bytes
- *  that came with it. */
-function messageLine(
-  from: NodeId,
-  to: NodeId,
-  message: RaftMessage,
-  records: Uint8Array | undefined,
-): string {
-  const words = [`${from} -> ${to}`, message.type, `term ${message.term}`];
-  return [...words, ...detailsOf(message, records)].join("  ");
-}
-
 /** The lines of one node. A heartbeat that says what the one before it said is not told again: the
  *  story would scroll away. */
 export class MessageTrace {
   readonly #heartbeats = new Map<string, string>();
 
-  /** Null: nothing new. */
+  /** "1 -> 2  append  term 3  40..44  commit 39": a message as it was taken in; null: nothing new.
+   *  `records`: the bytes that came with it. */
   line(to: NodeId, from: NodeId, message: RaftMessage, records?: Uint8Array): string | null {
-    const line = messageLine(from, to, message, records);
-    const { type } = message;
+    const { type, term } = message;
+    const words = [`${from} -> ${to}`, type, `term ${term}`, ...detailsOf(message, records)];
+    const line = words.join("  ");
     if (type !== "heartbeat" && type !== "heartbeatReply") return line;
     const key = `${from} ${type}`;
     if (this.#heartbeats.get(key) === line) return null;

@@ -6,7 +6,7 @@ import { MEMBERS_MAX } from "../base/limits.ts";
 import { type child, CHILDREN_MAX, type ValueOf } from "../base/schema.ts";
 import type { ClusterId, FoundingRecord, Incarnation, NodeId } from "../base/types.ts";
 import { isChildOf, newerOf } from "../storage/child.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf, foundingText } from "../storage/identity.ts";
 import type { NodeHello } from "../transport/types.ts";
 
 /** One founder as the record names it. */
@@ -25,21 +25,7 @@ export function foundingRecord(cluster: string, founders: readonly Founder[]): F
 
 /** True when both are one founding: name, pairs and parent. */
 export function sameRecord(a: FoundingRecord, b: FoundingRecord): boolean {
-  if (a.cluster !== b.cluster || a.founders.length !== b.founders.length) return false;
-  const pairsAgree = a.founders.every((founder, at) => {
-    const other = b.founders[at];
-    return (
-      other !== undefined && other.id === founder.id && other.incarnation === founder.incarnation
-    );
-  });
-  if (!pairsAgree) return false;
-  if (a.parent === null || b.parent === null) return a.parent === b.parent;
-  return (
-    a.parent.clusterId === b.parent.clusterId &&
-    a.parent.index === b.parent.index &&
-    a.parent.term === b.parent.term &&
-    a.parent.chain === b.parent.chain
-  );
+  return foundingText(a) === foundingText(b);
 }
 
 /** The incarnation under which a record names `id`, or null when it does not name it. */

@@ -12,11 +12,7 @@ import { hasKeyTag } from "../transport/key.ts";
 import type { ClusterKey, NodeHello } from "../transport/types.ts";
 import { type Founder, heirOf, namedIncarnation, sameIds, sameRecord } from "./formation-record.ts";
 import type { Formation } from "./formation.ts";
-
-/** waiting: a founder without a record. signed: holds a record, not yet a member. copy: holds one
- *  that knows its id by other data, and waits to be let in. outside: neither a founder nor a
- *  member. */
-export type FormationStanding = "waiting" | "signed" | "member" | "copy" | "outside";
+import { timingsText } from "./types.ts";
 
 /** A founded cluster as it is now. Its founding record says only how it began: every founder may
  *  have been replaced since. */
@@ -29,39 +25,23 @@ export interface PresentCluster {
   readonly lives: boolean;
 }
 
-export interface FormationView {
-  readonly standing: FormationStanding;
-  /** The record's founders, or those this node was told to found with; sorted. */
-  readonly founders: readonly NodeId[];
-  /** waiting: founders not met. signed: founders not yet seen holding the record. Otherwise
-   *  empty. */
-  readonly waitingFor: readonly NodeId[];
-  /** Something that a person can do something about. */
-  readonly obstacles: readonly Fact[];
-}
-
 /** A node as it names itself. */
 export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerName {
   return { id, userHost, address: addresses[0] ?? null, dataDir };
 }
 
-/** Called by Formation.view. `cluster`: null while nobody has shown its members. */
-export function viewFormation(formation: Formation, cluster: PresentCluster | null): FormationView {
-  const { id, record } = formation;
-  const founders = record?.founders.map((founder) => founder.id) ?? formation.founders;
-  const others = founders.filter((founder) => founder !== id);
-  const standing = standingOf(formation);
-  const waitingFor = others.filter((founder) => {
-    if (standing === "waiting") return formation.metAs(founder).length === 0;
-    return standing === "signed" && !formation.signers.has(founder);
-  });
-  const hellos = [...formation.processes.values()];
-  const obstacles =
-    standing === "member" || standing === "copy"
-      ? newFounders(formation, hellos, cluster)
-      : strangers(formation, standing, hellos, cluster);
-  if (standing === "waiting") obstacles.push(...unmet(formation, hellos, others));
-  return { standing, founders, waitingFor, obstacles };
+/** What lies between the nodes that are met, as far as a person can do something about it.
+ *  `cluster`: that of this node, or the one that has shown itself to it; null: nobody has shown its
+ *  members. */
+export function obstaclesOf(
+  formation: Formation,
+  cluster: PresentCluster | null = null,
+): readonly Fact[] {
+  const { standing } = formation;
+  const hellos = formation.processes;
+  if (standing === "member" || standing === "copy") return newFounders(formation, hellos, cluster);
+  const found = strangers(formation, hellos, cluster);
+  return standing === "waiting" ? [...found, ...unmet(formation, hellos)] : found;
 }
 
 /** What discovery knows beside that. */
@@ -69,24 +49,24 @@ export interface FormationSurroundings {
   readonly discovery: DiscoveryReport;
   readonly key: ClusterKey;
   readonly ownHost: string;
-  /** True when this node has met nobody. */
-  readonly isAlone: boolean;
+  readonly cluster: PresentCluster | null;
   /** Nodes of this very cluster that were never met. */
   readonly unmet: readonly Hint[];
 }
 
 /** What stands between this node and its cluster, the most telling first. */
 export function formationFacts(
-  { standing, founders, waitingFor, obstacles }: FormationView,
-  { discovery, key, ownHost, isAlone, unmet }: FormationSurroundings,
+  formation: Formation,
+  { discovery, key, ownHost, cluster, unmet }: FormationSurroundings,
 ): readonly Fact[] {
+  const { standing, waitingFor, processes, founderIds } = formation;
   const network = networkFacts(discovery, key);
   // Whoever waits for founders may wait for those that have the key; so may a member that meets
   // nobody: its key file has changed. Else that of one member may have.
-  const isMissed = standing !== "member" || (isAlone && founders.length > 1);
+  const isMissed = standing !== "member" || (processes.length === 0 && founderIds.length > 1);
   const missed = isMissed ? network : networkFacts({ ...discovery, heard: unmet }, key);
   const strangers = missed.filter(isNotUnderstood);
-  const told = obstacles.filter((fact) => {
+  const told = obstaclesOf(formation, cluster).filter((fact) => {
     if (fact.type === "not a founder" && hearsCluster(discovery, key)) return false;
     return strangers.length === 0 || !BEGINS_ANEW.has(fact.type);
   });
@@ -97,12 +77,11 @@ export function formationFacts(
 
 /** Who of those that are met runs with other timings than this node. */
 export function otherTimings(hellos: Iterable<NodeHello>, ours: RaftTimings): readonly Fact[] {
-  const flags = ({ heartbeatMs, electionMinMs }: RaftTimings): string =>
-    `--heartbeat ${heartbeatMs}ms --election ${electionMinMs}ms`;
-  return [...hellos]
-    .map((hello) => ({ peer: nameOf(hello), theirs: flags(hello.timings), ours: flags(ours) }))
-    .filter((each) => each.theirs !== each.ours)
-    .map((each) => ({ type: "other timings", ...each }));
+  const own = timingsText(ours);
+  return [...hellos].flatMap((hello) => {
+    const theirs = timingsText(hello.timings);
+    return theirs === own ? [] : { type: "other timings", peer: nameOf(hello), theirs, ours: own };
+  });
 }
 
 /** Told with a way to begin anew, which would be a mistake where only the key is missing. */
@@ -141,22 +120,10 @@ function otherClusters(
   return found.size === 0 ? [] : [{ type: "other clusters", heard: [...found.values()] }];
 }
 
-function standingOf(formation: Formation): FormationStanding {
-  if (formation.member) return "member";
-  if (formation.record !== null) {
-    const named = namedIncarnation(formation.record, formation.id) === formation.incarnation;
-    return named ? "signed" : "copy";
-  }
-  return formation.founders.includes(formation.id) ? "waiting" : "outside";
-}
-
 /** What stands between the founders before anybody has signed. */
-function unmet(
-  formation: Formation,
-  hellos: readonly NodeHello[],
-  others: readonly NodeId[],
-): Fact[] {
+function unmet(formation: Formation, hellos: readonly NodeHello[]): readonly Fact[] {
   const found: Fact[] = [];
+  const others = formation.founders.filter((id) => id !== formation.id);
   const fresh = hellos.filter((hello) => hello.founding === null && others.includes(hello.id));
   const said = foundersSaid([formation, ...fresh]);
   if (said.length > 1) found.push({ type: "other founders", said });
@@ -174,10 +141,10 @@ function unmet(
 /** Foundings that are not this node's own, seen by one who is not a member. */
 function strangers(
   formation: Formation,
-  standing: FormationStanding,
   hellos: readonly NodeHello[],
   cluster: PresentCluster | null,
-): Fact[] {
+): readonly Fact[] {
+  const { id, standing } = formation;
   const foreign = hellos.filter((hello) => isForeign(formation, hello));
   const members = foreign.filter(holdsLog);
   const signed = foreign.filter((hello) => !holdsLog(hello));
@@ -188,7 +155,6 @@ function strangers(
   if (standing === "signed")
     return foreign.length === 0 ? [] : [twoFoundings(signed, members, false)];
   const found: Fact[] = [];
-  const { id } = formation;
   if (rivals.length > 0 && members.length === 0) found.push(twoFoundings(rivals, [], false));
   const [first] = members;
   const founding = first?.founding ?? null;
@@ -252,29 +218,27 @@ function newFounders(
     ({ founding, children }) =>
       founding !== null && !sameRecord(founding, record) && heirOf(children) === undefined,
   );
+  const { id, member } = formation;
   const found: Fact[] = [];
-  if (rivals.length > 0) {
-    const members = rivals.filter(holdsLog);
-    const peers = rivals.filter((hello) => !holdsLog(hello));
-    const self = { id: formation.id, userHost: null, address: null, dataDir: null };
-    const [other] = members;
-    if (peers.length > 0 || other === undefined) found.push(twoFoundings(peers, members, true));
-    else {
-      const newer = newerOf(record, other.founding);
-      found.push({ type: "two clusters", peers: [self, nameOf(other)], newer });
-    }
+  const members = rivals.filter(holdsLog);
+  const peers = rivals.filter((hello) => !holdsLog(hello));
+  const [other] = members;
+  if (peers.length > 0) found.push(twoFoundings(peers, members, true));
+  else if (other !== undefined) {
+    const self = { id, userHost: null, address: null, dataDir: null };
+    const newer = newerOf(record, other.founding);
+    found.push({ type: "two clusters", peers: [self, nameOf(other)], newer });
   }
   const voters = votersOf(record, cluster);
   const holding = hellos.filter(({ id, incarnation }) =>
     voters.some((voter) => voter.id === id && voter.incarnation === incarnation),
   );
   const ids = voters.map(({ id }) => id);
-  const { id, member } = formation;
   if (!member) {
-    const members = cluster?.members ?? record.founders;
+    const all = cluster?.members ?? record.founders;
     const originals = holding.map((hello) => hello.id);
     const past = pastOf(ids, originals, [id, ...hellos.map((hello) => hello.id)]);
-    if (members.some((other) => other.id === id))
+    if (all.some((one) => one.id === id))
       found.push({ type: "copied", id, lost: past?.lost ?? [] });
     return found;
   }

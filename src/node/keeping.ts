@@ -10,16 +10,11 @@ import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Core } from "../raft/types.ts";
 import { encodeKeep, encodeTrim } from "../storage/record.ts";
 import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type { KeepRequest, RefusalCode, Response } from "../transport/requests.ts";
-import type { Machines } from "./machines.ts";
+import type { KeepRequest, Response } from "../transport/requests.ts";
+import type { MemberParts } from "./member.ts";
+import { refused } from "./types.ts";
 
-interface KeepingParts {
-  readonly core: Pick<Core, "commitIndex" | "term" | "termAt">;
-  readonly log: Pick<LogStore, "closedSegments" | "keep" | "recordBytes" | "trim">;
-  readonly machines: Pick<Machines, "agreedTimeMs" | "steadyTimeMs">;
-  /** Puts a record of the cluster itself into the log: its index; null: not now. */
-  readonly append: (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
-}
+type Parts = Pick<MemberParts, "core" | "log" | "machines" | "append">;
 
 /** An answer, and the index that has to be committed before it is true. */
 export interface Pending {
@@ -29,9 +24,9 @@ export interface Pending {
 
 /** All of it is for the leader to ask. */
 export class Keeping {
-  readonly #parts: KeepingParts;
+  readonly #parts: Parts;
 
-  constructor(parts: KeepingParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -81,7 +76,7 @@ export class Keeping {
 
   #append(kind: RecordKind, payload: Uint8Array, response: Response): Pending {
     const index = this.#parts.append(kind, payload);
-    return index === null ? refusal("busy", "") : { index, response };
+    return index === null ? refusal("busy") : { index, response };
   }
 
   /** Everything that this leader inherited is committed. */
@@ -120,6 +115,6 @@ function isSame(one: KeepRule, other: KeepRule): boolean {
 }
 
 /** Nothing to wait for. */
-export function refusal(code: RefusalCode, text: string): Pending {
-  return { index: 0, response: { type: "refused", code, text, leader: null, number: null } };
+export function refusal(...why: Parameters<typeof refused>): Pending {
+  return { index: 0, response: refused(...why) };
 }

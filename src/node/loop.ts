@@ -11,36 +11,28 @@ import type { Address } from "../base/hosts.ts";
 import type { FoundingRecord, MonotonicMs } from "../base/types.ts";
 import { type Beacon, isDiscoveryDatagram } from "../discovery/beacon.ts";
 import { type Discovery, type Hint, HostLimit } from "../discovery/discovery.ts";
-import type { Fact } from "../explain/facts.ts";
-import { fullDisks } from "../explain/findings.ts";
 import type { CoreEvent } from "../raft/types.ts";
 import { afterArrivals, type Clock } from "../transport/clock.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { NodeReport } from "../transport/requests.ts";
 import type { Connection, Frame, NodeHello } from "../transport/types.ts";
 import { coreEventLine, MessageTrace, type NodeEnd } from "./events.ts";
-import type { Founding } from "./founding.ts";
-import { type MemberSurroundings, MemberWatch } from "./member-watch.ts";
+import { MemberWatch } from "./member-watch.ts";
 import { Member } from "./member.ts";
-import { Announcer } from "./peers.ts";
+import { Announcer, KEEP_ALIVE_MS } from "./peers.ts";
 import { CATCH_UP_BYTES_A_TURN } from "./replication.ts";
-import type { Service, ServiceParts } from "./service.ts";
-import { KEEP_ALIVE_MS, LOOK_MS, type NodeMeasures, type RunningNode } from "./types.ts";
+import type { NodeMeasures, NodeParts, RunningNode } from "./types.ts";
 
-export interface NodeParts extends ServiceParts {
-  readonly founding: Founding;
-  readonly service: Service;
-}
+/** How often the watches look around; people do not notice less. */
+const LOOK_MS = 100;
 
 export class NodeLoop implements RunningNode {
   readonly #parts: NodeParts;
-  /** Null before the founding, and outside. */
-  #member: Member | null = null;
   #memberWatch: MemberWatch | null = null;
   #discovery: Discovery | null = null;
   #announcer: Announcer | null = null;
   /** Beacons that lead to a question. */
-  readonly #hinted: HostLimit;
+  readonly #hinted = new HostLimit();
   readonly #messages = new MessageTrace();
   #lookAtMs: MonotonicMs = 0;
   #keepAliveAtMs: MonotonicMs = 0;
@@ -48,7 +40,6 @@ export class NodeLoop implements RunningNode {
 
   constructor(parts: NodeParts) {
     this.#parts = parts;
-    this.#hinted = new HostLimit(parts.clock.monotonicMs());
   }
 
   // ------------------------------------------------------------------------------------------
@@ -91,24 +82,23 @@ export class NodeLoop implements RunningNode {
   takeFrame(connection: Connection, frame: Frame, nowMs: MonotonicMs): void {
     const { service, outgoing, founding, peers, endpoint, options } = this.#parts;
     const { remote } = connection;
-    if (frame.type === "request") return service.take(connection, frame, this.#member, nowMs);
-    if (frame.type === "response") {
-      const read = outgoing.answered(connection, frame.requestId, frame.body);
-      if (read !== null) this.#member?.reads.indexKnown(read.readId, read.index, nowMs);
-      return;
-    }
+    if (frame.type === "request") return service.take(connection, frame, this.member, nowMs);
+    if (frame.type === "response")
+      return outgoing.answered(connection, frame.requestId, frame.body, nowMs);
     if (remote.kind !== "node") return;
     if (frame.type === "fence") return this.#beginMember(founding.takeFence(remote.hello, frame));
     if (frame.type === "bye") {
       peers.left(remote.identity, nowMs);
-      this.#beginMember(founding.lost(remote.identity.bootId));
-      return endpoint.drop(connection);
+      this.#lookAtMs = nowMs;
+      endpoint.drop(connection);
+      // Nothing is signed any more with a process that has gone.
+      return this.#beginMember(founding.proceed());
     }
-    if (options.verbose && frame.type === "raft" && this.#member !== null) {
+    if (options.verbose && frame.type === "raft" && this.member !== null) {
       const { message, bytes } = frame;
       this.#trace("message", this.#messages.line(options.id, remote.identity.id, message, bytes));
     }
-    this.#member?.takeFrame(connection, remote.identity, frame, nowMs);
+    this.member?.takeFrame(connection, remote.identity, frame, nowMs);
   }
 
   /** A node was met, or what a met one says of itself has changed. */
@@ -119,7 +109,7 @@ export class NodeLoop implements RunningNode {
     peers.remember(hello, connection.remote.address, nowMs);
     this.#beginMember(founding.heard(hello));
     founding.showTo(connection, hello);
-    this.#member?.met(connection, isNew, nowMs);
+    this.member?.met(connection, isNew, nowMs);
     if (isNew) endpoint.helloChanged(nowMs);
     this.#lookAtMs = nowMs;
     turns.ask();
@@ -150,39 +140,30 @@ export class NodeLoop implements RunningNode {
   // One turn.
 
   turn(): void {
-    const { endpoint, outgoing, turns, emit } = this.#parts;
+    const { endpoint, turns, emit } = this.#parts;
     const nowMs = this.#now();
 
     // Time has passed: for those who fell silent, and for what waits.
     endpoint.tick(nowMs);
-    for (const { readId, index } of outgoing.tick(nowMs)) {
-      this.#member?.reads.indexKnown(readId, index, nowMs);
-      turns.ask();
-    }
 
-    if (this.#member !== null) this.#askCore(this.#member, nowMs);
+    if (this.member !== null) this.#askCore(this.member, nowMs);
     if (nowMs >= this.#lookAtMs) this.#lookAround(nowMs);
     this.#announcer?.tick(nowMs);
 
     // Everything that was sent since the last turn leaves, in as few datagrams as possible. Only
     // then comes what nobody else waits for.
     endpoint.flush(nowMs);
-    if (this.#member !== null) this.#writeAndCatchUp(this.#member, nowMs);
+    if (this.member !== null) this.#writeAndCatchUp(this.member, nowMs);
 
     turns.by(this.#nextDeadlineMs(), nowMs);
-    const text = turns.pauses.turned(nowMs, this.#now(), this.#member !== null);
+    const text = turns.pauses.turned(nowMs, this.#now(), this.member !== null);
     if (text !== null) emit({ type: "note", text });
   }
 
   /** The core has taken in what arrived. Now it answers, until it has nothing more to say. */
   #askCore(member: Member, nowMs: MonotonicMs): void {
     member.tick(nowMs);
-    for (let more = true; more;) {
-      const hasSent = this.#carryOut(member, nowMs);
-      more = member.admit(nowMs) || hasSent;
-    }
-    member.answerAppends();
-    member.compareChains(nowMs);
+    while (this.#carryOut(member, nowMs) || member.appends.release(nowMs));
   }
 
   /** One answer of the core, in this order. What depends on a write is not in it: the core holds
@@ -205,56 +186,42 @@ export class NodeLoop implements RunningNode {
 
   /** What the core has done, for people, clients and those outside. */
   #tell(member: Member, event: CoreEvent, nowMs: MonotonicMs): void {
-    const { options, peers, service, founding, ending, emit } = this.#parts;
-    const { core } = member;
+    const { options, peers, service, founding, ending } = this.#parts;
     member.leaderChanged(event, nowMs);
-    if (event.type === "role") {
-      peers.leaderSinceMs = event.role === "leader" ? nowMs : null;
-      this.#announcer?.roleChanged(event.role === "leader", nowMs);
-    }
     if (event.type === "leader") {
-      if (event.leader !== null) this.#leaderChanges += 1;
-      if (core.role !== "leader") peers.leaderSinceMs = event.leader === null ? null : nowMs;
-      if (event.leader === null) this.#announcer?.leaderLost(nowMs);
-      else service.tellClients();
+      const isLed = event.leader !== null;
+      peers.leaderSinceMs = isLed ? nowMs : null;
+      this.#announcer?.leaderChanged(nowMs);
+      if (isLed) this.#leaderChanges += 1;
+      if (isLed) service.tellClients();
     }
     if (event.type === "configuration" && event.reason === "committed")
       founding.showConfiguration();
-    if (!ending.isLeaving) {
-      const events = this.#memberWatch?.take(event, this.#surroundings(member), nowMs);
-      for (const said of events ?? []) emit(said);
-    }
+    if (!ending.isLeaving) this.#memberWatch?.take(event, nowMs);
     if (options.verbose) this.#trace("core", coreEventLine(event));
   }
 
   /** Some ten times a second: whom to greet, what was lost, and what people should know. */
   #lookAround(nowMs: MonotonicMs): void {
-    const { options, peers, endpoint, directory, founding, clock, facts, emit } = this.#parts;
-    const found: Fact[] = [];
+    const { peers, endpoint, directory, founding, description, ending, facts, emit } = this.#parts;
     this.#lookAtMs = nowMs + LOOK_MS;
+    this.#parts.outgoing.look(nowMs);
     for (const address of peers.toGreet(nowMs)) endpoint.greet(address, nowMs);
-    peers.refresh(nowMs);
+    peers.refresh();
     directory.tick(nowMs);
     if (nowMs >= this.#keepAliveAtMs) {
       this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS;
       endpoint.helloChanged(nowMs);
       founding.showConfiguration();
     }
-    if (this.#discovery !== null) {
-      this.#beginMember(founding.forgetSilent());
-      found.push(...founding.look(this.#discovery.report()));
-    }
-    if (this.#member !== null && this.#memberWatch !== null) {
-      const around = this.#surroundings(this.#member);
-      const wallMs = clock.wallMs();
-      for (const event of this.#memberWatch.look(around, nowMs, wallMs)) emit(event);
-      found.push(...this.#memberWatch.facts(around, nowMs, wallMs));
-    }
-    if (directory.roomBytes === 0) {
-      const use = { ...this.#parts.description.diskUse(), peer: peers.nameOf(options.id) };
-      found.push(...fullDisks([use]));
-    }
-    found.push(...(this.#member?.facts ?? []));
+    this.#beginMember(founding.proceed());
+    const found = [
+      ...(this.#discovery === null ? [] : founding.look(this.#discovery.report())),
+      // Whoever goes misses nobody.
+      ...(ending.isLeaving ? [] : (this.#memberWatch?.look(nowMs) ?? [])),
+      ...(this.member?.facts ?? []),
+      ...description.facts,
+    ];
     for (const event of facts.look(found, nowMs)) emit(event);
   }
 
@@ -277,17 +244,14 @@ export class NodeLoop implements RunningNode {
       bytes += member.sendOld(nowMs);
       if (bytes >= CATCH_UP_BYTES_A_TURN) return this.#parts.turns.ask();
       this.#carryOut(member, nowMs);
-      member.answerAppends();
     }
   }
 
   #nextDeadlineMs(): MonotonicMs {
     return Math.min(
       this.#parts.endpoint.nextDeadlineMs(),
-      this.#parts.outgoing.nextDeadlineMs(),
-      this.#member?.nextDeadlineMs() ?? Infinity,
+      this.member?.nextDeadlineMs() ?? Infinity,
       this.#lookAtMs,
-      this.#announcer?.nextDeadlineMs() ?? Infinity,
     );
   }
 
@@ -296,24 +260,21 @@ export class NodeLoop implements RunningNode {
   /** From now on this node votes, leads, counts and answers clients. `record`: null: nothing has
    *  changed. What is heard before the first turn may have made it a member already. */
   #beginMember(record: FoundingRecord | null): void {
-    if (record === null || this.#member !== null) return;
-    const { options, dice, directory, endpoint, peers, ending, turns, emit } = this.#parts;
+    if (record === null || this.member !== null) return;
+    const { directory, endpoint, peers, ending, turns, emit } = this.#parts;
     const nowMs = this.#now();
     const store = directory.openStore(record, (text) => void ending.close({ type: "disk", text }));
     for (const text of store.notes) emit({ type: "note", text });
-    this.#memberWatch = new MemberWatch(options.timings.electionMaxMs, nowMs);
-    const seed = dice(4).reduce((seed, byte) => seed * 256 + byte, 0);
-    const member = new Member({ ...this.#parts, store, seed });
-    this.#member = member;
+    const member = new Member(this.#parts, store);
     peers.membership = member;
+    this.#memberWatch = new MemberWatch(this.#parts, member.core);
     for (const connection of endpoint.connections()) member.met(connection, true, nowMs);
     turns.ask();
   }
 
-  #surroundings({ core }: Member): MemberSurroundings {
-    const { options, peers, founding } = this.#parts;
-    const { isOutside } = founding;
-    return { self: options.id, status: core.status(), peers, isOutside };
+  /** The member that runs here; null before the founding, and outside. */
+  get member(): Member | null {
+    return this.#parts.peers.membership;
   }
 
   #trace(of: "message" | "core", text: string | null): void {
@@ -335,11 +296,6 @@ export class NodeLoop implements RunningNode {
     return this.#parts.peers.ownAddress();
   }
 
-  /** The member that runs here; null: none yet. For whoever looks on, such as a simulation. */
-  get member(): Member | null {
-    return this.#member;
-  }
-
   beacon(): Beacon {
     const { description, ending } = this.#parts;
     return description.beacon(ending.isLeaving || ending.isOver);
@@ -350,12 +306,12 @@ export class NodeLoop implements RunningNode {
   }
 
   measures(): NodeMeasures {
-    const member = this.#member;
+    const member = this.member;
     return {
       longestSilenceMs: member?.core.status().longestSilenceMs ?? 0,
       leaderChanges: this.#leaderChanges,
       syncs: member?.log.syncs ?? new Histogram(LATENCY_BOUNDS_MS),
-      appends: member?.appendsTook ?? new Histogram(LATENCY_BOUNDS_MS),
+      appends: member?.appends.took ?? new Histogram(LATENCY_BOUNDS_MS),
     };
   }
 
@@ -386,6 +342,8 @@ export class Turns {
   /** When the timer ends; Infinity: it is not set. */
   #dueMs: MonotonicMs = Infinity;
   #cancel: () => void = () => {};
+  /** When the last turn ended. */
+  #tookMs: MonotonicMs = 0;
 
   /** `take`: one turn. */
   constructor(clock: Clock, pauses: Pauses, take: () => void) {
@@ -398,15 +356,16 @@ export class Turns {
   ask(): void {
     if (this.#isAsked || this.#isOver) return;
     this.#isAsked = true;
-    const sinceMs = this.#clock.monotonicMs();
-    this.pauses.due(sinceMs);
+    this.pauses.due(this.#clock.monotonicMs());
     const take = (): void => {
       this.#isAsked = false;
-      if (!this.#isOver) this.#take();
+      if (this.#isOver) return;
+      this.#take();
+      this.#tookMs = this.#clock.monotonicMs();
     };
     this.#clock.soon(() => {
-      // The process was stopped just now, and what arrived meanwhile still waits.
-      if (this.#clock.monotonicMs() - sinceMs >= STOPPED_MS) this.#clock.soon(take);
+      // The process may have been stopped: a disk's answer comes before what waits in the sockets.
+      if (this.#clock.monotonicMs() - this.#tookMs >= STOPPED_MS) this.#clock.soon(take);
       else take();
     });
   }
@@ -414,7 +373,9 @@ export class Turns {
   /** One at `dueMs` at the latest. A timer that is set for earlier stays: deadlines move into the
    *  future with every datagram, and a turn for nothing now and then costs less than setting a
    *  timer each time. */
-  by(dueMs: MonotonicMs, nowMs: MonotonicMs): void {
+  by(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
+    // Some say 0 for "as soon as possible": nobody has waited since then.
+    const dueMs = Math.max(deadlineMs, nowMs);
     if (this.#isOver || dueMs >= this.#dueMs) return;
     this.#cancel();
     this.#dueMs = dueMs;

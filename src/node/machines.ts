@@ -11,11 +11,8 @@
 
 import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import { majorityOf, majorityValue, votersOf } from "../raft/membership.ts";
-import type { Core } from "../raft/types.ts";
-import type { LogStore } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
 import type { Frame } from "../transport/types.ts";
-import type { DataDirectory } from "./data-directory.ts";
+import type { MemberParts } from "./member.ts";
 
 /** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */
 const CLOCKS_APART_MS = 3_600_000;
@@ -28,14 +25,7 @@ const SILENT = -1;
 
 type MachineFrame = Extract<Frame, { type: "machine" }>;
 
-interface MachinesParts {
-  readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "grownBytes" | "newestTimeMs">;
-  readonly directory: Pick<DataDirectory, "roomBytes">;
-  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  /** This node's own. */
-  readonly incarnation: Incarnation;
-}
+type Parts = Pick<MemberParts, "core" | "log" | "directory" | "clock" | "self">;
 
 interface Word {
   readonly heardMs: MonotonicMs;
@@ -45,7 +35,7 @@ interface Word {
 }
 
 export class Machines {
-  readonly #parts: MachinesParts;
+  readonly #parts: Parts;
   readonly #words = new Map<Incarnation, Word>();
   /** How far the log's time is ahead of the monotonic one, and since when about so far. */
   #aheadMs: number;
@@ -53,7 +43,7 @@ export class Machines {
   /** The size of the log at which no majority has room any more. */
   #fullAtBytes = Infinity;
 
-  constructor(parts: MachinesParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
     const { clock } = parts;
     this.#steadyMs = clock.monotonicMs();
@@ -104,8 +94,8 @@ export class Machines {
 
   /** The other voters that have room. */
   withRoom(nowMs: MonotonicMs): readonly NodeId[] {
-    const { core, log, incarnation: own } = this.#parts;
-    const others = votersOf(core.configuration).filter(({ incarnation }) => incarnation !== own);
+    const { core, log, self } = this.#parts;
+    const others = votersOf(core.configuration).filter(({ id }) => id !== self.id);
     return others
       .filter(({ incarnation }) => (this.#fullAt(incarnation, nowMs) ?? 0) > log.grownBytes)
       .map(({ id }) => id);
@@ -126,8 +116,8 @@ export class Machines {
   }
 
   #commonAheadMs(nowMs: MonotonicMs): number {
-    const { core, log, incarnation } = this.#parts;
-    const ownMs = this.#aheadOf(incarnation);
+    const { core, log, self } = this.#parts;
+    const ownMs = this.#aheadOf(self.incarnation);
     const all = votersOf(core.configuration)
       .map((voter) => this.#aheadOf(voter.incarnation))
       .filter(Number.isFinite)
@@ -141,14 +131,14 @@ export class Machines {
 
   /** Infinity: it has not told its time. */
   #aheadOf(incarnation: Incarnation): number {
-    const { clock, incarnation: own } = this.#parts;
-    if (incarnation === own) return clock.wallMs() - clock.monotonicMs();
+    const { clock, self } = this.#parts;
+    if (incarnation === self.incarnation) return clock.wallMs() - clock.monotonicMs();
     return this.#words.get(incarnation)?.aheadMs ?? Infinity;
   }
 
   /** The size of the log at which that member has no room any more; null: it is silent. */
   #fullAt(incarnation: Incarnation, nowMs: MonotonicMs): number | null {
-    if (incarnation === this.#parts.incarnation) return this.own().fullAtBytes;
+    if (incarnation === this.#parts.self.incarnation) return this.own().fullAtBytes;
     const word = this.#words.get(incarnation);
     return word === undefined || nowMs - word.heardMs > SILENT_MS ? null : word.fullAtBytes;
   }

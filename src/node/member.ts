@@ -3,7 +3,6 @@
 
 import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
-import type { Histogram } from "../base/histogram.ts";
 import type { NameAsk } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
@@ -28,38 +27,32 @@ import {
 } from "../storage/record.ts";
 import type { OpenStore } from "../storage/recovery.ts";
 import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type {
-  AppendRequest,
-  KeepRequest,
-  LeaderHint,
-  RefusalCode,
-  Response,
-} from "../transport/requests.ts";
+import type { KeepRequest } from "../transport/requests.ts";
 import type { Connection, Frame } from "../transport/types.ts";
-import { Admission } from "./admission.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { Keeping, type Pending } from "./keeping.ts";
 import { Machines } from "./machines.ts";
 import { Names } from "./names.ts";
-import type { Peers } from "./peers.ts";
-import type { Outgoing } from "./outgoing.ts";
 import { Reads } from "./reads.ts";
 import { ChainCheck, Repair, Scrub } from "./repair.ts";
 import {
   assertTermHeld,
-  EarlyAppends,
-  fulfilSendOrder,
+  catchUpBytesPerMs,
   isOld,
   noteSeen,
   raftProblem,
+  Replication,
 } from "./replication.ts";
-import { type Answer, catchUpBytesPerMs, DEFAULT_LIMITS, type NodeEdges } from "./types.ts";
+import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "./types.ts";
 
-interface MemberParts extends NodeEdges {
-  readonly store: OpenStore;
-  readonly seed: number;
-  readonly peers: Peers;
-  readonly outgoing: Outgoing;
+/** What a member consists of, each part given some of those before it. */
+export interface MemberParts extends NodeEdges {
+  readonly core: Core;
+  readonly log: LogStore;
+  /** Puts a record of the cluster itself into the log: its index; null: not now. */
+  readonly append: (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
+  readonly reads: Reads;
+  readonly machines: Machines;
 }
 
 /** How much a member holds in memory, for whoever looks on, such as a simulation. */
@@ -80,10 +73,10 @@ export class Member {
   readonly core: Core;
   readonly log: LogStore;
   readonly reads: Reads;
+  readonly appends: AppendQueue;
   readonly scrub: Scrub;
-  readonly #parts: MemberParts;
-  readonly #appends: AppendQueue<Answer>;
-  readonly #admission: Admission;
+  readonly #parts: NodeEdges;
+  readonly #store: OpenStore;
   readonly #machines: Machines;
   readonly #keeping: Keeping;
   readonly #names: Names;
@@ -92,7 +85,7 @@ export class Member {
   readonly #repair: Repair;
   #repairedEntries = 0;
   readonly #chainCheck: ChainCheck;
-  readonly #early = new EarlyAppends();
+  readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
   #oldOrders: SendOrder[] = [];
@@ -103,17 +96,18 @@ export class Member {
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
-  constructor(parts: MemberParts) {
-    const { self, store, clock, seed, receiveWindowBytes } = parts;
+  constructor(parts: NodeEdges, store: OpenStore) {
+    const { self, clock, dice, receiveWindowBytes } = parts;
     const { timings } = parts.options;
     const { log } = store;
     this.#parts = parts;
+    this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
     this.#yielding = new Yielding(self.id, timings.electionMaxMs);
     this.log = log;
     const damaged = log.derivedKnown ? "known members" : "unknown members";
     this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
-    const core = new Core({
+    this.core = new Core({
       self,
       hardState: store.hardState,
       baseIndex: log.baseIndex,
@@ -126,40 +120,27 @@ export class Member {
       membersKnown: log.derivedKnown,
       timings,
       limits: DEFAULT_LIMITS,
-      seed,
+      seed: dice(4).reduce((seed, byte) => seed * 256 + byte, 0),
       nowMs: clock.monotonicMs(),
     });
-    this.core = core;
-    const reads = new Reads({ ...parts, core, log });
-    const machines = new Machines({ ...parts, core, log, incarnation: self.incarnation });
-    const appends = new AppendQueue<Answer>({ ...parts, core, log, reads, machines });
-    this.reads = reads;
-    this.#appends = appends;
-    this.#admission = new Admission({ ...parts, core, log, appends });
-    this.#machines = machines;
-    const append = this.appendOwn.bind(this);
-    this.#keeping = new Keeping({ core, log, machines, append });
-    this.#names = new Names({ ...parts, core, log, reads, append });
+    const given = { ...parts, core: this.core, log, append: this.appendOwn.bind(this) };
+    this.#replication = new Replication(given);
+    this.reads = new Reads(given);
+    this.#machines = new Machines(given);
+    const made = { ...given, reads: this.reads, machines: this.#machines };
+    this.appends = new AppendQueue(made);
+    this.#keeping = new Keeping(made);
+    this.#names = new Names(made);
     this.#repair = new Repair(log);
     this.scrub = new Scrub(log, clock);
-    this.#chainCheck = new ChainCheck(core, log);
+    this.#chainCheck = new ChainCheck(this.core, log);
   }
 
   get sizes(): MemberSizes {
     const { endpoint } = this.#parts;
     const { datagramsOut } = endpoint.counters;
     const connections = endpoint.connections().length;
-    return { ...this.#appends.sizes, ...this.log.sizes, connections, datagramsOut };
-  }
-
-  /** How long entries of clients took to be on the disks of a majority while this node led, ms. */
-  get appendsTook(): Histogram {
-    return this.#appends.took;
-  }
-
-  /** Clients' requests in memory, from their arrival to their commitment, bytes. */
-  get heldBytes(): number {
-    return this.#admission.heldBytes + this.#appends.heldBytes;
+    return { ...this.appends.sizes, ...this.log.sizes, connections, datagramsOut };
   }
 
   nextDeadlineMs(): MonotonicMs {
@@ -167,12 +148,10 @@ export class Member {
       this.core.nextDeadlineMs(),
       this.log.nextDeadlineMs(),
       this.reads.nextDeadlineMs(),
-      this.#admission.nextDeadlineMs(),
-      this.#appends.nextDeadlineMs(),
+      this.appends.nextDeadlineMs(),
       this.#names.nextDeadlineMs(),
       this.#repair.nextDeadlineMs(),
       this.scrub.nextDeadlineMs(),
-      this.#chainCheck.nextDeadlineMs(),
       this.#groupCommit.nextDeadlineMs(),
       this.#secondMs,
     );
@@ -193,18 +172,11 @@ export class Member {
     this.core.setPeerWindow(id, receiveWindowBytes, bytesPerMs);
   }
 
-  /** A client's entries. Answered once they are committed, or refused. */
-  offerAppend(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
-    this.#admission.offer(request, answer, nowMs);
-  }
-
   /** An operator's change of members. Answered once it is committed, or refused. */
   offerConfiguration(change: MembershipChange, expectedIndex: LogIndex, answer: Answer): void {
     const proposed = this.core.proposeConfiguration(change, expectedIndex);
-    if (!proposed.ok) {
-      const code = CONFIGURATION_REFUSALS[proposed.kind];
-      return answer(refused(code, proposed.reason, this.#parts.peers.leaderHint()));
-    }
+    if (!proposed.ok)
+      return answer(refused(CONFIGURATION_REFUSALS[proposed.kind], proposed.reason));
     const { configuration, term } = proposed;
     this.appendOfCore({ ...configuration, term });
     const response = { type: "done", text: "", configuration } as const;
@@ -249,7 +221,6 @@ export class Member {
       case "heal":
         return this.#repair.take(frame, (from, to) => {
           this.#repairedEntries += to - from + 1;
-          this.#parts.emit({ type: "healed", from, to, by: peer.id });
         });
       default:
         return;
@@ -264,12 +235,12 @@ export class Member {
     const isLeaders = LEADERS_OWN.has(message.type);
     if (isLeaders && peer.id === this.#unheeded.id && nowMs < this.#unheeded.untilMs) return;
     if (message.type === "append") {
-      const outcome = this.#early.takeAppend(peer, frame, message, this.core, this.log, nowMs);
-      if (!outcome.ok) {
+      const damage = this.#replication.takeAppend(peer, frame, message, nowMs);
+      if (damage !== null) {
         // A majority that cannot take it elects another one meanwhile.
         const { electionMaxMs } = this.#parts.options.timings;
         this.#unheeded = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
-        return this.#dropped(`an append of node ${peer.id}: ${outcome.reason}`);
+        return this.#dropped(`an append of node ${peer.id}: ${damage}`);
       }
     } else {
       // A snapshot replaces the log, too, unless the log holds its last entry.
@@ -297,7 +268,7 @@ export class Member {
     this.core.logTrimmed(this.log.baseIndex, this.log.baseTerm);
     if (nowMs >= this.core.nextDeadlineMs()) this.core.tick(nowMs);
     if (nowMs >= this.log.nextDeadlineMs()) this.log.tick(nowMs);
-    if (nowMs >= this.#appends.nextDeadlineMs()) this.#appends.tick(nowMs);
+    if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
     if (nowMs >= this.reads.nextDeadlineMs()) this.reads.sweep(nowMs);
     if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
     this.#heal(nowMs);
@@ -308,17 +279,16 @@ export class Member {
   }
 
   /** Members tell each other of their machines, for each may lead next; a leader lets go of what is
-   *  not kept any more. */
+   *  not kept any more, and compares its log with those of its followers. */
   #everySecond(nowMs: MonotonicMs): void {
     this.#secondMs = nowMs + SECOND_MS;
     this.#machines.look(nowMs);
-    for (const { id } of this.core.configuration.members) {
-      const connection = this.#connectionTo(id);
-      if (connection !== undefined) this.#parts.endpoint.send(connection, this.#machines.own());
-    }
+    for (const { id } of this.core.configuration.members)
+      this.#send(this.#connectionTo(id), this.#machines.own());
     if (this.core.role !== "leader") return;
     this.#maybeRaiseFormat(nowMs);
     this.#keeping.look(nowMs);
+    for (const { to, frame } of this.#chainCheck.due()) this.#send(this.#connectionTo(to), frame);
   }
 
   /** What this release has brought is written once all members are here and know it. Until then
@@ -348,8 +318,8 @@ export class Member {
 
   /** Term and vote start towards the disk. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
-    const { store, clock, turns } = this.#parts;
-    store.hardStates.write(hardState, () => {
+    const { clock, turns } = this.#parts;
+    this.#store.hardStates.write(hardState, () => {
       this.core.hardStateDone(writeId, clock.monotonicMs());
       turns.ask();
     });
@@ -373,7 +343,7 @@ export class Member {
   send({ to, replyTo, message }: OutgoingMessage): void {
     const connection =
       replyTo === null ? this.#connectionTo(to) : this.#connectionToProcess(replyTo);
-    if (connection !== undefined) this.#parts.endpoint.send(connection, { type: "raft", message });
+    this.#send(connection, { type: "raft", message });
   }
 
   /** Entries for a follower. Old ones wait until everything else has left. */
@@ -397,20 +367,16 @@ export class Member {
       lastTerm,
       configuration: this.log.configurations[0] ?? this.core.configuration,
     };
-    this.#parts.endpoint.send(connection, {
-      type: "raft",
-      message,
-      bytes: this.log.snapshotHead(),
-    });
+    this.#send(connection, { type: "raft", message, bytes: this.log.snapshotHead() });
   }
 
   /** The core has taken or lost the lead, or follows another leader. */
   leaderChanged(event: CoreEvent, nowMs: MonotonicMs): void {
     if (event.type === "role") this.#names.leads(event.role === "leader" ? nowMs : null);
     if (event.type === "role" && event.role !== "leader") {
-      this.#appends.leadershipLost();
+      this.appends.leadershipLost();
       const text = "this node stopped leading before the change was decided";
-      this.#answerOperators(() => refused("unknown", text, null));
+      for (const { answer } of this.#operators.splice(0)) answer(refused("unknown", text));
     }
     if (event.type === "leader" && event.leader !== null) this.reads.leaderChanged(nowMs);
   }
@@ -418,26 +384,9 @@ export class Member {
   /** Whoever waited for an entry up to there is answered. */
   committed(commitIndex: LogIndex, nowMs: MonotonicMs): void {
     this.log.committed(commitIndex);
-    this.#appends.committed(commitIndex, nowMs);
-    this.#answerOperators(({ index, response }) => (index <= commitIndex ? response : null));
+    this.appends.committed(commitIndex, nowMs);
+    if (this.#operators.length > 0) this.#answerOperators(commitIndex);
     this.reads.sweep(nowMs);
-  }
-
-  /** Lets requests in that waited. True: the core has to answer again. */
-  admit(nowMs: MonotonicMs): boolean {
-    return this.#admission.release(this.core.role === "leader", nowMs);
-  }
-
-  answerAppends(): void {
-    for (const { requester, response } of this.#appends.takeAnswers()) requester(response);
-  }
-
-  /** A leader's log with those of its followers, once a second. */
-  compareChains(nowMs: MonotonicMs): void {
-    for (const { to, frame } of this.#chainCheck.due(nowMs)) {
-      const connection = this.#connectionTo(to);
-      if (connection !== undefined) this.#parts.endpoint.send(connection, frame);
-    }
   }
 
   /** Everything appended starts towards the disk, unless a write is in flight or what is committed
@@ -468,23 +417,18 @@ export class Member {
 
   // ------------------------------------------------------------------------------------------
 
-  #fulfil(order: SendOrder, nowMs: MonotonicMs): number {
-    const { endpoint, datagramBytesMax } = this.#parts;
-    const connection = this.#connectionTo(order.to);
-    const most = connection === undefined ? 0 : datagramBytesMax(connection.remote.address);
-    return fulfilSendOrder(order, this.core, this.log, endpoint, connection, most, nowMs);
+  #send(to: Connection | undefined, frame: Frame): void {
+    if (to !== undefined) this.#parts.endpoint.send(to, frame);
   }
 
-  /** `responseTo`: null while a record is not decided. */
-  #answerOperators(responseTo: (operator: Pending) => Response | null): void {
-    const waiting = this.#operators;
-    if (waiting.length === 0) return;
-    this.#operators = [];
-    for (const operator of waiting) {
-      const response = responseTo(operator);
-      if (response === null) this.#operators.push(operator);
-      else operator.answer(response);
-    }
+  #fulfil(order: SendOrder, nowMs: MonotonicMs): number {
+    return this.#replication.fulfilSendOrder(order, this.#connectionTo(order.to), nowMs);
+  }
+
+  #answerOperators(commitIndex: LogIndex): void {
+    const decided = this.#operators.filter(({ index }) => index <= commitIndex);
+    this.#operators = this.#operators.filter(({ index }) => index > commitIndex);
+    for (const { answer, response } of decided) answer(response);
   }
 
   /** A record that no client sent. The core has counted it already. */
@@ -549,10 +493,6 @@ const LEADERS_OWN: ReadonlySet<RaftMessage["type"]> = new Set([
   "heartbeat",
   "installSnapshot",
 ]);
-
-function refused(code: RefusalCode, text: string, leader: LeaderHint | null): Response {
-  return { type: "refused", code, text, leader, number: null };
-}
 
 const GATHERED_BYTES_MAX = 262_144;
 /** The leader sends no more than the window before it hears what is durable here: a batch has to be

@@ -19,12 +19,10 @@ import {
 } from "../base/names.ts";
 import { encode } from "../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Core, RaftTimings } from "../raft/types.ts";
-import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import { RECORD_KIND } from "../storage/types.ts";
 import type { Response } from "../transport/requests.ts";
 import { type Pending, refusal } from "./keeping.ts";
-import type { Reads } from "./reads.ts";
+import type { MemberParts } from "./member.ts";
 import type { Answer } from "./types.ts";
 
 /** A lock outlasts the election of another leader if its period has so many election timeouts:
@@ -38,15 +36,7 @@ const WAIT_MS_MAX = 10_000;
 /** So many may wait at once; more are answered at once. */
 const WAITING_MAX = 10_000;
 
-interface NamesParts {
-  readonly options: { readonly timings: Pick<RaftTimings, "electionMaxMs"> };
-  readonly core: Pick<Core, "commitIndex">;
-  readonly log: Pick<LogStore, "acceptsEntries" | "lastIndex" | "names">;
-  readonly reads: Pick<Reads, "offer">;
-  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  /** Puts a record of the cluster itself into the log: its index; null: not now. */
-  readonly append: (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
-}
+type Parts = Pick<MemberParts, "options" | "core" | "log" | "reads" | "clock" | "append">;
 
 /** Whoever wants what that token has. */
 interface Waiting {
@@ -58,7 +48,7 @@ interface Waiting {
 
 /** All of it is for the leader to ask. */
 export class Names {
-  readonly #parts: NamesParts;
+  readonly #parts: Parts;
   #leadsSinceMs: MonotonicMs = 0;
   /** When a token was given out by this leader, or its holder asked last. */
   #heardMs = new Map<LogIndex, MonotonicMs>();
@@ -67,7 +57,7 @@ export class Names {
   /** Releases that are not committed yet: then those who wait are answered. */
   #releases: LogIndex[] = [];
 
-  constructor(parts: NamesParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -161,14 +151,18 @@ export class Names {
     const { options, log, clock, append } = this.#parts;
     const change = outlasting(asked, options.timings.electionMaxMs);
     const row = log.names.get(change.name);
+    if (change.type === "position" && change.position > log.lastIndex) {
+      const text = `there is no entry ${change.position} yet, the last one is ${log.lastIndex}`;
+      return refusal("bad request", text);
+    }
     if (log.names.after(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
       const isNew = change.type === "claim" && row === undefined;
       const isFull = isNew && log.names.isFull(change.kind);
       return isFull ? refusal("bad request", "there are too many names already") : null;
     }
-    if (!log.acceptsEntries) return refusal("disk full", "");
+    if (!log.acceptsEntries) return refusal("disk full");
     const index = append(RECORD_KIND[change.type], encode(nameChange, change));
-    if (index === null) return refusal("busy", "");
+    if (index === null) return refusal("busy");
     if (change.type === "release") this.#releases.push(index);
     if (change.type === "claim") {
       this.#heardMs.set(index, nowMs);

@@ -8,7 +8,6 @@ import type {
   MonotonicMs,
   NodeId,
   NodeIdentity,
-  WallMs,
 } from "../base/types.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { PeerName } from "../explain/wording.ts";
@@ -19,13 +18,14 @@ import type { Connection, NodeHello } from "../transport/types.ts";
 import { sameRecord } from "./formation-record.ts";
 import type { Member } from "./member.ts";
 import type { Seen } from "./replication.ts";
-import {
-  ANNOUNCE_MS,
-  GREET_AGAIN_MS,
-  KEEP_ALIVE_MS,
-  type NodeEdges,
-  toldDirectory,
-} from "./types.ts";
+import { type NodeEdges, toldDirectory } from "./types.ts";
+
+/** Known or typed addresses are greeted again this often while not connected, so that two stateful
+ *  firewalls that drop everything unasked let the pair through to each other. */
+const GREET_AGAIN_MS = 5_000;
+
+/** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
+export const KEEP_ALIVE_MS = 8_000;
 
 /** Silent for longer than two keep-alives: greeted again. */
 const MET_MS = 2 * KEEP_ALIVE_MS;
@@ -44,7 +44,6 @@ export interface PeerMemory {
   readonly hello: NodeHello;
   readonly address: Address;
   lastHeardMs: MonotonicMs;
-  lastHeardWallMs: WallMs;
   /** It said goodbye and was not met again since. */
   stopped: boolean;
 }
@@ -65,14 +64,14 @@ export class Peers {
   /** What each was last known to hold: shown to people when it is silent. */
   readonly lastSeen = new Map<NodeId, Seen>();
   /** This node as a member of its cluster; null until it is one. */
-  membership: Pick<Member, "core" | "log" | "scrub"> | null = null;
+  membership: Member | null = null;
   /** Since when this node has known the leader. */
   leaderSinceMs: MonotonicMs | null = null;
   readonly #contacts = new Contacts();
   readonly #gone = new Set<BootId>();
-  readonly #parts: NodeEdges;
+  readonly #parts: Omit<NodeEdges, "peers">;
 
-  constructor(parts: NodeEdges) {
+  constructor(parts: Omit<NodeEdges, "peers">) {
     this.#parts = parts;
   }
 
@@ -82,9 +81,7 @@ export class Peers {
 
   remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     if (this.#isImpostor(hello)) return;
-    const lastHeardWallMs = this.#parts.clock.wallMs();
-    const heard = { lastHeardMs: nowMs, lastHeardWallMs };
-    this.memories.set(hello.id, { hello, address, stopped: false, ...heard });
+    this.memories.set(hello.id, { hello, address, lastHeardMs: nowMs, stopped: false });
     // Another cluster of this name is not looked for on the next network.
     if (!this.isForeign(hello)) this.#parts.directory.rememberAddress(hello.id, address);
     this.#contacts.add(address);
@@ -96,10 +93,8 @@ export class Peers {
     const oldest = this.#gone.values().next();
     if (this.#gone.size > GONE_MAX && !oldest.done) this.#gone.delete(oldest.value);
     const memory = this.memories.get(id);
-    if (memory?.hello.bootId !== bootId) return;
-    memory.stopped = true;
-    memory.lastHeardMs = nowMs;
-    memory.lastHeardWallMs = this.#parts.clock.wallMs();
+    if (memory?.hello.bootId === bootId)
+      Object.assign(memory, { lastHeardMs: nowMs, stopped: true });
   }
 
   /** True for a process that said goodbye: a greeting that its goodbye has overtaken is no
@@ -115,14 +110,12 @@ export class Peers {
   }
 
   /** Keeps the memories as fresh as the connections. */
-  refresh(nowMs: MonotonicMs): void {
+  refresh(): void {
     for (const { remote, lastHeardMs } of this.#parts.endpoint.connections()) {
       if (remote.kind !== "node") continue;
       const memory = this.memories.get(remote.identity.id);
-      if (memory?.hello.bootId !== remote.identity.bootId || lastHeardMs <= memory.lastHeardMs)
-        continue;
-      memory.lastHeardMs = lastHeardMs;
-      memory.lastHeardWallMs = this.#parts.clock.wallMs() - (nowMs - lastHeardMs);
+      if (memory?.hello.bootId === remote.identity.bootId)
+        memory.lastHeardMs = Math.max(memory.lastHeardMs, lastHeardMs);
     }
   }
 
@@ -340,6 +333,8 @@ export class Contacts {
 
 /** A new leader says so in a burst: one lost datagram hides nobody. */
 const BURST_MS = [0, 100, 400] as const;
+/** ... and this often while it holds a quorum. */
+const ANNOUNCE_MS = 3_000;
 /** While somebody is missing everybody is asked this often. */
 const QUERY_MISSING_MS = 1_000;
 const QUERY_COMPLETE_MS = 5_000;
@@ -357,15 +352,16 @@ export class Announcer {
     this.#peers = peers;
   }
 
-  /** `leads`: whether this node does from now on. */
-  roleChanged(leads: boolean, nowMs: MonotonicMs): void {
+  /** This node leads, another one does, or nobody. */
+  leaderChanged(nowMs: MonotonicMs): void {
+    const core = this.#peers.membership?.core;
+    const leads = core?.role === "leader";
     this.#announceAtMs = leads ? BURST_MS.map((delayMs) => nowMs + delayMs) : [];
+    if (core?.leader === null)
+      this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + QUERY_LEADERLESS_MS);
   }
 
-  leaderLost(nowMs: MonotonicMs): void {
-    this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + QUERY_LEADERLESS_MS);
-  }
-
+  /** Call in every turn. */
   tick(nowMs: MonotonicMs): void {
     const announceAtMs = this.#announceAtMs[0];
     if (announceAtMs !== undefined && nowMs >= announceAtMs) {
@@ -378,9 +374,5 @@ export class Announcer {
       this.#queryAtMs = nowMs + (missing ? QUERY_MISSING_MS : QUERY_COMPLETE_MS);
       if (missing) this.#discovery.query();
     }
-  }
-
-  nextDeadlineMs(): MonotonicMs {
-    return Math.min(this.#queryAtMs, this.#announceAtMs[0] ?? Infinity);
   }
 }

@@ -10,13 +10,12 @@
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Core } from "../raft/types.ts";
 import { readHead } from "../storage/record.ts";
-import type { LogRead, LogStore } from "../storage/types.ts";
-import type { ReadRequest, RefusalCode, Response } from "../transport/requests.ts";
-import type { Peers } from "./peers.ts";
-import type { Outgoing } from "./outgoing.ts";
-import type { Answer } from "./types.ts";
+import type { LogRead } from "../storage/types.ts";
+import type { ReadRequest, Response } from "../transport/requests.ts";
+import type { MemberParts } from "./member.ts";
+import type { Asker } from "./outgoing.ts";
+import { type Answer, refused } from "./types.ts";
 
 /** Reads waiting at once; more are refused as "busy". */
 const READS_MAX = 10_000;
@@ -26,6 +25,8 @@ const ANSWER_BYTES_MAX = 1 << 20;
 const WAIT_MS_MAX = 30_000;
 /** A read that waits for its index is given up after this and asked again by the client. */
 const INDEX_WAIT_MS = 2_000;
+/** ... and sooner where the leader does not answer. */
+const LEADER_WAIT_MS = 1_000;
 /** Answered in one turn: many readers that ask at once would hold the loop for longer than an
  *  election timeout. */
 const TURN_BYTES_MAX = 1 << 20;
@@ -44,23 +45,18 @@ interface Waiting {
   pollUntilMs: MonotonicMs;
 }
 
-interface ReadsOptions {
-  readonly core: Core;
-  readonly log: LogStore;
-  readonly peers: Pick<Peers, "leaderHint">;
-  readonly outgoing: Pick<Outgoing, "askReadIndex">;
-}
+type Parts = Pick<MemberParts, "core" | "log" | "peers" | "outgoing">;
 
 export class Reads {
   /** When this node last heard from a leader of its term; null: never in this process. */
   leaderHeardMs: MonotonicMs | null = null;
-  readonly #options: ReadsOptions;
+  readonly #parts: Parts;
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 1;
   #turnBytes = 0;
 
-  constructor(options: ReadsOptions) {
-    this.#options = options;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
 
   /** Call at the beginning of every turn. */
@@ -72,8 +68,8 @@ export class Reads {
    *  once. */
   offer(request: ReadRequest | null, answer: Answer, nowMs: MonotonicMs): void {
     if (this.#waiting.size >= READS_MAX || buggify("busy read"))
-      return answer(this.#refusal("busy", "too many reads wait here"));
-    const { core } = this.#options;
+      return answer(refused("busy", "too many reads wait here"));
+    const { core } = this.#parts;
     const id = this.#nextId++;
     const waiting: Waiting = {
       answer,
@@ -83,7 +79,7 @@ export class Reads {
       pollUntilMs: nowMs + Math.min(request?.waitMs ?? 0, WAIT_MS_MAX),
     };
     if (waiting.index === null && !this.#askIndex(id, request, nowMs))
-      return answer(this.#refusal(core.leader === null ? "no leader" : "not leader", ""));
+      return answer(refused(core.leader === null ? "no leader" : "not leader"));
     this.#waiting.set(id, waiting);
     if (waiting.index !== null) this.#settle(id, waiting, nowMs);
   }
@@ -96,9 +92,13 @@ export class Reads {
   }
 
   #askIndex(id: number, request: ReadRequest | null, nowMs: MonotonicMs): boolean {
-    const { core, outgoing } = this.#options;
+    const { core, peers, outgoing } = this.#parts;
     if (core.role === "leader") return core.readIndex(id, nowMs);
-    return request !== null && outgoing.askReadIndex(id, nowMs);
+    const leader = peers.leaderConnection();
+    if (request === null || leader === undefined) return false;
+    const asker: Asker = (response, atMs) =>
+      this.indexKnown(id, response?.type === "readIndex" ? response.index : null, atMs);
+    return outgoing.ask(leader, { type: "readIndex" }, asker, nowMs + LEADER_WAIT_MS);
   }
 
   /** The round or the leader has answered; null: it could not. */
@@ -106,7 +106,7 @@ export class Reads {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined || waiting.index !== null) return;
     if (index === null)
-      return this.#finish(id, waiting, this.#refusal("no leader", "the leader changed"));
+      return this.#finish(id, waiting, refused("no leader", "the leader changed"));
     waiting.index = index;
     this.#settle(id, waiting, nowMs);
   }
@@ -116,18 +116,15 @@ export class Reads {
     for (const [id, waiting] of this.#waiting) {
       if (waiting.index !== null) this.#settle(id, waiting, nowMs);
       else if (nowMs >= Math.max(waiting.giveUpMs, waiting.pollUntilMs)) {
-        this.#finish(
-          id,
-          waiting,
-          this.#refusal("no leader", "no majority confirmed the leader in time"),
-        );
+        const text = "no majority confirmed the leader in time";
+        this.#finish(id, waiting, refused("no leader", text));
       }
     }
   }
 
   nextDeadlineMs(): MonotonicMs {
     let deadlineMs = Infinity;
-    const { commitIndex } = this.#options.core;
+    const { commitIndex } = this.#parts.core;
     for (const { index, giveUpMs, pollUntilMs } of this.#waiting.values()) {
       const behind = index === null || index > commitIndex;
       deadlineMs = Math.min(deadlineMs, behind ? Math.max(giveUpMs, pollUntilMs) : pollUntilMs);
@@ -136,15 +133,12 @@ export class Reads {
   }
 
   #settle(id: number, waiting: Waiting, nowMs: MonotonicMs): void {
-    const { core } = this.#options;
+    const { core } = this.#parts;
     const index = waiting.index ?? Infinity;
     if (core.commitIndex < index) {
       if (nowMs < Math.max(waiting.giveUpMs, waiting.pollUntilMs)) return;
-      return this.#finish(
-        id,
-        waiting,
-        this.#refusal("busy", "this node is behind and did not catch up in time"),
-      );
+      const text = "this node is behind and did not catch up in time";
+      return this.#finish(id, waiting, refused("busy", text));
     }
     if (waiting.request === null) {
       return this.#finish(id, waiting, { type: "readIndex", index, term: core.term });
@@ -155,8 +149,7 @@ export class Reads {
     const answer = isLater ? null : this.#records(waiting.request, nowMs);
     if (isLater || (answer === null && nowMs < waiting.giveUpMs))
       waiting.pollUntilMs = nowMs + NEXT_TURN_MS;
-    else
-      this.#finish(id, waiting, answer ?? this.#refusal("busy", `entry ${from} is being sought`));
+    else this.#finish(id, waiting, answer ?? refused("busy", `entry ${from} is being sought`));
   }
 
   #finish(id: number, waiting: Waiting, response: Response): void {
@@ -166,16 +159,14 @@ export class Reads {
 
   /** Null: the log still looks for them. */
   #records({ from, bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
-    const { core, log } = this.#options;
+    const { core, log } = this.#parts;
     const commitIndex = core.commitIndex;
-    if (from < log.firstEntry) {
-      return { ...this.#refusal("trimmed", ""), number: log.firstEntry };
-    }
+    if (from < log.firstEntry) return refused("trimmed", "", log.firstEntry);
     const empty = from > commitIndex;
     const read = empty ? null : log.read(from, Math.min(bytesMax, ANSWER_BYTES_MAX));
     if (!empty && read === null) {
       if (log.isSought(from)) return null;
-      return this.#refusal("damaged", `entry ${from} is damaged here and waits to be healed`);
+      return refused("damaged", `entry ${from} is damaged here and waits to be healed`);
     }
     const whole =
       read === null ? { bytes: new Uint8Array(0), lastIndex: from - 1 } : upTo(read, commitIndex);
@@ -193,18 +184,8 @@ export class Reads {
 
   /** Since this node last heard from a leader, ms; 0 on the leader; null: never. */
   #staleMs(nowMs: MonotonicMs): number | null {
-    if (this.#options.core.role === "leader") return 0;
+    if (this.#parts.core.role === "leader") return 0;
     return this.leaderHeardMs === null ? null : nowMs - this.leaderHeardMs;
-  }
-
-  #refusal(code: RefusalCode, text: string): Extract<Response, { type: "refused" }> {
-    return {
-      type: "refused",
-      code,
-      text,
-      leader: this.#options.peers.leaderHint(),
-      number: null,
-    };
   }
 }
 

@@ -68,9 +68,6 @@ export class Repair {
   }
 }
 
-/** The comparison reads one record from disk at most: once a second per follower costs nothing. */
-const CHECK_EVERY_MS = 1_000;
-
 /** Two members compare (index, term, chain) where both know the index committed. A difference is
  *  divergence: one of the two disks, or a bug, has changed what was agreed on. It is shown and
  *  nothing is truncated. */
@@ -82,7 +79,6 @@ export class ChainCheck {
   readonly #peerCommitted = new Map<NodeId, LogIndex>();
   /** Up to there another member's log was found to be this one. */
   #sameTo: LogIndex = 0;
-  #nextMs: MonotonicMs = 0;
 
   constructor(core: Core, log: LogStore) {
     this.#core = core;
@@ -93,10 +89,9 @@ export class ChainCheck {
     this.#peerCommitted.set(id, commitIndex);
   }
 
-  /** The comparisons that a leader sends now. */
-  due(nowMs: MonotonicMs): { readonly to: NodeId; readonly frame: Frame }[] {
-    if (this.#core.role !== "leader" || nowMs < this.#nextMs) return [];
-    this.#nextMs = nowMs + CHECK_EVERY_MS;
+  /** The comparisons that a leader sends now. Each reads one record from disk at most: once a
+   *  second that costs nothing. */
+  due(): { readonly to: NodeId; readonly frame: Frame }[] {
     const checks: { to: NodeId; frame: Frame }[] = [];
     for (const [to, theirs] of this.#peerCommitted) {
       const index = Math.min(theirs, this.#core.commitIndex);
@@ -128,10 +123,6 @@ export class ChainCheck {
    *  disk may have no room for the record that says so. */
   letGo(firstEntry: LogIndex): void {
     this.#log.letGo(Math.min(firstEntry, this.#sameTo));
-  }
-
-  nextDeadlineMs(): MonotonicMs {
-    return this.#core.role === "leader" ? this.#nextMs : Infinity;
   }
 }
 

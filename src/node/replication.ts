@@ -17,109 +17,183 @@ import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../raf
 import { decisionAt, termOf, verifyRecords } from "../storage/record.ts";
 import { decodeSegmentHead } from "../storage/segment-head.ts";
 import type { LogStore, RecordHead } from "../storage/types.ts";
-import type { Connection, Endpoint, Frame } from "../transport/types.ts";
+import type { Connection, Frame } from "../transport/types.ts";
+import type { MemberParts } from "./member.ts";
 import { DEFAULT_LIMITS } from "./types.ts";
 
 /** Room in a datagram for header, tag, timestamps and the append's own fields. */
 const APPEND_OVERHEAD_BYTES = 160;
 
-/** Reads the records of one order and queues them as one frame. Reports to the core what went out:
- *  nothing (an empty probe) when there is nothing to send or no connection to send it on. Returns
- *  the bytes of the records. */
-export function fulfilSendOrder(
-  order: SendOrder,
-  core: Core,
-  log: LogStore,
-  endpoint: Endpoint,
-  connection: Connection | undefined,
-  datagramBytesMax: number,
-  nowMs: MonotonicMs,
-): number {
-  if (core.role !== "leader" || core.term !== order.term) return 0;
-  const isBackground = isOld(order);
-  const appendBytes = Math.max(
-    datagramBytesMax - APPEND_OVERHEAD_BYTES,
-    isBackground ? CATCH_UP_APPEND_BYTES : 0,
-  );
-  const most = Math.min(order.bytesMax, appendBytes);
-  const bytesMax = buggify("small append") ? 1 : most;
-  const read = order.fromIndex <= log.lastIndex ? log.read(order.fromIndex, bytesMax) : null;
-  const prevIndex = read === null ? order.fromIndex - 1 : read.firstIndex - 1;
-  const lastIndex = read === null ? prevIndex : read.lastIndex;
-  const prevTerm = core.termAt(prevIndex);
-  const prevChain = read === null ? log.chainAt(prevIndex)?.chain : read.prevChain;
-  const bytes = read === null ? 0 : read.bytes.length;
-  if (read !== null) assertTermIs(core, read.firstIndex, termOf(read.bytes));
-  // Inside a run both ends are of one term, and so is what lies between.
-  if (read === null || prevTerm !== core.termAt(read.firstIndex))
-    assertTermHeld(core, log, prevIndex);
-  if (connection !== undefined && prevTerm !== undefined && prevChain !== undefined) {
-    const message: Append = {
-      type: "append",
-      term: order.term,
-      round: order.round,
-      prevIndex,
-      prevTerm,
-      commitIndex: order.commitIndex,
-      records: [],
-    };
-    const frame: Frame =
-      read === null
-        ? { type: "raft", message, prevChain }
-        : { type: "raft", message, prevChain, bytes: read.bytes };
-    endpoint.send(connection, frame, isBackground);
-  }
-  core.sent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
-  return bytes;
+type Parts = Pick<MemberParts, "core" | "log" | "endpoint" | "datagramBytesMax">;
+type RaftFrame = Extract<Frame, { type: "raft" }>;
+
+const EARLY_MAX = 4_096;
+
+/** One that came before those it follows, and the last entry that it brings. */
+interface EarlyAppend {
+  readonly from: NodeIdentity;
+  readonly frame: RaftFrame;
+  readonly message: Append;
+  readonly lastIndex: LogIndex;
 }
 
-type AppendOutcome =
-  | {
-      readonly ok: true;
-      readonly appended: boolean;
-      readonly outlines: readonly RecordOutline[];
-    }
-  /** The sender's records do not chain among themselves: damage there, nothing changed here. */
-  | { readonly ok: false; readonly reason: string };
+export class Replication {
+  readonly #parts: Parts;
+  /** Appends that wait for those before them, by prevIndex. The core has refused them, so the
+   *  leader knows what is missing, and that these arrived. Taking one again later is what a network
+   *  does that delivers twice: it needs no other proof. */
+  readonly #early = new Map<LogIndex, EarlyAppend>();
+  #earlyTerm: Term = 0;
+  #earlyBytes = 0;
 
-/** A follower takes an append: verify, step, truncate, append. */
-export function takeAppend(
-  from: NodeIdentity,
-  frame: Extract<Frame, { type: "raft" }>,
-  message: Append,
-  core: Core,
-  log: LogStore,
-  nowMs: MonotonicMs,
-): AppendOutcome {
-  const bytes = frame.bytes ?? EMPTY;
-  const prevChain = frame.prevChain ?? 0;
-  let heads: readonly RecordHead[] = [];
-  if (bytes.length > 0) {
-    const verified = verifyRecords(bytes, prevChain, message.prevIndex + 1);
-    if ("reason" in verified) return { ok: false, reason: verified.reason };
-    heads = verified.heads;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
-  const outlined = outlineOf(heads, bytes);
-  if (typeof outlined === "string") return { ok: false, reason: outlined };
-  // To look for an old record takes several turns. Until then the append counts as lost, and is
-  // sent again.
-  const { prevIndex } = message;
-  if (prevIndex < log.lastIndex && log.chainAt(prevIndex) === undefined && log.isSought(prevIndex))
-    return { ok: true, appended: false, outlines: [] };
-  const differsAt = chainDiffersAt(core, log, message, prevChain, heads);
-  const order = core.step(from, { ...message, records: outlined }, nowMs, differsAt);
-  if (order === null) return { ok: true, appended: false, outlines: outlined };
-  if (order.truncateFrom !== null) {
-    const before = heads.find((head) => head.lastIndex + 1 === order.truncateFrom);
-    log.truncate(order.truncateFrom, before?.chain ?? prevChain);
+
+  /** Reads the records of one order and queues them as one frame. Reports to the core what went
+   *  out: nothing (an empty probe) when there is nothing to send or no connection to send it on.
+   *  Returns the bytes of the records. */
+  fulfilSendOrder(
+    order: SendOrder,
+    connection: Connection | undefined,
+    nowMs: MonotonicMs,
+  ): number {
+    const { core, log, endpoint, datagramBytesMax } = this.#parts;
+    if (core.role !== "leader" || core.term !== order.term) return 0;
+    const isBackground = isOld(order);
+    const datagramBytes =
+      connection === undefined ? 0 : datagramBytesMax(connection.remote.address);
+    const appendBytes = Math.max(
+      datagramBytes - APPEND_OVERHEAD_BYTES,
+      isBackground ? CATCH_UP_APPEND_BYTES : 0,
+    );
+    const most = Math.min(order.bytesMax, appendBytes);
+    const bytesMax = buggify("small append") ? 1 : most;
+    const read = order.fromIndex <= log.lastIndex ? log.read(order.fromIndex, bytesMax) : null;
+    const prevIndex = read === null ? order.fromIndex - 1 : read.firstIndex - 1;
+    const lastIndex = read === null ? prevIndex : read.lastIndex;
+    const prevTerm = core.termAt(prevIndex);
+    const prevChain = read === null ? log.chainAt(prevIndex)?.chain : read.prevChain;
+    const bytes = read === null ? 0 : read.bytes.length;
+    if (read !== null) assertTermIs(core, read.firstIndex, termOf(read.bytes));
+    // Inside a run both ends are of one term, and so is what lies between.
+    if (read === null || prevTerm !== core.termAt(read.firstIndex))
+      assertTermHeld(core, log, prevIndex);
+    if (connection !== undefined && prevTerm !== undefined && prevChain !== undefined) {
+      const { term, round, commitIndex } = order;
+      const place = { prevIndex, prevTerm, commitIndex };
+      const message: Append = { type: "append", term, round, ...place, records: [] };
+      const frame: Frame =
+        read === null
+          ? { type: "raft", message, prevChain }
+          : { type: "raft", message, prevChain, bytes: read.bytes };
+      endpoint.send(connection, frame, isBackground);
+    }
+    core.sent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
+    return bytes;
   }
-  if (order.appendFrom !== null) {
-    // A view: the log copies.
-    const from = order.appendFrom;
-    const first = heads.findIndex((head) => head.firstIndex >= from);
-    log.append(bytes.subarray(offsetOf(heads, from)), first > 0 ? heads.slice(first) : heads);
+
+  /** A follower takes an append, and then those that waited for it. Gives why nothing was changed
+   *  here: the sender's records do not chain among themselves, so there is damage. */
+  takeAppend(
+    from: NodeIdentity,
+    frame: RaftFrame,
+    message: Append,
+    nowMs: MonotonicMs,
+  ): string | null {
+    const { core } = this.#parts;
+    const taken = this.#take(from, frame, message, nowMs);
+    if (typeof taken === "string") return taken;
+    if (message.prevIndex > core.lastIndex && message.term === core.term)
+      this.#hold({ from, frame, message, lastIndex: taken.lastIndex });
+    for (let next = taken.appended ? this.#next() : null; next !== null; next = this.#next())
+      this.#take(next.from, next.frame, next.message, nowMs);
+    return null;
   }
-  return { ok: true, appended: order.appendFrom !== null, outlines: outlined };
+
+  /** Verify, step, truncate, append. `lastIndex`: of what came. */
+  #take(
+    from: NodeIdentity,
+    frame: RaftFrame,
+    message: Append,
+    nowMs: MonotonicMs,
+  ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
+    const { core, log } = this.#parts;
+    const { bytes = EMPTY, prevChain = 0 } = frame;
+    const { prevIndex } = message;
+    let heads: readonly RecordHead[] = [];
+    if (bytes.length > 0) {
+      const verified = verifyRecords(bytes, prevChain, prevIndex + 1);
+      if ("reason" in verified) return verified.reason;
+      heads = verified.heads;
+    }
+    const outlined = outlineOf(heads, bytes);
+    if (typeof outlined === "string") return outlined;
+    const lastIndex = heads.at(-1)?.lastIndex ?? 0;
+    // To look for an old record takes several turns. Until then the append counts as lost, and is
+    // sent again.
+    const isOlder = prevIndex < log.lastIndex && log.chainAt(prevIndex) === undefined;
+    if (isOlder && log.isSought(prevIndex)) return { appended: false, lastIndex };
+    const differsAt = chainDiffersAt(core, log, message, prevChain, heads);
+    const order = core.step(from, { ...message, records: outlined }, nowMs, differsAt);
+    if (order === null) return { appended: false, lastIndex };
+    const { truncateFrom, appendFrom } = order;
+    if (truncateFrom !== null) {
+      const before = heads.find((head) => head.lastIndex + 1 === truncateFrom);
+      log.truncate(truncateFrom, before?.chain ?? prevChain);
+    }
+    if (appendFrom !== null) {
+      // A view: the log copies.
+      const first = heads.findIndex((head) => head.firstIndex >= appendFrom);
+      log.append(
+        bytes.subarray(offsetOf(heads, appendFrom)),
+        first > 0 ? heads.slice(first) : heads,
+      );
+    }
+    return { appended: appendFrom !== null, lastIndex };
+  }
+
+  /** Keeps it, unless too much is kept already: a leader sends no more than this in advance. */
+  #hold({ frame, message, ...early }: EarlyAppend): void {
+    if (message.term !== this.#earlyTerm) this.#forgetEarly(message.term);
+    const { bytes = EMPTY } = frame;
+    const isMany = this.#early.size >= EARLY_MAX;
+    const isMuch = this.#earlyBytes + bytes.length > DEFAULT_LIMITS.inflightBytesMax;
+    if (this.#early.has(message.prevIndex) || isMany || isMuch || bytes.length === 0) return;
+    const own = { ...frame, bytes: new Uint8Array(bytes) };
+    this.#early.set(message.prevIndex, { ...early, message, frame: own });
+    this.#earlyBytes += bytes.length;
+  }
+
+  /** One that joins the log as it is now, or null. */
+  #next(): EarlyAppend | null {
+    const { term, lastIndex } = this.#parts.core;
+    if (this.#early.size === 0) return null;
+    if (term !== this.#earlyTerm) {
+      this.#forgetEarly(term);
+      return null;
+    }
+    const exact = this.#early.get(lastIndex);
+    if (exact !== undefined) return this.#remove(exact);
+    for (const early of this.#early.values()) {
+      if (early.message.prevIndex > lastIndex) continue;
+      this.#remove(early);
+      if (early.lastIndex > lastIndex) return early;
+    }
+    return null;
+  }
+
+  #remove(early: EarlyAppend): EarlyAppend {
+    this.#early.delete(early.message.prevIndex);
+    this.#earlyBytes -= early.frame.bytes?.length ?? 0;
+    return early;
+  }
+
+  #forgetEarly(term: Term): void {
+    this.#early.clear();
+    this.#earlyBytes = 0;
+    this.#earlyTerm = term;
+  }
 }
 
 const EMPTY = new Uint8Array(0);
@@ -216,6 +290,17 @@ function assertTermIs(core: Core, index: LogIndex, term: Term): void {
 // later round: its answer makes them count as lost, so they may be sent once more
 // (src/raft/progress.ts). That costs one append and breaks nothing.
 
+/** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
+ *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
+const CATCH_UP_BYTES_PER_MS = 65_536;
+const CATCH_UP_DATAGRAMS_PER_MS = 24;
+
+/** The pace for a peer that is sent datagrams of so many bytes. */
+export function catchUpBytesPerMs(datagramBytesMax: number): number {
+  if (buggify("slow catch-up")) return 100;
+  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * datagramBytesMax);
+}
+
 /** After so much another turn goes on. */
 export const CATCH_UP_BYTES_A_TURN = 65_536;
 /** So much travels in one append even where a datagram is smaller, in parts: an append costs the
@@ -225,90 +310,6 @@ const CATCH_UP_APPEND_BYTES = 32_768;
 /** Whether what is ordered is committed already. */
 export function isOld(order: SendOrder): boolean {
   return order.fromIndex <= order.commitIndex;
-}
-
-// ---------------------------------------------------------------------------------------------
-// Appends that came before the ones they follow, kept until those are here.
-//
-// The core has refused them, so the leader knows what is missing, and that these arrived. Taking
-// one again later is what a network does that delivers twice: it needs no other proof.
-
-const EARLY_MAX = 4_096;
-
-interface EarlyAppend {
-  readonly from: NodeIdentity;
-  readonly frame: Extract<Frame, { type: "raft" }>;
-  readonly message: Append;
-  readonly lastIndex: LogIndex;
-}
-
-export class EarlyAppends {
-  /** By prevIndex. */
-  readonly #held = new Map<LogIndex, EarlyAppend>();
-  #term: Term = 0;
-  #bytes = 0;
-
-  /** A follower takes an append, and then those that waited for it. */
-  takeAppend(
-    from: NodeIdentity,
-    frame: EarlyAppend["frame"],
-    message: Append,
-    core: Core,
-    log: LogStore,
-    nowMs: MonotonicMs,
-  ): AppendOutcome {
-    const outcome = takeAppend(from, frame, message, core, log, nowMs);
-    if (!outcome.ok) return outcome;
-    if (message.prevIndex > core.lastIndex && message.term === core.term) {
-      this.#hold({ from, frame, message, lastIndex: outcome.outlines.at(-1)?.lastIndex ?? 0 });
-    }
-    if (!outcome.appended) return outcome;
-    for (let next = this.#next(core); next !== null; next = this.#next(core))
-      takeAppend(next.from, next.frame, next.message, core, log, nowMs);
-    return outcome;
-  }
-
-  /** Keeps it, unless too much is kept already: a leader sends no more than this in advance. */
-  #hold(early: EarlyAppend): void {
-    const { message } = early;
-    if (message.term !== this.#term) this.#begin(message.term);
-    const { bytes } = early.frame;
-    if (this.#held.has(message.prevIndex) || this.#held.size >= EARLY_MAX) return;
-    if (bytes === undefined || bytes.length === 0) return;
-    if (this.#bytes + bytes.length > DEFAULT_LIMITS.inflightBytesMax) return;
-    const frame = { ...early.frame, bytes: new Uint8Array(bytes) };
-    this.#held.set(message.prevIndex, { ...early, frame });
-    this.#bytes += bytes.length;
-  }
-
-  /** One that joins the log as it is now, or null. */
-  #next({ term, lastIndex }: Core): EarlyAppend | null {
-    if (this.#held.size === 0) return null;
-    if (term !== this.#term) {
-      this.#begin(term);
-      return null;
-    }
-    const exact = this.#held.get(lastIndex);
-    if (exact !== undefined) return this.#remove(exact);
-    for (const early of this.#held.values()) {
-      if (early.message.prevIndex > lastIndex) continue;
-      this.#remove(early);
-      if (early.lastIndex > lastIndex) return early;
-    }
-    return null;
-  }
-
-  #remove(early: EarlyAppend): EarlyAppend {
-    this.#held.delete(early.message.prevIndex);
-    this.#bytes -= early.frame.bytes?.length ?? 0;
-    return early;
-  }
-
-  #begin(term: Term): void {
-    this.#held.clear();
-    this.#bytes = 0;
-    this.#term = term;
-  }
 }
 
 // ---------------------------------------------------------------------------------------------

@@ -2,11 +2,11 @@
  *  asks. */
 
 import { outerAddress } from "../base/hosts.ts";
-import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import { type DiskUse, fullInMs } from "../explain/findings.ts";
-import { commandVoice, SEEN_BY_ONE, sentenceOf } from "../explain/facts.ts";
-import { clusterFlag, Hints } from "../explain/hints.ts";
+import { type DiskUse, fullDisks, fullInMs } from "../explain/findings.ts";
+import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../explain/facts.ts";
+import { onHost } from "../explain/wording.ts";
 import type { CoreStatus } from "../raft/core.ts";
 import { votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
@@ -20,20 +20,13 @@ import {
   TROUBLES_MAX,
 } from "../transport/requests.ts";
 import type { Connection, NodeHello } from "../transport/types.ts";
-import type { Formation } from "./formation.ts";
-import type { Peers } from "./peers.ts";
-import { type NodeEdges, toldDirectory } from "./types.ts";
-
-interface SelfDescriptionOptions extends NodeEdges {
-  readonly formation: Formation;
-  readonly peers: Peers;
-}
+import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
 
 export class SelfDescription {
-  readonly #about: SelfDescriptionOptions;
+  readonly #about: NodeEdges;
   readonly #startedMs: MonotonicMs;
 
-  constructor(about: SelfDescriptionOptions) {
+  constructor(about: NodeEdges) {
     this.#about = about;
     this.#startedMs = about.clock.monotonicMs();
   }
@@ -82,17 +75,16 @@ export class SelfDescription {
   }
 
   report(): NodeReport {
-    const { options, self, socket, directory, formation, peers, userHost } = this.#about;
+    const { options, self, directory, formation, peers, userHost } = this.#about;
     const nowMs = this.#about.clock.monotonicMs();
     const member = peers.membership;
     const status = member?.core.status() ?? null;
-    const founders = formation.record?.founders.map(({ id }) => id) ?? formation.founders;
     const sinceMs = peers.leaderSinceMs;
     const parent = directory.identity.founding?.parent ?? null;
     const before = member?.log.configurations.findLast(
       ({ index }) => index <= (parent?.index ?? -1),
     );
-    const outside = member === null && formation.view().standing === "outside";
+    const waits = formation.standing === "outside" ? "outside" : "waiting";
     return {
       cluster: options.key.cluster,
       auth: options.key.auth,
@@ -104,21 +96,18 @@ export class SelfDescription {
       incarnation: self.incarnation,
       bootId: self.bootId,
       version: options.version,
-      state: member !== null ? "member" : outside ? "outside" : "waiting",
+      state: member === null ? waits : "member",
       leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
-      founders,
+      founders: formation.founderIds,
       syncMs: member?.log.syncs.recent ?? directory.syncMs,
       longestPauseMs: this.#about.turns.pauses.longestMs,
-      address: {
-        host: this.#about.ownHosts()[0] ?? socket.address.host,
-        port: socket.address.port,
-      },
+      address: peers.ownAddress(),
       userHost,
       uptimeMs: nowMs - this.#startedMs,
       executable: options.executable,
       networkDisk: directory.networkDisk,
       acceptsEntries: directory.roomBytes > 0,
-      disk: { ...this.diskUse(), scrubbedMs: member?.scrub.endedMs ?? null },
+      disk: { ...this.#diskUse(), scrubbedMs: member?.scrub.endedMs ?? null },
       dataDir: toldDirectory(options),
       troubles: this.#troubles(),
       // Before it is a member it has no term, no log and no configuration.
@@ -134,18 +123,18 @@ export class SelfDescription {
       configuration: status?.configuration ?? null,
       mute: status?.mute ?? null,
       lostData: status?.lostData ?? false,
-      peers: peerReports(
-        self.id,
-        status,
-        founders,
-        peers,
-        this.#about.endpoint.connections(),
-        nowMs,
-      ),
+      peers: peerReports(this.#about, status),
     };
   }
 
-  diskUse(): DiskUse {
+  /** What people should know of this node's disk. */
+  get facts(): readonly Fact[] {
+    const { self, directory, peers } = this.#about;
+    if (directory.roomBytes > 0) return [];
+    return fullDisks([{ ...this.#diskUse(), peer: peers.nameOf(self.id) }]);
+  }
+
+  #diskUse(): DiskUse {
     const { directory, peers, clock } = this.#about;
     const log = peers.membership?.log;
     const logBytes = log?.recordBytes ?? 0;
@@ -160,26 +149,26 @@ export class SelfDescription {
   }
 
   #troubles(): readonly string[] {
-    const { options, facts } = this.#about;
-    const { cluster } = options.key;
-    const dataDir = toldDirectory(options);
-    const hints = new Hints(options.executable, clusterFlag(cluster)).withPlaces({
-      directoryOf: (id) => (id === options.id ? dataDir : null),
-      areElsewhere: dataDir !== null,
-    });
-    const voice = { ...commandVoice(cluster, hints), self: options.id };
+    const { options, facts, peers } = this.#about;
+    // Who asks is elsewhere.
+    const here = onHost(peers.nameOf(options.id), false);
+    const voice = {
+      ...commandVoice(options.key.cluster, hintsOf(options)),
+      self: options.id,
+      here,
+    };
     const seen = facts.told.filter(({ type }) => SEEN_BY_ONE.has(type));
     const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, TEXT_CHARACTERS_MAX));
     return troubles.slice(0, TROUBLES_MAX);
   }
 
   #beaconState(): Beacon["state"] {
-    const core = this.#about.peers.membership?.core ?? null;
-    if (core !== null && core.role === "leader") return { type: "leader", term: core.term };
-    if (core !== null) return { type: "member", term: core.term, leader: core.leader };
-    const view = this.#about.formation.view();
-    if (view.standing === "outside") return { type: "outside" };
-    return { type: "waiting", for: view.waitingFor };
+    const { peers, formation } = this.#about;
+    const core = peers.membership?.core;
+    if (core?.role === "leader") return { type: "leader", term: core.term };
+    if (core !== undefined) return { type: "member", term: core.term, leader: core.leader };
+    if (formation.standing === "outside") return { type: "outside" };
+    return { type: "waiting", for: formation.waitingFor };
   }
 }
 
@@ -189,22 +178,19 @@ export class SelfDescription {
 /** One row per configured member (or founder) other than this node and per stranger, by id; under
  *  one id the member first. What another process under a member's id does is the stranger's. */
 export function peerReports(
-  self: NodeId,
+  { self, formation, peers, endpoint, clock }: NodeEdges,
   status: CoreStatus | null,
-  founders: readonly NodeId[],
-  peers: Peers,
-  connections: readonly Connection[],
-  nowMs: MonotonicMs,
 ): PeerReport[] {
+  const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
   const members = status?.configuration.members ?? [];
-  const configured = status === null ? founders : members.map(({ id }) => id);
+  const configured = status === null ? formation.founderIds : members.map(({ id }) => id);
   // Whoever belongs to another cluster waits for nobody here.
   const strangers = [...peers.memories.values()].flatMap(({ hello }) =>
     peers.isForeign(hello) ? [] : hello.id,
   );
   const ids = [...new Set([...configured, ...strangers])];
   const rows = ids
-    .filter((id) => id !== self)
+    .filter((id) => id !== self.id)
     .map((id): PeerReport => {
       const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
       const { connection, memory, lastHeardMs, stopped } = peers.sightOf(id);
@@ -219,7 +205,7 @@ export function peerReports(
         address,
         rttMs: connection?.rttMs ?? null,
         lastContactMs: lastHeardMs === null ? null : Math.max(0, nowMs - lastHeardMs),
-        lastHeardWallMs: memory?.lastHeardWallMs ?? null,
+        lastHeardWallMs: lastHeardMs === null ? null : wallMs - (nowMs - lastHeardMs),
         stopped,
         dataDir,
         matchIndex:
@@ -230,7 +216,9 @@ export function peerReports(
         member: configured.includes(id),
       };
     });
-  return [...rows, ...impostors(members, connections, nowMs)].sort((a, b) => a.id - b.id);
+  return [...rows, ...impostors(members, endpoint.connections(), nowMs)].sort(
+    (a, b) => a.id - b.id,
+  );
 }
 
 /** Processes under a member's id with other data: wiped, or another seat. */

@@ -9,18 +9,14 @@ import {
   decodeRequest,
   encodeResponse,
   packedPage,
-  type RefusalCode,
   type Request,
   type Response,
 } from "../transport/requests.ts";
 import type { Connection, Frame } from "../transport/types.ts";
-import type { Ending } from "./ending.ts";
 import { namedIncarnation } from "./formation-record.ts";
 import type { Member } from "./member.ts";
-import type { Peers } from "./peers.ts";
-import type { Outgoing } from "./outgoing.ts";
-import type { SelfDescription } from "./self-description.ts";
-import type { Answer, NodeEdges } from "./types.ts";
+import type { Asker } from "./outgoing.ts";
+import { type Answer, type NodeEdges, type NodeParts, refused } from "./types.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */
 const PASS_ON_MS = 5_000;
@@ -37,17 +33,12 @@ const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set(["append", "lockedAppe
 /** A client numbers its questions from 1. */
 const UNASKED = 0;
 
-export interface ServiceParts extends NodeEdges {
-  readonly outgoing: Outgoing;
-  readonly peers: Peers;
-  readonly description: SelfDescription;
-  readonly ending: Ending;
-}
+type Parts = NodeEdges & Pick<NodeParts, "description" | "ending">;
 
 export class Service {
-  readonly #parts: ServiceParts;
+  readonly #parts: Parts;
 
-  constructor(parts: ServiceParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -60,12 +51,15 @@ export class Service {
     nowMs: MonotonicMs,
   ): void {
     const { requestId, hops } = frame;
-    const answer = (response: Response): void => {
+    const answer = (said: Response): void => {
+      const { peers, endpoint } = this.#parts;
+      const isRefused = said.type === "refused" && said.leader === null;
+      const response = isRefused ? { ...said, leader: peers.leaderHint() } : said;
       const body = response.type === "records" ? packedPage(response) : encodeResponse(response);
-      this.#parts.endpoint.send(from, { type: "response", requestId, body });
+      endpoint.send(from, { type: "response", requestId, body });
     };
     const request = decodeRequest(frame.body);
-    if (typeof request === "string") return answer(this.#refusal("bad request", request));
+    if (typeof request === "string") return answer(refused("bad request", request));
     switch (request.type) {
       case "status":
         if (request.of !== null) return this.#statusOf(request.of, answer, nowMs);
@@ -99,14 +93,13 @@ export class Service {
     nowMs: MonotonicMs,
   ): void {
     if (member === null) {
-      const isOutside = this.#parts.description.report().state === "outside";
-      return answer(this.#refusal(isOutside ? "not member" : "not founded", ""));
+      const isOutside = this.#parts.formation.standing === "outside";
+      return answer(refused(isOutside ? "not member" : "not founded"));
     }
-    if (this.#parts.ending.isLeaving)
-      return answer(this.#refusal("stopping", "this node is stopping"));
+    if (this.#parts.ending.isLeaving) return answer(refused("stopping", "this node is stopping"));
     if (request.type === "read") return member.reads.offer(request, answer, nowMs);
     if (request.type === "readIndex") {
-      if (member.core.role !== "leader") return answer(this.#refusal("not leader", ""));
+      if (member.core.role !== "leader") return answer(refused("not leader"));
       return member.reads.offer(null, answer, nowMs);
     }
     const operates = !CLIENTS_OWN.has(request.type);
@@ -115,7 +108,7 @@ export class Service {
     switch (request.type) {
       case "append":
       case "lockedAppend":
-        return member.offerAppend(request, answer, nowMs);
+        return member.appends.offer(request, answer, nowMs);
       case "names":
         return member.offerName(request.ask, answer, nowMs);
       case "transfer":
@@ -131,20 +124,21 @@ export class Service {
   /** Hands a request to the leader for a client that cannot reach it. No answer means unknown, and
    *  none is given. */
   #passOn(request: Request, hops: number, answer: Answer, nowMs: MonotonicMs): void {
-    if (this.#parts.peers.leaderHint() === null) return answer(this.#refusal("no leader", ""));
-    const connection = this.#parts.peers.leaderConnection();
-    if (hops < 1 || connection === undefined) return answer(this.#refusal("not leader", ""));
-    if (!this.#parts.outgoing.passOn(connection, request, lasting(answer), nowMs + PASS_ON_MS))
-      answer(this.#refusal("busy", "too many requests are being passed on"));
+    const { peers, outgoing } = this.#parts;
+    if (peers.leaderHint() === null) return answer(refused("no leader"));
+    const leader = peers.leaderConnection();
+    if (hops < 1 || leader === undefined) return answer(refused("not leader"));
+    if (!outgoing.ask(leader, request, lasting(answer), nowMs + PASS_ON_MS))
+      answer(refused("busy", "too many requests are being passed on"));
   }
 
   /** Asks another node for its own view, for a client that cannot reach it. */
   #statusOf(id: NodeId, answer: Answer, nowMs: MonotonicMs): void {
-    const connection = this.#parts.peers.connectionOf(id);
-    if (connection === undefined)
-      return answer(this.#refusal("bad request", `node ${id} is not heard here`));
+    const { peers, outgoing } = this.#parts;
+    const node = peers.connectionOf(id);
+    if (node === undefined) return answer(refused("bad request", `node ${id} is not heard here`));
     const request = { type: "status", of: null } as const;
-    this.#parts.outgoing.passOn(connection, request, lasting(answer), nowMs + STATUS_OF_MS);
+    outgoing.ask(node, request, lasting(answer), nowMs + STATUS_OF_MS);
   }
 
   #leader(): Response {
@@ -161,18 +155,18 @@ export class Service {
   #stop(from: Connection, request: Extract<Request, { type: "stop" }>, answer: Answer): void {
     if (!this.#parts.peers.mayOperate(from)) return answer(this.#forbidden(from));
     if (request.bootId !== this.#parts.self.bootId) {
-      return answer(this.#refusal("outdated", "that process has ended already"));
+      return answer(refused("outdated", "that process has ended already"));
     }
     answer({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
     this.#parts.ending.stopFor(request);
   }
 
   #transfer(member: Member, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
-    if (term !== member.core.term) return this.#refusal("outdated", "the leader changed meanwhile");
+    if (term !== member.core.term) return refused("outdated", "the leader changed meanwhile");
     const ordered = member.core.transferLeadership(to, nowMs);
     // It may be under way by an earlier copy.
     const isMeant = ordered.to !== null && (to === null || to === ordered.to);
-    if (!isMeant) return this.#refusal("bad request", ordered.reason);
+    if (!isMeant) return refused("bad request", ordered.reason);
     return { type: "done", text: `node ${ordered.to} takes over`, configuration: null };
   }
 
@@ -199,7 +193,7 @@ export class Service {
         const why = isForeign
           ? "belongs to another cluster, and says what to do"
           : "is not heard here: start it first";
-        return answer(this.#refusal("busy", `node ${id} ${why}`));
+        return answer(refused("busy", `node ${id} ${why}`));
       }
       change = { ...change, incarnation };
     }
@@ -215,7 +209,7 @@ export class Service {
       if (!isFirst && isThere) return answer({ type: "done", text: "", configuration });
       // Another process under that id may be met in a moment.
       const text = `node ${id} is a member with this very data: there is nothing to replace`;
-      return answer(this.#refusal("busy", text));
+      return answer(refused("busy", text));
     }
     member.offerConfiguration(change, configurationIndex, answer);
   }
@@ -223,22 +217,12 @@ export class Service {
   #forbidden({ remote }: Connection): Response {
     const { host } = userAndHost(this.#parts.userHost);
     const isClients = remote.kind === "client" && !remote.hasNodeKey;
-    return this.#refusal(
+    return refused(
       "forbidden",
       isClients
         ? "the key in use is for sending and reading: this takes the cluster's own raft.key"
         : `an open cluster takes this only from a machine that runs one of its members: type it on ${host}, or make a key`,
     );
-  }
-
-  #refusal(code: RefusalCode, text: string): Response {
-    return {
-      type: "refused",
-      code,
-      text,
-      leader: this.#parts.peers.leaderHint(),
-      number: null,
-    };
   }
 }
 
@@ -252,8 +236,8 @@ function isUnderWay(
 }
 
 /** Nobody passes on who wants to read; the bytes of records would be gone before they leave. */
-function lasting(answer: Answer): Answer {
+function lasting(answer: Answer): Asker {
   return (response) => {
-    if (response.type !== "records") answer(response);
+    if (response !== null && response.type !== "records") answer(response);
   };
 }

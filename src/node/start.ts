@@ -9,7 +9,6 @@ import {
   type DiscoveryWorld,
   systemDiscoveryWorld,
 } from "../discovery/discovery.ts";
-import { clusterFlag } from "../explain/hints.ts";
 import { FactWatch, type NodeEvent } from "./events.ts";
 import { acquireLock } from "../storage/lock.ts";
 import {
@@ -38,7 +37,13 @@ import { Peers } from "./peers.ts";
 import { Outgoing } from "./outgoing.ts";
 import { SelfDescription } from "./self-description.ts";
 import { Service } from "./service.ts";
-import { type NodeEdges, type NodeOptions, type RunningNode, StartError } from "./types.ts";
+import {
+  hintsOf,
+  type NodeEdges,
+  type NodeOptions,
+  type RunningNode,
+  StartError,
+} from "./types.ts";
 
 const AGAIN_MS = 10_000;
 
@@ -63,13 +68,12 @@ export async function startNodeIn(
   const emit: Emit = (event) => options.onEvent(event, clock.wallMs());
   const directory = openDataDirectory({
     path: options.dataDir,
-    typed: options.dataDirTyped,
     cluster: options.key.cluster,
     id: options.id,
     dice: discovery.dice,
     clock,
     userHost,
-    executable: options.executable,
+    hints: hintsOf(options),
     ground: data,
   });
   try {
@@ -79,18 +83,22 @@ export async function startNodeIn(
       directory.identity.port,
       (datagram, from) => running?.takeDatagram(datagram, from),
     );
-    const loop = createLoop(world, directory, options, bootId, dataSocket.socket, emit);
+    const { socket, portTaken } = dataSocket;
+    const loop = createLoop(world, directory, options, bootId, socket, emit);
     running = loop;
-    directory.describeAddress(loop.address);
-    sayOpened(options, directory, loop.address, dataSocket.portTaken, emit);
+    const { address } = loop;
+    directory.describeAddress(address);
+    const { id, version, key, dataDir } = options;
+    const { past, networkDisk } = directory;
+    const opened = { version, id, address, dataDir, past, portTaken, networkDisk };
+    emit({ type: "opened", cluster: key.cluster, auth: key.auth, ...opened });
     sayOtherFounders(options, directory, emit);
     if (data.syncProblem !== null) emit({ type: "note", text: data.syncProblem });
     const heard: DiscoveryOptions = {
-      host: dataSocket.socket.address.host,
+      host: socket.address.host,
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
       beacon: () => loop.beacon(),
-      bootId,
       onHint: (hint) => loop.takeHint(hint),
       onAddress: (address) => loop.takeAddress(address),
       multicastPort: options.multicastPort,
@@ -98,7 +106,7 @@ export async function startNodeIn(
       after: clock.after,
     };
     loop.begin(await Discovery.open(heard, discovery));
-    const listening = `listens on ${addressText(dataSocket.socket.address)} again`;
+    const listening = `listens on ${addressText(socket.address)} again`;
     const say = (text: string): void => emit({ type: "note", text });
     void keepTrying({ ended: loop.ended, clock, say }, dataSocket.listen, listening);
     return loop;
@@ -124,8 +132,9 @@ function createLoop(
   const { dice } = world.discovery;
   const { id, key, listen, timings } = options;
   const { port } = socket.address;
+  const { identity } = directory;
   directory.rememberPort(port === usualPort(id) ? null : port);
-  const self = { id, incarnation: directory.identity.incarnation, bootId };
+  const self = { id, incarnation: identity.incarnation, bootId };
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
   const datagramBytesMax = world.datagramSizes(options.mtuBytes);
   const endpoint = new Endpoint({
@@ -135,41 +144,44 @@ function createLoop(
     receiveWindowBytes,
     datagramBytesMax,
     hello: () => description.hello(),
-    heldBytes: () => loop.member?.heldBytes ?? 0,
+    heldBytes: () => loop.member?.appends.heldBytes ?? 0,
     transmit: (datagram, address) => socket.send(datagram, address),
     onHello: (connection, hello, isNew) => loop.takeHello(connection, hello, isNew),
     onFrame: (connection, frame, nowMs) => loop.takeFrame(connection, frame, nowMs),
     onDouble: (hello, address, again) => ending.claimed(hello, address, again),
   });
   const pauses = new Pauses(timings.electionMinMs - timings.heartbeatMs, world.processorMs);
-  const turns = new Turns(clock, pauses, () => loop.turn());
-  const ownHosts = (): readonly string[] =>
-    listen === null ? world.ownHosts(options.loopbackOnly) : [listen];
-  const facts = new FactWatch();
-  const given = { options, clock, dice, self, userHost, ownHosts, directory, socket, emit };
-  const wire = { receiveWindowBytes, datagramBytesMax, endpoint };
-  const edges: NodeEdges = { ...given, ...wire, turns, facts };
-  const peers = new Peers(edges);
   const formation = new Formation({
     cluster: key.cluster,
     id,
     incarnation: self.incarnation,
     founders: options.founders,
-    record: directory.identity.founding,
-    member: directory.identity.member,
+    record: identity.founding,
+    member: identity.member,
   });
-  const description = new SelfDescription({ ...edges, peers, formation });
-  const ending = new Ending({ ...edges, peers, description });
-  const outgoing = new Outgoing(endpoint, peers);
-  const founding = new Founding({ ...edges, peers, formation, outgoing });
-  const parts = { ...edges, peers, description, ending, founding, outgoing };
-  const loop = new NodeLoop({ ...parts, service: new Service(parts) });
+  const wire = { socket, receiveWindowBytes, datagramBytesMax, endpoint };
+  const about = { options, clock, dice, self, userHost, directory, formation, emit };
+  const given = {
+    ...wire,
+    ...about,
+    ownHosts: () => (listen === null ? world.ownHosts(options.loopbackOnly) : [listen]),
+    outgoing: new Outgoing(endpoint),
+    turns: new Turns(clock, pauses, () => loop.turn()),
+    facts: new FactWatch(),
+  };
+  const edges: NodeEdges = { ...given, peers: new Peers(given) };
+  const description = new SelfDescription(edges);
+  const ending = new Ending({ ...edges, description });
+  const founding = new Founding(edges);
+  const service = new Service({ ...edges, description, ending });
+  const loop = new NodeLoop({ ...edges, description, ending, founding, service });
   return loop;
 }
 
 /** What others may take from a node, and give back: an address, a port. No node ends for want of
  *  it: `attempt` runs at once and every 10 s, does what is missing, and returns what is in the way,
- *  or null. That is said once, and `regained` when it is over. */
+ *  or null. That is said once, and `regained` when it is over; also at first where `isWell` is
+ *  null. */
 export async function keepTrying(
   {
     ended,
@@ -182,8 +194,8 @@ export async function keepTrying(
   },
   attempt: () => Promise<string | null>,
   regained: string,
+  isWell: boolean | null = true,
 ): Promise<void> {
-  let isWell = true;
   let isOver = false;
   let cancel = (): void => {};
   void ended.then(() => {
@@ -200,27 +212,6 @@ export async function keepTrying(
   await tryNow();
 }
 
-function sayOpened(
-  options: NodeOptions,
-  directory: DataDirectory,
-  address: Address,
-  portTaken: number | null,
-  emit: Emit,
-): void {
-  emit({
-    type: "opened",
-    version: options.version,
-    id: options.id,
-    cluster: options.key.cluster,
-    address,
-    auth: options.key.auth,
-    dataDir: options.dataDir,
-    past: directory.past,
-    portTaken,
-    networkDisk: directory.networkDisk,
-  });
-}
-
 /** Founders that are typed after the founding change nothing, and a person who typed them should
  *  know. */
 function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: Emit): void {
@@ -229,7 +220,7 @@ function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: 
   if (founded.join() === options.founders.join()) return;
   const text =
     `--size and --voters count at founding only: cluster ${options.key.cluster} was founded with ` +
-    `${founded.join(", ")}; its members are changed with ${options.executable} members${clusterFlag(options.key.cluster)}`;
+    `${founded.join(", ")}; its members are changed with ${hintsOf(options).command("members")}`;
   emit({ type: "note", text });
 }
 

@@ -1,16 +1,23 @@
 /** Starting a node from a program or from `raft up`. */
 
-import { buggify } from "../base/buggify.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
 import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
+import { clusterFlag, Hints } from "../explain/hints.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { Clock, Dice } from "../transport/clock.ts";
-import type { NodeReport, Response } from "../transport/requests.ts";
+import type { NodeReport, RefusalCode, Response } from "../transport/requests.ts";
 import type { ClusterKey, Endpoint, UdpSocket } from "../transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
+import type { Ending } from "./ending.ts";
+import type { Formation } from "./formation.ts";
+import type { Founding } from "./founding.ts";
 import type { Turns } from "./loop.ts";
+import type { Outgoing } from "./outgoing.ts";
+import type { Peers } from "./peers.ts";
+import type { SelfDescription } from "./self-description.ts";
+import type { Service } from "./service.ts";
 
 export interface NodeOptions {
   /** 1 to 999. */
@@ -45,9 +52,24 @@ export interface NodeOptions {
 /** Where the answer to a request goes. */
 export type Answer = (response: Response) => void;
 
+/** Why not. Who leads is added where the answer leaves this node (service.ts). */
+export function refused(code: RefusalCode, text = "", number: number | null = null): Response {
+  return { type: "refused", code, text, leader: null, number };
+}
+
 /** Where the node's data is, as others are told; null: in the usual place. */
 export function toldDirectory({ dataDir, dataDirTyped }: NodeOptions): string | null {
   return dataDirTyped === null ? null : dataDir;
+}
+
+/** Commands about a node and its cluster, for wherever somebody reads them. */
+export function hintsOf(options: NodeOptions): Hints {
+  const dataDir = toldDirectory(options);
+  return new Hints(options.executable, clusterFlag(options.key.cluster)).with({
+    directoryOf: (id) => (id === options.id ? dataDir : null),
+    areElsewhere: dataDir !== null,
+    timingFlags: () => timingFlags(options.timings),
+  });
 }
 
 export interface RunningNode {
@@ -93,8 +115,17 @@ export const DEFAULT_TIMINGS: RaftTimings = {
   electionMaxMs: 400,
 };
 
-// ---------------------------------------------------------------------------------------------
-// Every limit of a running node, with its unit.
+/** "--heartbeat 500ms --election 1500ms" */
+export function timingsText({ heartbeatMs, electionMinMs }: RaftTimings): string {
+  return `--heartbeat ${heartbeatMs}ms --election ${electionMinMs}ms`;
+}
+
+/** The same behind a space, where they are not the usual ones: then they are typed at each
+ *  start. */
+export function timingFlags(timings: RaftTimings): string {
+  const text = timingsText(timings);
+  return text === timingsText(DEFAULT_TIMINGS) ? "" : ` ${text}`;
+}
 
 export const DEFAULT_LIMITS: RaftLimits = {
   inflightBytesMax: 2 << 20,
@@ -103,39 +134,10 @@ export const DEFAULT_LIMITS: RaftLimits = {
   uncommittedEntriesMax: 1_000_000,
 };
 
-/** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
- *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
-const CATCH_UP_BYTES_PER_MS = 65_536;
-const CATCH_UP_DATAGRAMS_PER_MS = 24;
-
-/** The pace for a peer that is sent datagrams of so many bytes. */
-export function catchUpBytesPerMs(datagramBytesMax: number): number {
-  if (buggify("slow catch-up")) return 100;
-  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * datagramBytesMax);
-}
-
-/** Known or typed addresses are greeted again this often while not connected, so that two stateful
- *  firewalls that drop everything unasked let the pair through to each other. */
-export const GREET_AGAIN_MS = 5_000;
-
-/** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
-export const KEEP_ALIVE_MS = 8_000;
-
-/** How often the watches look around; people do not notice less. */
-export const LOOK_MS = 100;
-
-/** A fresh node whose id another one keeps ends after this: all founders have met both by then. */
-export const FRESH_DOUBLE_MS = 1_000;
-
-/** The leader says who it is this often while it holds a quorum. */
-export const ANNOUNCE_MS = 3_000;
-
-/** A handover on stop may take this long; then the node goes without. */
-export const HAND_OVER_MS = 1_500;
-
 // ---------------------------------------------------------------------------------------------
-// What all parts of a node stand on: start.ts makes it, and each part says what it needs besides.
+// What a node is made of (start.ts).
 
+/** What all its parts stand on. */
 export interface NodeEdges {
   readonly options: NodeOptions;
   readonly clock: Clock;
@@ -152,9 +154,20 @@ export interface NodeEdges {
   readonly receiveWindowBytes: number;
   readonly datagramBytesMax: (address: Address) => number;
   readonly endpoint: Endpoint;
+  readonly outgoing: Outgoing;
+  readonly formation: Formation;
+  readonly peers: Peers;
   readonly turns: Turns;
   /** When what holds is told. */
   readonly facts: FactWatch;
   /** Tells people here. */
   readonly emit: (event: NodeEvent) => void;
+}
+
+/** The parts, each of which is given some of those before it. */
+export interface NodeParts extends NodeEdges {
+  readonly description: SelfDescription;
+  readonly ending: Ending;
+  readonly founding: Founding;
+  readonly service: Service;
 }

@@ -7,13 +7,12 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
 import type { ClientOptions } from "../client/types.ts";
 import { worldOn } from "../client/wire.ts";
-import type { NodeEvent } from "../node/events.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { openKey } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import { diceOf, Fingerprint, stream } from "./chance.ts";
-import { Machine, type MachineOptions, type ProcessEnd } from "./machine.ts";
+import { Machine, type MachineOptions, type MachineWatcher } from "./machine.ts";
 import { type LinkQuality, Network, type NetworkFault } from "./network.ts";
 import { Life, Schedule } from "./schedule.ts";
 
@@ -36,12 +35,7 @@ export interface Plan {
 }
 
 /** What looks on while a cluster runs. */
-export interface ClusterWatcher {
-  onEvent?(machine: Machine, event: NodeEvent): void;
-  /** A machine's process ended by itself, or did not start. */
-  onEnd?(machine: Machine, end: ProcessEnd): void;
-  /** After each event of a machine's process. */
-  onTurn?(machine: Machine): void;
+export interface ClusterWatcher extends MachineWatcher {
   /** One fault of the many, as a sentence. Datagrams' faults are only counted. */
   onFault?(sentence: string): void;
   /** A fault of one datagram on a directed link, "from>to" by host. */
@@ -69,7 +63,7 @@ export class Cluster {
     this.#watcher = watcher;
     const { schedule, fingerprint } = this;
     this.network = new Network(schedule, this.stream("network"), {
-      onClose: () => this.#mustSettle(),
+      onPromise: () => this.#mustSettle(),
       onFault: (fault, link) => {
         this.count(fault);
         watcher.onDatagramFault?.(fault, link);
@@ -130,9 +124,7 @@ export class Cluster {
         version: "simulated",
       },
       limits: plan.limits,
-      onEvent: (from, event) => this.#watcher.onEvent?.(from, event),
-      onEnd: (from, end) => this.#watcher.onEnd?.(from, end),
-      onTurn: (from) => this.#watcher.onTurn?.(from),
+      watcher: this.#watcher,
       onPromise: () => this.#mustSettle(),
     };
   }
@@ -221,14 +213,9 @@ export class Customer {
     return RaftClient.connect(
       client,
       worldOn(() => ({
+        ...network.around(this.life, host, diceOf(random)),
         clock: this.life.clock,
-        discovery: {
-          dice: diceOf(random),
-          resolve: () => Promise.resolve(null),
-          openLan: (options) => network.openLan(this.life, host, options),
-        },
         datagramBytesMax: () => 1_200,
-        openUdpSocket: (options) => network.openUdpSocket(this.life, host, options),
       })),
     );
   }

@@ -204,16 +204,11 @@ function disksOf(holders: readonly number[]): string {
 /** Machines are 10.0.0.ID. */
 const NODE_HOST = /^10\.0\.0\.(\d+)$/;
 
-/** What befell a datagram, as a participle. */
-export const DATAGRAM_FAULTS: Readonly<Record<NetworkFault, string>> = {
+/** What may befall a datagram here, as a participle. */
+const DATAGRAM_FAULTS: Readonly<Partial<Record<NetworkFault, string>>> = {
   lost: "lost",
   doubled: "doubled",
-  "doubled late": "doubled, one of them late",
   "held back": "held back",
-  damaged: "damaged",
-  "cut short": "cut short",
-  "too large": "too large",
-  "queue full": "one too many",
   partitioned: "stopped at a cut",
 };
 

@@ -21,6 +21,15 @@ import { Life, type Schedule } from "./schedule.ts";
 /** How a process ended by itself. */
 export type ProcessEnd = NodeEnd | { readonly type: "refused"; readonly text: string };
 
+/** What looks on at a machine. */
+export interface MachineWatcher {
+  onEvent?(machine: Machine, event: NodeEvent): void;
+  /** Its process ended by itself, or did not start. */
+  onEnd?(machine: Machine, end: ProcessEnd): void;
+  /** After each event of its process: the moment to look at it. */
+  onTurn?(machine: Machine): void;
+}
+
 export interface MachineOptions {
   readonly schedule: Schedule;
   readonly network: Network;
@@ -31,11 +40,7 @@ export interface MachineOptions {
   readonly host: string;
   readonly node: Omit<NodeOptions, "onEvent">;
   readonly limits: LogLimits;
-  readonly onEvent: (machine: Machine, event: NodeEvent) => void;
-  /** After each event of its process: the moment to look at it. */
-  readonly onTurn: (machine: Machine) => void;
-  /** Its process ended by itself, or did not start. */
-  readonly onEnd: (machine: Machine, end: ProcessEnd) => void;
+  readonly watcher: MachineWatcher;
   /** Something went on that only promises know: they must be let run. */
   readonly onPromise: () => void;
 }
@@ -77,12 +82,12 @@ export class Machine {
   /** Starts a process; whether it stays shows later. */
   start(): void {
     if (this.running) return;
-    const { schedule, onTurn, onPromise } = this.options;
+    const { schedule, watcher, onPromise } = this.options;
     this.ended = null;
     this.process = null;
     const life = new Life(schedule, this.clockRate, this.wallAheadMs, () => {
       if (this.#stopping === life) onPromise();
-      onTurn(this);
+      watcher.onTurn?.(this);
     });
     this.life = life;
     const options: NodeOptions = {
@@ -90,7 +95,7 @@ export class Machine {
       onEvent: (event) => {
         if (event.type === "stopped by") this.#stopping = life;
         if (event.type !== "trace") onPromise();
-        if (life.alive) this.options.onEvent(this, event);
+        if (life.alive) watcher.onEvent?.(this, event);
       },
     };
     onPromise();
@@ -141,31 +146,19 @@ export class Machine {
     if (this.life !== life || !life.alive) return;
     this.ended = end;
     this.kill();
-    this.options.onEnd(this, end);
+    this.options.watcher.onEnd?.(this, end);
   }
 
   #world(life: Life): NodeWorld {
-    const { network, diceRandom, host, limits, onPromise } = this.options;
-    const dice = diceOf(diceRandom);
+    const { network, diceRandom, host, limits } = this.options;
     const disk = this.openDisk(life);
     return {
+      ...network.around(life, host, diceOf(diceRandom)),
       clock: life.clock,
       userHost: `ana@lab-${this.id}`,
       ownHosts: () => [host],
       processorMs: () => 0,
       datagramSizes: (mtuBytes) => () => mtuBytes ?? 1_200,
-      openUdpSocket: (options) => {
-        onPromise();
-        return network.openUdpSocket(life, host, options);
-      },
-      discovery: {
-        dice,
-        resolve: () => Promise.resolve(null),
-        openLan: (options) => {
-          onPromise();
-          return network.openLan(life, host, options);
-        },
-      },
       data: {
         lock: () => ({ ok: true, lock: { describe: () => {}, release: () => {} } }),
         openDisk: () => disk,
@@ -186,9 +179,7 @@ export class Machine {
 /** A file apart from its name. */
 interface Content {
   readonly number: number;
-  /** Zeros behind `size`. */
   bytes: Uint8Array;
-  size: number;
 }
 
 /** Runs it once the disk has done something, if the process still lives. */
@@ -246,7 +237,7 @@ export class SimulatedDisk implements Disk {
 
   #make(): Content {
     this.#made += 1;
-    return { number: this.#made, bytes: new Uint8Array(0), size: 0 };
+    return { number: this.#made, bytes: new Uint8Array(0) };
   }
 
   #find(path: string): Content {
@@ -269,12 +260,11 @@ class SimulatedFile implements DiskFile {
   }
 
   size(): number {
-    return this.#opened().size;
+    return this.#opened().bytes.length;
   }
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
-    const { bytes, size } = this.#opened();
-    const found = bytes.subarray(position, Math.min(position + length, size));
+    const found = this.#opened().bytes.subarray(position, position + length);
     if (into === undefined) return found.slice();
     into.set(found);
     return into.subarray(0, found.length);
@@ -292,16 +282,20 @@ class SimulatedFile implements DiskFile {
     this.#change((content) => put(content, position, bytes), done);
   }
 
+  allocate(size: number): boolean {
+    put(this.#opened(), this.size(), new Uint8Array(Math.max(0, size - this.size())));
+    return true;
+  }
+
   syncNow(): void {
     this.#opened();
   }
 
   cutSoon(size: number): void {
-    const cut = (content: Content): void => {
-      content.bytes = content.bytes.slice(0, size);
-      content.size = Math.min(content.size, size);
-    };
-    this.#change(cut, () => {});
+    this.#change(
+      (content) => (content.bytes = content.bytes.slice(0, size)),
+      () => {},
+    );
   }
 
   close(): void {
@@ -309,7 +303,7 @@ class SimulatedFile implements DiskFile {
   }
 
   /** What is under way when a file is closed still happens, and nobody is told. */
-  #change(change: (content: Content) => void, done: Done): void {
+  #change(change: (content: Content) => unknown, done: Done): void {
     const content = this.#opened();
     this.#soon(() => {
       change(content);
@@ -327,10 +321,9 @@ function put(content: Content, position: number, bytes: Uint8Array): void {
   if (bytes.length === 0) return;
   const end = position + bytes.length;
   if (end > content.bytes.length) {
-    const longer = new Uint8Array(Math.max(end, 2 * content.bytes.length));
+    const longer = new Uint8Array(end);
     longer.set(content.bytes);
     content.bytes = longer;
   }
   content.bytes.set(bytes, position);
-  content.size = Math.max(content.size, end);
 }

@@ -6,6 +6,7 @@ import { type Address, addressText } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
+import type { Dice } from "../transport/clock.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { Life, Schedule } from "./schedule.ts";
@@ -59,8 +60,8 @@ export type NetworkFault =
   | "partitioned";
 
 interface NetworkWatcher {
-  /** A socket was closed: whoever waits for that goes on. */
-  readonly onClose: () => void;
+  /** A socket is opened or closed: whoever waits for that goes on. */
+  readonly onPromise: () => void;
   /** `link`: the hosts of a directed link, "from>to". */
   readonly onFault: (fault: NetworkFault, link: string) => void;
   /** A datagram is about to be taken in at `to`. */
@@ -81,9 +82,8 @@ interface Receiver {
   waitingBytes: number;
 }
 
+/** A socket for discovery; others on its host may share the port. */
 interface Voice {
-  readonly life: Life;
-  host: string;
   readonly port: number;
   readonly receiver: Receiver;
 }
@@ -139,38 +139,43 @@ export class Network {
   // ------------------------------------------------------------------------------------------
   // Sockets, as production code opens them.
 
+  /** What a process on that host has of it. */
+  around(life: Life, host: string, dice: Dice) {
+    return {
+      openUdpSocket: (options: UdpSocketOptions) => this.openUdpSocket(life, host, options),
+      discovery: {
+        dice,
+        resolve: () => Promise.resolve(null),
+        openLan: (options: LanOptions) => this.#openLan(life, host, options),
+      },
+    };
+  }
+
   openUdpSocket(life: Life, host: string, options: UdpSocketOptions): Promise<OpenUdpResult> {
-    const port = options.port === 0 ? this.#nextPort++ : options.port;
-    const address = { host, port };
-    const key = addressText(address);
-    if (this.#receivers.get(key)?.life.alive === true) {
-      const reason = `cannot listen on ${key}: EADDRINUSE`;
+    this.#watcher.onPromise();
+    const address = { host, port: options.port === 0 ? this.#nextPort++ : options.port };
+    if (this.#receivers.get(addressText(address))?.life.alive === true) {
+      const reason = `cannot listen on ${addressText(address)}: EADDRINUSE`;
       return Promise.resolve({ ok: false, code: "EADDRINUSE", reason });
     }
-    const take = options.onDatagram;
-    const receiver: Receiver = { life, address, key, take, waitingBytes: 0 };
-    this.#receivers.set(key, receiver);
+    const receiver = this.#listen(life, address, options.onDatagram);
     const socket: UdpSocket = {
       address,
       receiveBufferBytes: this.receiveBufferBytes,
       send: (datagram, to) => this.send(life, receiver.address, to, datagram),
-      close: () => {
-        this.#watcher.onClose();
-        this.#receivers.delete(receiver.key);
-        return Promise.resolve();
-      },
+      close: () => this.#close(receiver),
     };
     return Promise.resolve({ ok: true, socket });
   }
 
-  openLan(life: Life, host: string, options: LanOptions): Promise<Lan> {
-    const address = { host, port: this.#nextPort++ };
-    const take = (datagram: Uint8Array, from: Address): void =>
-      options.onDatagram(datagram, from, (reply) => this.send(life, receiver.address, from, reply));
-    const key = addressText(address);
-    const receiver: Receiver = { life, address, key, take, waitingBytes: 0 };
-    const voice: Voice = { life, host, port: options.port, receiver };
-    this.#receivers.set(key, receiver);
+  #openLan(life: Life, host: string, options: LanOptions): Promise<Lan> {
+    this.#watcher.onPromise();
+    const unicast = (datagram: Uint8Array, to: Address): void =>
+      this.send(life, receiver.address, to, datagram);
+    const receiver = this.#listen(life, { host, port: this.#nextPort++ }, (datagram, from) =>
+      options.onDatagram(datagram, from, (reply) => unicast(reply, from)),
+    );
+    const voice: Voice = { port: options.port, receiver };
     this.#voices.add(voice);
     const toAll = (datagram: Uint8Array): void => {
       for (const other of this.#voices) {
@@ -180,7 +185,7 @@ export class Network {
     };
     return Promise.resolve({
       problem: null,
-      interfaces: () => [voice.host],
+      interfaces: () => [receiver.address.host],
       multicast: (_interface, datagram, sent) => {
         toAll(datagram);
         sent();
@@ -189,14 +194,24 @@ export class Network {
         toAll(datagram);
         return true;
       },
-      unicast: (datagram, to) => this.send(life, receiver.address, to, datagram),
+      unicast,
       close: () => {
-        this.#watcher.onClose();
         this.#voices.delete(voice);
-        this.#receivers.delete(receiver.key);
-        return Promise.resolve();
+        return this.#close(receiver);
       },
     });
+  }
+
+  #listen(life: Life, address: Address, take: Receiver["take"]): Receiver {
+    const receiver = { life, address, key: addressText(address), take, waitingBytes: 0 };
+    this.#receivers.set(receiver.key, receiver);
+    return receiver;
+  }
+
+  #close({ key }: Receiver): Promise<void> {
+    this.#watcher.onPromise();
+    this.#receivers.delete(key);
+    return Promise.resolve();
   }
 
   /** The machine gets another address while its processes run, as from DHCP. */
@@ -208,7 +223,6 @@ export class Network {
       receiver.key = addressText(receiver.address);
       this.#receivers.set(receiver.key, receiver);
     }
-    for (const voice of this.#voices) if (voice.host === from) voice.host = to;
   }
 
   /** The sockets of a process that ended without closing them. */
@@ -216,7 +230,7 @@ export class Network {
     for (const [key, receiver] of this.#receivers) {
       if (receiver.life === life) this.#receivers.delete(key);
     }
-    for (const voice of this.#voices) if (voice.life === life) this.#voices.delete(voice);
+    for (const voice of this.#voices) if (voice.receiver.life === life) this.#voices.delete(voice);
   }
 
   /** From a socket to wherever it is addressed: to nobody, when nobody listens there. */
@@ -243,9 +257,8 @@ export class Network {
     const receiver = this.#receivers.get(addressText(to));
     if (receiver !== undefined) return receiver;
     // The discovery port of a host: one of those who share it hears a unicast.
-    for (const voice of this.#voices) {
-      if (voice.host === to.host && voice.port === to.port) return voice.receiver;
-    }
+    for (const { port, receiver: heard } of this.#voices)
+      if (heard.address.host === to.host && port === to.port) return heard;
     return undefined;
   }
 

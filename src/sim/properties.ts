@@ -55,7 +55,8 @@ export class Properties {
     if (leads > 0 && leads !== before.leads) this.#elected(id, term, log);
     else if (leads > 0 && !holds(log, before.last))
       this.#onBroken(`Leader Append-Only: leader ${id} changed its entry ${before.last.index}`);
-    this.#compareEnd(core.termAt(last.index), last);
+    // A term that damage hides is a guess.
+    if (core.termsKnown) this.#compareEnd(core.termAt(last.index), last);
     if (commitIndex > before.commitIndex) this.#commit(id, term, commitIndex, log);
   }
 
@@ -83,7 +84,8 @@ export class Properties {
     if (chain !== undefined && !holds(log, { index, chain }))
       this.#onBroken(`State Machine Safety: node ${id} committed another entry ${index}`);
     let last: Place = tip;
-    for (let next = tip.index + 1; next <= commitIndex; next = last.index + 1) {
+    const from = Math.max(tip.index, log.baseIndex) + 1;
+    for (let next = from; next <= commitIndex; next = last.index + 1) {
       const record = log.chainAt(next);
       if (record === undefined) break;
       last = { index: record.lastIndex, chain: record.chain };

@@ -38,7 +38,7 @@ export class Schedule {
   step(): boolean {
     if (this.nextMs() === Infinity) return false;
     const { atMs, run } = this.#pop();
-    this.nowMs = atMs;
+    this.nowMs = Math.max(this.nowMs, atMs);
     this.ran += 1;
     run?.();
     return true;

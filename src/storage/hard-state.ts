@@ -63,11 +63,6 @@ export class HardStateStore {
     this.onFatal = onFatal;
   }
 
-  /** True until the last change is in both slots. */
-  get writing(): boolean {
-    return this.busy;
-  }
-
   /** Makes a change durable, then calls `done`. At most one at a time: not before `done` of the one
    *  before. */
   write(hardState: HardState, done: () => void): void {
@@ -121,28 +116,16 @@ export class HardStateStore {
   }
 }
 
-/** Makes both slots of a new directory, synced. The file appears whole or not at all. Throws
- *  DiskError. */
+/** Makes both slots of a new directory, synced. Throws DiskError. */
 export function createHardState(disk: Disk, hardState: HardState): void {
-  const file = disk.open(`${HARD_STATE_FILE}.new`, true);
-  file.writeSync(0, new Uint8Array(2 * BLOCK_BYTES));
-  const bytes = encodeSlot(1, hardState);
-  file.writeSync(0, bytes);
-  file.writeSync(BLOCK_BYTES, bytes);
-  file.syncNow();
-  file.close();
-  disk.rename(`${HARD_STATE_FILE}.new`, HARD_STATE_FILE);
-  disk.syncDirectory();
-}
-
-/** The newer readable slot; null when the file is missing or neither slot can be read: a wiped
- *  node. */
-export function readHardState(disk: Disk): HardState | null {
-  return slotsOf(disk)[0]?.hardState ?? null;
+  const bytes = new Uint8Array(2 * BLOCK_BYTES);
+  for (const offset of [0, BLOCK_BYTES]) bytes.set(encodeSlot(1, hardState), offset);
+  replaceFile(disk, HARD_STATE_FILE, () => bytes);
 }
 
 /** Opens the slots for writing, with the term raised to `termMin`; both are rewritten and synced,
- *  because what was read may have been in the page cache only. Null as above. Throws DiskError. */
+ *  because what was read may have been in the page cache only. Null when neither can be read: a
+ *  wiped node. Throws DiskError. */
 export function openHardState(
   disk: Disk,
   termMin: number,
@@ -222,15 +205,15 @@ function decodeSlot(file: Uint8Array, offset: number): Slot | null {
 // word, and goes once the log is durable again up to there, and whole or known to be committed.
 
 export const DAMAGE_FILE = "damaged";
-export const DAMAGE_FILE_NEW = `${DAMAGE_FILE}.new`;
 
 export class DamageNote {
   readonly #disk: Disk;
-  #index: LogIndex;
+  /** 0: nothing is noted. */
+  index: LogIndex;
 
   private constructor(disk: Disk, index: LogIndex) {
     this.#disk = disk;
-    this.#index = index;
+    this.index = index;
   }
 
   /** At a start over a log that ends at `lastIndex` and is damaged, or not. A log that is whole up
@@ -244,26 +227,21 @@ export class DamageNote {
     return note;
   }
 
-  /** 0: nothing is noted. */
-  get index(): LogIndex {
-    return this.#index;
-  }
-
   /** Durable on return. Throws DiskError. */
   raise(index: LogIndex): void {
-    if (index <= this.#index) return;
-    this.#index = index;
+    if (index <= this.index) return;
     try {
-      writeNote(this.#disk, index);
+      replaceFile(this.#disk, DAMAGE_FILE, () => new TextEncoder().encode(textOf(index)));
     } catch (thrown) {
       throw toDiskError(thrown, DAMAGE_FILE);
     }
+    this.index = index;
   }
 
   /** Need not be durable, nor succeed: a note that comes back does no harm. */
   forget(): void {
-    if (this.#index === 0) return;
-    this.#index = 0;
+    if (this.index === 0) return;
+    this.index = 0;
     try {
       this.#disk.remove(DAMAGE_FILE);
     } catch (thrown) {
@@ -283,16 +261,26 @@ function readNote(disk: Disk): LogIndex | null {
   return text === textOf(index) ? index : null;
 }
 
-function writeNote(disk: Disk, index: LogIndex): void {
-  if (disk.exists(DAMAGE_FILE_NEW)) disk.remove(DAMAGE_FILE_NEW);
-  const file = disk.open(DAMAGE_FILE_NEW, true);
-  file.writeSync(0, new TextEncoder().encode(textOf(index)));
+function textOf(index: LogIndex): string {
+  return `${index}\n${checksum(String(index))}\n`;
+}
+
+// ---------------------------------------------------------------------------------------------
+// Small files are replaced whole or not at all.
+
+/** Durable on return. `contents` may ask about the file that they are for. Throws DiskError. */
+export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array): void {
+  const file = openBeside(disk, name);
+  file.writeSync(0, contents());
   file.syncNow();
   file.close();
-  disk.rename(DAMAGE_FILE_NEW, DAMAGE_FILE);
+  disk.rename(file.path, name);
   disk.syncDirectory();
 }
 
-function textOf(index: LogIndex): string {
-  return `${index}\n${checksum(String(index))}\n`;
+/** An empty file that is to take that name. */
+export function openBeside(disk: Disk, name: string): DiskFile {
+  const beside = `${name}.new`;
+  if (disk.exists(beside)) disk.remove(beside);
+  return disk.open(beside, true);
 }

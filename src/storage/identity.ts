@@ -28,16 +28,15 @@ import {
 import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { checksum } from "./bytes.ts";
-import { DAMAGE_FILE, DAMAGE_FILE_NEW, HARD_STATE_FILE } from "./hard-state.ts";
+import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
 import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
 import { removeLock } from "./lock.ts";
 import { NO_NAMES } from "./derived.ts";
 import { openRealDisk } from "./real-disk.ts";
 import { creationOf, type DerivedHead } from "./segment-head.ts";
-import type { Disk, DiskError, DiskFile, IdentityProblem } from "./types.ts";
+import type { Disk, DiskError, IdentityProblem } from "./types.ts";
 
 export const IDENTITY_FILE = "identity";
-const NEW_FILE = "identity.new";
 /** While this file is there a wipe has begun and not ended. */
 const WIPING_FILE = "wiping";
 const IDENTITY_BYTES_MAX = 262_144;
@@ -100,6 +99,11 @@ export function openIdentity(
     if (disk.list().some(holdsLog)) {
       const reason = "the log is here, but the file that says whose it is is missing";
       return { ok: false, problem: "unreadable", found: null, reason };
+    }
+    const stranger = othersFile(disk);
+    if (stranger !== undefined) {
+      const reason = `this directory holds other files, such as ${stranger}`;
+      return { ok: false, problem: "other files", found: null, reason };
     }
     const identity = freshIdentity(wanted);
     writeIdentity(disk, identity);
@@ -186,10 +190,11 @@ export function identityIn(disk: Disk): Identity | null {
 
 /** Replaces the identity, durable on return. Throws DiskError. */
 export function writeIdentity(disk: Disk, identity: Identity): void {
-  writeFile(disk, identity, true);
+  replaceFile(disk, IDENTITY_FILE, () => contentsOf(disk, identity, true));
   const written = readIdentity(disk);
   // Some file systems report the last change as the birth: there the inode alone must do.
-  if (written?.ok !== true || written.isCopy) writeFile(disk, identity, false);
+  if (written?.ok !== true || written.isCopy)
+    replaceFile(disk, IDENTITY_FILE, () => contentsOf(disk, identity, false));
 }
 
 /** The same, off the loop. One that is written meanwhile by `writeIdentity` is newer, and stays.
@@ -201,40 +206,22 @@ export function writeIdentitySoon(
 ): void {
   const before = parseFile(disk);
   const birth = typeof before === "object" && before.file.includes(":");
-  const { file, text } = newFile(disk, identity, birth);
-  const written = disk.fileId(NEW_FILE, false);
-  file.writeSoon(0, text, (error) => {
-    const isNewest = disk.fileId(NEW_FILE, false) === written;
+  const file = openBeside(disk, IDENTITY_FILE);
+  const written = disk.fileId(file.path, false);
+  file.writeSoon(0, contentsOf(disk, identity, birth), (error) => {
+    const isNewest = disk.fileId(file.path, false) === written;
     file.close();
     if (error !== null || !isNewest) return done(error);
-    disk.rename(NEW_FILE, IDENTITY_FILE);
+    disk.rename(file.path, IDENTITY_FILE);
     disk.syncDirectorySoon(done);
   });
 }
 
-function writeFile(disk: Disk, identity: Identity, birth: boolean): void {
-  const { file, text } = newFile(disk, identity, birth);
-  file.writeSync(0, text);
-  file.syncNow();
-  file.close();
-  disk.rename(NEW_FILE, IDENTITY_FILE);
-  disk.syncDirectory();
-}
-
-/** An empty file, and what belongs into it. */
-function newFile(
-  disk: Disk,
-  identity: Identity,
-  birth: boolean,
-): { readonly file: DiskFile; readonly text: Uint8Array } {
-  if (disk.exists(NEW_FILE)) disk.remove(NEW_FILE);
-  const file = disk.open(NEW_FILE, true);
-  const body = JSON.stringify({
-    format: FIRST_FORMAT,
-    file: disk.fileId(NEW_FILE, birth),
-    identity,
-  });
-  return { file, text: new TextEncoder().encode(`${body}\n${checksum(body)}\n`) };
+/** Of the new file, which is there already. */
+function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array {
+  const file = disk.fileId(`${IDENTITY_FILE}.new`, birth);
+  const body = JSON.stringify({ format: FIRST_FORMAT, file, identity });
+  return new TextEncoder().encode(`${body}\n${checksum(body)}\n`);
 }
 
 function parseFile(disk: Disk): { readonly file: string; readonly identity: Identity } | string {
@@ -258,9 +245,19 @@ function holdsLog(name: string): boolean {
 /** The files that this program makes, the lock's apart. Others' files in the directory are never
  *  touched. */
 function isOurs(name: string): boolean {
-  const notes = [DAMAGE_FILE, DAMAGE_FILE_NEW];
-  const plain = [IDENTITY_FILE, NEW_FILE, HARD_STATE_FILE, `${HARD_STATE_FILE}.new`, ...notes];
-  return plain.includes(name) || /^\d{10}\.(log|preparing|log\.healing)$/.test(name);
+  const plain = [IDENTITY_FILE, HARD_STATE_FILE, DAMAGE_FILE];
+  return (
+    plain.includes(name.replace(/\.new$/, "")) ||
+    /^\d{10}\.(log|preparing|log\.healing)$/.test(name)
+  );
+}
+
+/** Of the lock, what is in the root of a disk, and this program with its key. */
+const MAY_BE_THERE = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
+
+/** A file of somebody else's, where nothing of a node may begin. Throws DiskError. */
+export function othersFile(disk: Disk): string | undefined {
+  return disk.list().find((name) => !isOurs(name) && !MAY_BE_THERE.test(name));
 }
 
 /** Makes a directory fresh: the next start gives it a new incarnation. The caller holds the lock,

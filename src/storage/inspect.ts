@@ -8,21 +8,19 @@ import {
   type Identity,
   type IdentityProblem,
   LOG_LIMITS,
-  type LogLimits,
   StorageDamage,
   toDiskError,
 } from "./types.ts";
 import { isNeed } from "./format.ts";
-import { HARD_STATE_FILE, ONE_SLOT, readHardState, slotsOf } from "./hard-state.ts";
+import { HARD_STATE_FILE, ONE_SLOT, slotsOf } from "./hard-state.ts";
 import { IDENTITY_FILE, readIdentity } from "./identity.ts";
 import { type LogOwner, NOT_WHOLE, ownerOf } from "./backup.ts";
 import { isDirectory, openRealDisk } from "./real-disk.ts";
-import { batchSeed, creationOf, segmentName } from "./segment-head.ts";
-import { readSegmentHead, SegmentFile, segmentNames } from "./segment-file.ts";
+import { creationOf, segmentName } from "./segment-head.ts";
+import { SegmentFile, segmentNames } from "./segment-file.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
-import { findLog, type ScanOptions, ZEROS } from "./recovery.ts";
+import { findLog, lookAt, scanDirectory, type ScanOptions, ZEROS } from "./recovery.ts";
 import type { FoundingRecord, WallMs } from "../base/types.ts";
-import type { HardState } from "../raft/types.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */
 const LOOKS_MAX = 10;
@@ -39,8 +37,6 @@ export interface Inspection {
   readonly lastIndex: number | null;
   /** Of its last entry. */
   readonly lastTerm: number | null;
-  /** Null: never a member, or unreadable. */
-  readonly hardState: HardState | null;
   /** When it was closed in order; after a crash when its log, term or vote was last written, or
    *  when it was started, whichever was later. Null: unreadable. */
   readonly lastUsedMs: WallMs | null;
@@ -62,7 +58,6 @@ export function inspectDisk(disk: Disk): Inspection | null {
     need: read?.ok === false && isNeed(read.reason) ? read.reason : null,
     identity,
     isBackup: identity === null && owner !== null,
-    hardState: readHardState(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
   const parent = identity?.founding?.parent ?? null;
@@ -87,12 +82,14 @@ function surveyOf(
   owner: LogOwner,
   parent: FoundingRecord["parent"],
 ): Pick<Inspection, "entries" | "lastIndex" | "lastTerm"> & { readonly need?: string } {
+  const options = { disk, ...owner, limits: LOG_LIMITS };
   return whileFilesGo(disk, (creations) => {
     for (const creation of creations.toReversed()) {
-      const segment = segmentOf(disk, owner, creation, creation === creations.at(-1));
-      const scan = typeof segment === "string" ? segment : tryScan(segment);
+      const segment = lookAt(options, creation, creation === creations.at(-1));
+      const problem = segment instanceof StorageDamage ? segment.message : "";
+      const scan = segment instanceof SegmentFile ? tryScan(segment) : problem;
       if (typeof scan === "string" && isNeed(scan)) return { ...UNKNOWN, need: scan };
-      if (typeof segment === "string" || typeof scan === "string") continue;
+      if (!(segment instanceof SegmentFile) || typeof scan === "string") continue;
       if (scan.nextBatch === segment.head.firstBatch) continue;
       const { lastIndex } = scan;
       const { firstEntry } = segment.head;
@@ -131,42 +128,6 @@ function isGone(thrown: unknown): boolean {
   return thrown instanceof DiskFailure && thrown.code === "ENOENT";
 }
 
-/** A string is the reason why its head is not valid. */
-function segmentOf(
-  disk: Disk,
-  { clusterId, incarnation }: LogOwner,
-  creation: number,
-  isNewest: boolean,
-): SegmentFile | string {
-  const file = disk.open(segmentName(creation), false);
-  const head = readSegmentHead(file, isNewest);
-  file.close();
-  if (typeof head === "string") return head;
-  if (head.creation !== creation) return "it is another segment's";
-  const seed = batchSeed(clusterId, incarnation, creation);
-  return new SegmentFile(disk, head, seed, null);
-}
-
-interface Listed {
-  readonly name: string;
-  /** Null when the head is not valid; then `reason` says why. */
-  readonly file: SegmentFile | null;
-  readonly reason: string;
-  readonly blank: boolean;
-}
-
-function listedOf(disk: Disk, owner: LogOwner, creations: readonly number[]): readonly Listed[] {
-  return creations.map((creation) => {
-    const name = segmentName(creation);
-    const segment = segmentOf(disk, owner, creation, creation === creations.at(-1));
-    if (typeof segment !== "string") return { name, file: segment, reason: "", blank: false };
-    const file = disk.open(name, false);
-    const blank = file.readSync(0, file.size()).every((byte) => byte === 0);
-    file.close();
-    return { name, file: null, reason: blank ? ZEROS : segment, blank };
-  });
-}
-
 /** One line of `raft verify`. */
 export interface FileReport {
   readonly file: string;
@@ -198,50 +159,31 @@ export interface DirectoryReport {
  *  read. */
 export function verifyDirectory(directory: string, isRunning = false): DirectoryReport {
   const disk = openRealDisk(directory, false);
-  return isRunning ? verifyRunning(disk) : verifyDisk(disk);
+  return verifyDisk(disk, LOG_LIMITS, isRunning);
 }
 
-/** The same of a running node, through an open disk. */
-export function verifyRunning(disk: Disk): DirectoryReport {
-  const read = readIdentity(disk);
-  if (read?.ok === false) {
-    const { problem, reason } = read;
-    const files = [report("identity", "damaged", reason, 0)];
-    return { identity: null, isBackup: false, problem, files, ok: false };
-  }
-  const identity = read?.identity ?? null;
-  const owner = identity === null ? null : ownerOf(disk, identity);
-  const files = owner === null ? [] : verifySegments(disk, owner, true);
-  return {
-    identity,
-    isBackup: false,
-    problem: null,
-    files,
-    ok: files.every((file) => file.verdict !== "damaged"),
-  };
-}
-
-/** The same through an open disk, of a node that does not run, or of a backup. */
-export function verifyDisk(disk: Disk, limits: LogLimits = LOG_LIMITS): DirectoryReport {
+/** The same through an open disk. */
+export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
   const read = readIdentity(disk);
   const identity = read?.ok === true ? read.identity : null;
   const owner = ownerOf(disk, identity);
   const isBackup = read === null && owner !== null;
   const files: FileReport[] = [];
-  if (read !== null && !read.ok) files.push(report("identity", "damaged", read.reason, 0));
-  else if (read !== null) files.push(report("identity", "good", read.isCopy ? COPIED : null));
+  if (read?.ok === false) files.push(report(IDENTITY_FILE, "damaged", read.reason, 0));
+  else if (read !== null && !isRunning)
+    files.push(report(IDENTITY_FILE, "good", read.isCopy ? COPIED : null));
   const logs = segmentNames(disk);
-  if (!isBackup && (logs.length > 0 || disk.exists(HARD_STATE_FILE)))
-    files.push(verifyHardState(disk));
+  const votes = logs.length > 0 || disk.exists(HARD_STATE_FILE);
+  if (votes && !isBackup && !isRunning) files.push(verifyHardState(disk));
   if (owner !== null) {
-    const segments = verifySegments(disk, owner);
+    const options = { disk, ...owner, limits };
+    const segments = verifySegments(options, isRunning);
     files.push(...(isBackup ? segments.map(ofBackup) : segments));
-    if (isBackup || identity?.member === true) addStartDamage(files, { disk, ...owner, limits });
-  } else
-    for (const name of logs)
-      files.push(
-        report(name, "damaged", "whose log this is cannot be told without the identity", 0),
-      );
+    if (!isRunning && (isBackup || identity?.member === true)) addStartDamage(files, options);
+  } else if (!isRunning) {
+    const reason = "whose log this is cannot be told without the identity";
+    files.push(...logs.map((name) => report(name, "damaged", reason, 0)));
+  }
   const problem = read?.ok === false ? read.problem : null;
   const ok = files.every((file) => file.verdict !== "damaged");
   return { identity, isBackup, problem, files, ok };
@@ -297,51 +239,48 @@ function report(
 /** Newest first, because a segment says from where on the older ones no longer count. The one that
  *  a running node writes to is the newest with a head: once the next one has a head, all of a
  *  segment is written. */
-function verifySegments(disk: Disk, owner: LogOwner, isRunning = false): readonly FileReport[] {
+function verifySegments(options: ScanOptions, isRunning: boolean): readonly FileReport[] {
   const reports: FileReport[] = [];
   let next: SegmentFile | null = null;
   let logStart = 0;
-  const all = whileFilesGo(disk, (creations) => listedOf(disk, owner, creations));
-  for (const listed of all.toReversed()) {
-    const { name, file } = listed;
-    if (file === null) {
-      const newer = reports.length === 0 ? "none" : next === null ? "headless" : "begun";
-      reports.unshift(isRunning ? headlessInUse(listed, newer) : headlessAtRest(listed, newer));
-      continue;
-    }
-    if (next === null && isRunning) {
+  const all = whileFilesGo(options.disk, () => [...scanDirectory(options)]);
+  for (const [creation, found] of all.toReversed()) {
+    const name = segmentName(creation);
+    if (!(found instanceof SegmentFile)) {
+      // A running node names the next file when all before it have heads.
+      const isLost = isRunning || (found === "torn" && next !== null);
+      const isInUse = isRunning && reports.length === 0;
+      reports.unshift(isInUse ? report(name, "in use") : headless(name, found, isLost));
+    } else if (next === null && isRunning) {
       reports.unshift(report(name, "in use"));
-      next = file;
+      next = found;
     } else if (
       next !== null &&
-      (file.firstIndex >= next.firstIndex || file.firstIndex < logStart)
+      (found.firstIndex >= next.firstIndex || found.firstIndex < logStart)
     ) {
       reports.unshift(report(name, "replaced"));
     } else {
-      if (next !== null) file.endBefore(next.firstIndex, next.head.chainBefore);
-      const verified = verifySegment(file);
+      if (next !== null) found.endBefore(next.firstIndex, next.head.chainBefore);
+      const verified = verifySegment(found);
       reports.unshift(verified);
-      if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = file;
+      if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = found;
     }
     logStart = Math.max(logStart, next?.head.logStart ?? 0);
-    file.close();
+    if (found instanceof SegmentFile) found.close();
   }
   return reports;
 }
 
-/** What is newer than a file: nothing, files without a head, or one that was begun. */
-type Newer = "none" | "headless" | "begun";
-
-/** A file without a head of a stopped node. While nothing newer was begun it may have been on its
- *  way; a start removes what was never begun, and `addStartDamage` says what it would miss. */
-function headlessAtRest({ name, reason, blank }: Listed, newer: Newer): FileReport {
-  if (blank) return report(name, "prepared");
-  return report(name, newer === "begun" ? "damaged" : "torn", reason, 0);
-}
-
-/** The same of a running node, which names the next file when all before it have heads. */
-function headlessInUse({ name, reason }: Listed, newer: Newer): FileReport {
-  return newer === "none" ? report(name, "in use") : report(name, "damaged", reason, 0);
+/** `isLost`: something newer says that it had a head. */
+function headless(
+  name: string,
+  found: "blank" | "torn" | StorageDamage,
+  isLost: boolean,
+): FileReport {
+  if (found instanceof StorageDamage) return report(name, "damaged", found.message, found.offset);
+  if (isLost) return report(name, "damaged", found === "blank" ? ZEROS : "its head is missing", 0);
+  if (found === "blank") return report(name, "prepared");
+  return report(name, "torn", "its first write was cut off", 0);
 }
 
 function verifySegment(segment: SegmentFile): FileReport {

@@ -64,6 +64,8 @@ export function acquireLock(
   | { readonly ok: true; readonly lock: DirectoryLock }
   | { readonly ok: false; readonly holder: LockHolder | null } {
   const isNew = makeDirectory(directory);
+  // It may be somebody else's: only what was made here goes again.
+  const isOwnFile = !openRealDisk(directory, false).exists(LOCK_FILE);
   // SQLite does not say why it cannot open a file.
   for (const path of [directory, join(directory, LOCK_FILE)]) checkAccess(path, true);
   const database = lockedDatabase(directory);
@@ -76,7 +78,7 @@ export function acquireLock(
     describe: (more: Partial<LockHolder>) => writeHolder(directory, { ...holder, ...more }),
     release: (isVoid = false) => {
       removeHolder(directory);
-      if (isVoid) removeLock(directory);
+      if (isVoid && isOwnFile) removeLock(directory);
       held.delete(database);
       database.close();
       if (isVoid && isNew) maybeRemoveDirectory(directory);

@@ -11,15 +11,13 @@ import { Derived, type NameTable, termInRuns } from "./derived.ts";
 import {
   type ClosedSegment,
   type DamagedRange,
-  type DiskError,
-  isFull,
   type LogLimits,
   type LogRead,
   type RecordHead,
   type SessionRow,
   toDiskError,
 } from "./types.ts";
-import { type Beginning, Repair, gapsOf } from "./repair.ts";
+import { Repair } from "./repair.ts";
 import { LogWriter, type WriterStart } from "./log-writer.ts";
 import {
   type Decision,
@@ -111,8 +109,8 @@ export class LogStore {
     this.baseTerm = base.termBefore;
     this.baseChain = base.chainBefore;
     this.committedIndex = this.baseIndex;
-    this.repair = new Repair(start.disk);
     this.writer = new LogWriter(start, this.segments, this);
+    this.repair = new Repair(start.disk, this, this.writer, this.segments);
   }
 
   // -------------------------------------------------------------------------------------------
@@ -528,7 +526,7 @@ export class LogStore {
   get damage(): readonly DamagedRange[] {
     // Asked in every turn, and there is hardly ever any.
     if (!this.mayHaveGaps) return NO_DAMAGE;
-    const damage = this.segments.all.flatMap((segment) => gapsOf(segment, this.repair));
+    const damage = this.segments.all.flatMap((segment) => this.repair.damageOf(segment));
     this.mayHaveGaps = damage.length > 0;
     return damage;
   }
@@ -539,15 +537,12 @@ export class LogStore {
     return this.note.index;
   }
 
-  /** Tries to fill a damaged range by bytes from another member: records, or the head that its log
-   *  begins with. Calls `healed` when the chain closed on both sides, and all is durable and was
-   *  read again. */
+  /** Takes what another member sends for the first gap: records, or the head that its log begins
+   *  with. Calls `healed` when the chain closed on both sides, and all is durable and was read
+   *  again. */
   heal(bytes: Uint8Array, healed: () => void): void {
-    const segment = this.segments.all.find((candidate) => candidate.gaps.length > 0);
-    const gap = segment?.gaps[0];
-    if (segment === undefined || gap === undefined || this.writer.stopped) return;
-    const written = (error: DiskError | null): void => {
-      if (!this.isWritten(error)) return;
+    if (this.replay !== null || this.writer.stopped) return;
+    this.replay = this.repair.take(bytes, (segment, gap) => {
       const done = (): void => {
         if (segment.inGap(gap.from)) return;
         if (!this.derivedKnown) this.beginReplay();
@@ -557,51 +552,8 @@ export class LogStore {
       // It counts as healed when all of it was read again.
       this.search = { segment, steps: segment.look(), done };
       this.searchOn();
-    };
-    const begun = this.guarded(segment, () => this.repair.offer(segment, bytes, written));
-    if (begun === null || this.replay !== null) return;
-    this.replay = this.beginWith(begun, healed);
+    });
     this.replayOn();
-  }
-
-  /** On a full disk the damage waits. */
-  private isWritten(error: DiskError | null): boolean {
-    if (this.writer.stopped) return false;
-    if (error !== null && !isFull(error)) this.writer.fail(error);
-    return error === null;
-  }
-
-  /** What is missing here is gone everywhere: the log begins with the head of another one, what was
-   *  collected behind it, and then its own records. */
-  private *beginWith(begun: Beginning, healed: () => void): Steps<void> {
-    const { head, pieces, nextIndex, chain } = begun;
-    const segment = this.segments.of(head.firstIndex);
-    const isKnown = head.firstIndex <= this.committedIndex + 1;
-    if (segment === undefined || segment === this.segments.current || !isKnown) return;
-    const done = (error: DiskError | null): void => {
-      if (!this.isWritten(error)) return;
-      // The next head says where the log begins now.
-      this.writer.trim(head.firstIndex);
-      this.writer.tellStart();
-      healed();
-    };
-    const { firstIndex, chainBefore, derived } = segment.head;
-    const isThere = firstIndex === head.firstIndex && chainBefore === head.chainBefore;
-    if (isThere && derived !== null) return done(null);
-    const records = [...pieces];
-    for (let index = nextIndex; index < segment.untilIndex;) {
-      const found = this.readStored(index, STEP_BYTES);
-      if (found === null && !this.isSought(index)) return;
-      if (found !== null) {
-        if (index === nextIndex && found.prevChain !== chain) return;
-        records.push(new Uint8Array(found.bytes));
-        index = found.lastIndex + 1;
-      }
-      yield;
-    }
-    if (nextIndex === segment.untilIndex && chain !== segment.untilChain) return;
-    const renamed = (renewed: SegmentFile): void => this.segments.renew(segment, renewed);
-    this.guarded(segment, () => this.repair.renew(segment, head, records, renamed, done));
   }
 
   /** After the last gap is filled, or after a truncation behind the last head. */
@@ -612,7 +564,11 @@ export class LogStore {
 
   private replayOn(): void {
     const { replay } = this;
-    if (replay?.next().done === true && this.replay === replay) this.replay = null;
+    try {
+      if (replay?.next().done === true && this.replay === replay) this.replay = null;
+    } catch (thrown) {
+      this.writer.fail(toDiskError(thrown, "log"));
+    }
   }
 
   /** Reads what the log says from the last head that tells it. Where a gap is in between nothing
@@ -660,16 +616,13 @@ export class LogStore {
     const head = this.guarded(from, () => from.wholeHead().derived);
     if (head === null) return null;
     const { firstIndex } = from;
-    const derived = new Derived(head, this.limits.sessionsMax);
     // Where the log begins nothing counts that was held to be in front.
     const isBefore = (index: LogIndex): boolean => from.head.previous > 0 && index < firstIndex;
     const runs = this.derived.runs.filter((run) => isBefore(run.firstIndex));
-    const configurations = this.derived.configurations.filter((entry) => isBefore(entry.index));
-    derived.runs.splice(0, derived.runs.length, ...runs);
-    if (configurations.length > 0) {
-      derived.configurations.splice(0, derived.configurations.length, ...configurations);
-    }
-    return { firstIndex, derived };
+    const held = this.derived.configurations.filter((entry) => isBefore(entry.index));
+    const configurations = held.length > 0 ? held : head.configurations;
+    const told = { ...head, runs, configurations };
+    return { firstIndex, derived: new Derived(told, this.limits.sessionsMax) };
   }
 }
 

@@ -31,11 +31,11 @@ const SEGMENTS_OF_A_LOG = 8;
 /** A segment is so many times its head at least. */
 const HEADS_IN_A_SEGMENT = 8;
 
-/** What a log is opened with. */
 /** What a segment is needed for: *own* is what the cluster says to itself, which may be what cures
  *  a full disk, with all in front of it; and a deletion makes room. */
 export type Need = "entries" | "own" | "deletion";
 
+/** What a log is opened with. */
 export interface LogOptions {
   readonly disk: Disk;
   readonly clusterId: ClusterId;
@@ -129,8 +129,8 @@ export class LogWriter {
       changed: () => this.step(),
       fatal: (error: DiskError) => this.fail(error),
     };
-    const { disk, nextCreation, prepared, nowMs } = options;
-    this.preallocator = new Preallocator(disk, nextCreation, prepared, nowMs, events);
+    const { disk, nextCreation, prepared } = options;
+    this.preallocator = new Preallocator(disk, nextCreation, prepared, events);
     this.preallocator.want(this.nextBytes, 0);
   }
 
@@ -179,6 +179,19 @@ export class LogWriter {
     if (firstEntry <= this.firstEntry) return;
     this.firstEntry = firstEntry;
     this.tellStart();
+  }
+
+  /** Whether no start goes on in that segment any more, nor behind it with entries that are gone.
+   *  Where one would, the next segment begins. */
+  hasLeft(segment: SegmentFile): boolean {
+    const isLast = (): boolean => segment === this.segments.current || this.beginNext;
+    if (isLast()) this.tellStart();
+    return !isLast() && this.flight?.begun !== true;
+  }
+
+  /** Whether a damaged segment can be written anew beside the old one, which then goes. */
+  hasRoomToHeal({ endOffset }: SegmentFile): boolean {
+    return this.options.mayTake?.(endOffset, "own") ?? true;
   }
 
   /** The log can begin later than the head of the segment in use says. */
@@ -238,8 +251,10 @@ export class LogWriter {
     const isSmall = buggify("small batch");
     const most = isSmall ? this.source.tail.recordBytes(this.writtenIndex + 1) : BATCH_BYTES_MAX;
     const room = Math.min(free, most);
+    // On a full disk the next segment may not come for long: what fits goes on here.
+    const isTrimmed = this.trimDue && this.preallocator.isReady;
     const run =
-      this.beginNext || this.trimDue || buggify("early segment")
+      this.beginNext || isTrimmed || buggify("early segment")
         ? null
         : this.source.tail.take(this.writtenIndex + 1, lastIndex, room);
     if (run !== null) {
@@ -305,9 +320,20 @@ export class LogWriter {
     return Math.min(Math.max(rounded, segmentBytesMin), segmentBytesMax);
   }
 
-  /** Writes [head,] batch header and records, then syncs. `run` null: a seal, or a head with
-   *  nothing behind it yet. */
   private put(segment: SegmentFile, run: TailRun | null, head: Uint8Array | null): void {
+    this.write(segment, run, head);
+    const flight = { lastIndex: this.writtenIndex, seal: this.sealed, begun: head !== null };
+    this.flight = flight;
+    const startedMs = this.options.clock?.() ?? 0;
+    const file = segment.opened();
+    file.sync((error) => {
+      if (error === null) this.synced(flight, startedMs);
+      else this.fail(error);
+    });
+  }
+
+  /** [Head,] batch header and records. `run` null: a seal, or a head with nothing behind it yet. */
+  private write(segment: SegmentFile, run: TailRun | null, head: Uint8Array | null): void {
     const firstIndex = this.writtenIndex + 1;
     const length = run?.bytes ?? 0;
     const batch = {
@@ -335,17 +361,6 @@ export class LogWriter {
       if (this.job !== null) this.job.installs = false;
     }
     this.sealed = run === null && head === null;
-    const flight = {
-      lastIndex: this.writtenIndex,
-      seal: run === null && head === null,
-      begun: head !== null,
-    };
-    this.flight = flight;
-    const startedMs = this.options.clock?.() ?? 0;
-    file.sync((error) => {
-      if (error === null) this.synced(flight, startedMs);
-      else this.fail(error);
-    });
   }
 
   private synced(flight: Flight, startedMs: MonotonicMs): void {
@@ -430,16 +445,8 @@ export class LogWriter {
   /** The last seal of an orderly stop, so that the next start has nothing to copy. */
   private sealNow(): void {
     const { current } = this.segments;
-    const number = this.nextBatch;
-    const seal = {
-      first: false,
-      length: 0,
-      number,
-      firstIndex: this.writtenIndex + 1,
-      chainBefore: this.writtenChain,
-    };
     try {
-      current.opened().writeSync(current.endOffset, encodeBatchHead(seal, current.seed));
+      this.write(current, null, null);
       current.opened().syncNow();
     } catch (thrown) {
       this.options.onFatal(toDiskError(thrown, current.name));

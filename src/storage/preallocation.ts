@@ -7,7 +7,8 @@ import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from ".
 import { segmentName } from "./segment-head.ts";
 
 const CHUNK_BYTES = 262_144;
-/** The same where writing has overtaken filling: each chunk costs a sync. */
+/** The same where writing has overtaken filling, and the room cannot be had without zeros: each
+ *  chunk costs a sync. */
 const LATE_CHUNK_BYTES = 2_097_152;
 const ZEROS = new Uint8Array(LATE_CHUNK_BYTES);
 /** Between two chunks, while there is time: the log's flushes wait for the disk behind each. */
@@ -44,13 +45,13 @@ export class Preallocator {
   private nextCreation: number;
   private ready: PreparedSegment | null;
   private preparing: PreparedSegment | null = null;
-  private retryAtMs: MonotonicMs | null = null;
-  /** Where filling goes on, and when: null until the next tick has said what time it is. */
-  private pause: { readonly from: number; untilMs: MonotonicMs | null } | null = null;
+  private filledTo = 0;
+  /** Before filling goes on, or a full disk is tried again; `untilMs` is null until the next tick
+   *  has said what time it is. */
+  private rest: { readonly ms: number; untilMs: MonotonicMs | null } | null = null;
   /** How much of the segment in use is used, 0 to 1. */
   private usedShare = 0;
   private wantedBytes = 0;
-  private lastTickMs: MonotonicMs;
   private closed = false;
 
   /** `ready`: one left by the process before; `nextCreation`: the number after every one in use or
@@ -59,14 +60,16 @@ export class Preallocator {
     disk: Disk,
     nextCreation: number,
     ready: PreparedSegment | null,
-    nowMs: MonotonicMs,
     events: PreallocatorEvents,
   ) {
     this.disk = disk;
     this.nextCreation = nextCreation;
     this.ready = ready;
-    this.lastTickMs = nowMs;
     this.events = events;
+  }
+
+  get isReady(): boolean {
+    return this.ready !== null;
   }
 
   /** Starts preparing one of at least `bytes`, unless one is ready or under way. `usedShare`: of
@@ -74,7 +77,7 @@ export class Preallocator {
   want(bytes: number, usedShare: number): void {
     this.wantedBytes = bytes;
     this.usedShare = usedShare;
-    if (this.pause !== null && this.isLate(this.pause.from)) this.goOn();
+    if (this.rest !== null && this.preparing !== null && this.isLate(this.preparing)) this.goOn();
     if (this.ready !== null || this.preparing !== null || this.full || this.closed) return;
     this.begin();
   }
@@ -94,19 +97,13 @@ export class Preallocator {
   }
 
   tick(nowMs: MonotonicMs): void {
-    this.lastTickMs = nowMs;
-    if (this.pause !== null && !this.closed) {
-      this.pause.untilMs ??= nowMs + PAUSE_MS;
-      if (nowMs >= this.pause.untilMs) this.goOn();
-    }
-    if (this.retryAtMs === null || nowMs < this.retryAtMs || this.closed) return;
-    this.retryAtMs = null;
-    this.begin();
+    if (this.rest === null || this.closed) return;
+    this.rest.untilMs ??= nowMs + this.rest.ms;
+    if (nowMs >= this.rest.untilMs) this.goOn();
   }
 
   nextDeadlineMs(): MonotonicMs {
-    const pausedMs = this.pause === null ? Number.POSITIVE_INFINITY : this.pause.untilMs;
-    return Math.min(pausedMs ?? this.lastTickMs, this.retryAtMs ?? Number.POSITIVE_INFINITY);
+    return this.rest === null ? Number.POSITIVE_INFINITY : (this.rest.untilMs ?? 0);
   }
 
   close(): void {
@@ -115,41 +112,46 @@ export class Preallocator {
     this.preparing?.file.close();
   }
 
+  private goOn(): void {
+    const { preparing } = this;
+    this.rest = null;
+    if (preparing === null) this.begin();
+    else this.guarded(null, () => this.fill(preparing));
+  }
+
   private begin(): void {
     if (!this.events.mayTake(this.wantedBytes)) return this.waitForRoom();
-    const creation = this.nextCreation;
-    try {
+    this.guarded(null, () => {
+      const creation = this.nextCreation;
       const file = this.disk.open(preparingName(creation), true);
       this.preparing = { creation, bytes: this.wantedBytes, file };
-      this.fill(this.preparing, 0);
-    } catch (thrown) {
-      this.failed(toDiskError(thrown, preparingName(creation)));
-    }
+      this.filledTo = 0;
+      this.fill(this.preparing);
+    });
   }
 
   /** Writes zeros a chunk at a time, off the loop: entries go on meanwhile. */
-  private fill(segment: PreparedSegment, from: number): void {
-    const isOvertaken = from / segment.bytes < this.usedShare;
+  private fill(segment: PreparedSegment): void {
+    const isOvertaken = this.filledTo / segment.bytes < this.usedShare;
+    // The disk need not write everything twice when it has the most to do. A sync takes longer
+    // where no zeros were written, so only then.
+    if (isOvertaken && this.usedShare > AHEAD_SHARE && segment.file.allocate(segment.bytes))
+      this.filledTo = segment.bytes;
+    const from = this.filledTo;
     const to = Math.min(from + (isOvertaken ? LATE_CHUNK_BYTES : CHUNK_BYTES), segment.bytes);
     segment.file.writeSoon(from, ZEROS.subarray(0, to - from), (error) => {
       this.guarded(error, () => {
+        this.filledTo = to;
         if (to >= segment.bytes) this.publish(segment);
-        else if (this.isLate(to)) this.fill(segment, to);
-        else this.pause = { from: to, untilMs: null };
+        else if (this.isLate(segment)) this.fill(segment);
+        else this.rest = { ms: PAUSE_MS, untilMs: null };
       });
     });
   }
 
   /** True when the segment in use may be full before this one is ready. */
-  private isLate(from: number): boolean {
-    return from / (this.preparing?.bytes ?? 1) < this.usedShare + AHEAD_SHARE;
-  }
-
-  private goOn(): void {
-    const { pause, preparing } = this;
-    this.pause = null;
-    if (pause === null || preparing === null) return;
-    this.guarded(null, () => this.fill(preparing, pause.from));
+  private isLate({ bytes }: PreparedSegment): boolean {
+    return this.filledTo / bytes < this.usedShare + AHEAD_SHARE;
   }
 
   private publish(segment: PreparedSegment): void {
@@ -182,7 +184,6 @@ export class Preallocator {
     }
     this.preparing?.file.close();
     this.preparing = null;
-    this.pause = null;
     const name = preparingName(this.nextCreation);
     if (this.disk.exists(name)) this.disk.remove(name);
     this.waitForRoom();
@@ -190,7 +191,7 @@ export class Preallocator {
 
   private waitForRoom(): void {
     this.full = true;
-    this.retryAtMs = this.lastTickMs + FULL_RETRY_MS;
+    this.rest = { ms: FULL_RETRY_MS, untilMs: null };
     this.events.changed();
   }
 }

@@ -41,17 +41,12 @@ export function openRealDisk(
 
 /** False on macOS when F_FULLFSYNC cannot be called: `raft up` then says so. */
 export function hasFullSync(): boolean {
-  return process.platform !== "darwin" || fullSync() !== null;
+  return process.platform !== "darwin" || fullSync !== null;
 }
-
-let fullSyncLoaded: ((fd: number) => boolean) | null | undefined;
 
 /** macOS: fdatasync stops at the drive's cache there; only fcntl(F_FULLFSYNC) reaches the platter.
  *  True on success; null when the library cannot be loaded. */
-function fullSync(): ((fd: number) => boolean) | null {
-  fullSyncLoaded ??= process.platform === "darwin" ? loadFullSync() : null;
-  return fullSyncLoaded;
-}
+const fullSync = process.platform === "darwin" ? loadFullSync() : null;
 
 function loadFullSync(): ((fd: number) => boolean) | null {
   try {
@@ -62,6 +57,16 @@ function loadFullSync(): ((fd: number) => boolean) | null {
   } catch {
     return null;
   }
+}
+
+/** Loaded when it is needed first: few processes write so much. */
+let fallocate: ((fd: number, mode: number, from: number, bytes: number) => number) | undefined;
+
+function allocated(fd: number, bytes: number): boolean {
+  if (process.platform !== "linux") return false;
+  const args = ["i32", "i32", "i64", "i64"] as const;
+  fallocate ??= dlopen("libc.so.6", { fallocate: { args, returns: "i32" } }).symbols.fallocate;
+  return fallocate(fd, 0, 0, bytes) === 0;
 }
 
 class RealDisk implements Disk {
@@ -212,6 +217,10 @@ class RealFile implements DiskFile {
     );
   }
 
+  allocate(size: number): boolean {
+    return allocated(this.fd, size);
+  }
+
   private ended(error: unknown, done: (error: DiskError | null) => void): void {
     this.syncing -= 1;
     if (this.closed) this.closeIfIdle();
@@ -220,19 +229,15 @@ class RealFile implements DiskFile {
 
   syncNow(): void {
     guarded(this.full, () => {
-      const full = fullSync();
-      if (full === null) fs.fdatasyncSync(this.fd);
-      else if (!full(this.fd)) throw new DiskFailure("EIO", `${this.path}: F_FULLFSYNC failed`);
+      if (fullSync === null) fs.fdatasyncSync(this.fd);
+      else if (!fullSync(this.fd)) throw new DiskFailure("EIO", `${this.path}: F_FULLFSYNC failed`);
     });
   }
 
   cutSoon(size: number): void {
     const { fd } = this;
     this.syncing += 1;
-    fs.ftruncate(fd, size, () => {
-      this.syncing -= 1;
-      if (this.closed) this.closeIfIdle();
-    });
+    fs.ftruncate(fd, size, () => this.ended(null, () => {}));
   }
 
   /** A sync under way ends first, so that its descriptor is not given to another file. */
@@ -463,17 +468,13 @@ export function checkAccess(path: string, write: boolean): void {
 
 /** Throws DiskFailure when nothing can be added to the disk of that path. */
 export function checkRoom(path: string): void {
-  if (!hasRoom(path)) throw explained(new DiskFailure("ENOSPC", path), path);
-}
-
-/** True also when nobody can tell. */
-function hasRoom(path: string): boolean {
+  let free = { bytes: 1, hasInodes: true };
   try {
-    const { bytes, hasInodes } = freeAt(path);
-    return hasInodes && bytes > 0;
+    free = freeAt(path);
   } catch {
-    return true;
+    // Nobody can tell.
   }
+  if (free.bytes <= 0 || !free.hasInodes) throw explained(new DiskFailure("ENOSPC", path), path);
 }
 
 /** Names of the directories in `directory`, sorted; none when it is missing or may not be read. */

@@ -5,7 +5,7 @@
  *  not verify is damage. */
 
 import { assert } from "../base/assert.ts";
-import type { ClusterId, FoundingRecord, LogIndex, Term } from "../base/types.ts";
+import type { FoundingRecord, LogIndex, Term } from "../base/types.ts";
 import type { HardState } from "../raft/types.ts";
 import { beginChild } from "./child.ts";
 import {
@@ -19,6 +19,7 @@ import {
 } from "./hard-state.ts";
 import { Derived, termInRuns } from "./derived.ts";
 import { type Disk, DiskFailure, RECORD_KIND, StorageDamage } from "./types.ts";
+import { endOfBytes } from "./bytes.ts";
 import { isNeed } from "./format.ts";
 import { foundingHead } from "./identity.ts";
 import { LogStore } from "./log-store.ts";
@@ -30,7 +31,6 @@ import {
   BACKUP_INCARNATION,
   BATCH_HEAD_BYTES,
   batchSeed,
-  type BriefHead,
   creationOf,
   encodeBatchHead,
   encodeSegmentHead,
@@ -81,30 +81,19 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
     // Written last.
     if (disk.exists(HARD_STATE_FILE)) return { ok: true };
     const leftover = segmentNames(disk);
-    if (leftover.length > 0) checkEmpty(options);
+    // It was being made, or the hard state is gone; only then it holds nothing.
+    if (leftover.length > 0) {
+      const { segments, scan } = findLog(options);
+      for (const segment of segments) segment.close();
+      if (scan.lastIndex >= segments[0]!.firstIndex || scan.gaps.length > 0)
+        throw new StorageDamage("a log with entries but without a hard state", leftover[0]!, 0);
+    }
     for (const name of leftover) disk.remove(name);
     disk.syncDirectory();
     createLog(options, foundingHead(options.founding));
     createHardState(disk, { term: 0, votedFor: null });
     return { ok: true };
   });
-}
-
-/** A log without hard state was being created, or the hard state is gone; only the first holds
- *  nothing. The write that begins a log may have been cut off anywhere. */
-function checkEmpty(options: StoreOptions): void {
-  const directory = scanDirectory(options);
-  const { segments, bad, blank } = directory;
-  blank?.file.close();
-  const used = segments.filter((segment) => {
-    const { lastIndex, gaps } = segment.scan();
-    segment.close();
-    return lastIndex >= segment.firstIndex || gaps.length > 0;
-  });
-  for (const damage of bad.values()) throw damage;
-  for (const { name } of used)
-    throw new StorageDamage("a log with entries but without a hard state", name, 0);
-  checkBehind(directory, segments.at(-1)?.head.creation ?? 0);
 }
 
 /** Opens the directory, recovering from whatever stop there was. Blocks while it reads and
@@ -164,9 +153,9 @@ function recoverLog(
   term: Term,
 ): Pick<OpenStore, "log" | "voteFromCommitIndex" | "notes"> {
   const notes: string[] = [];
-  const directory = scanDirectory(options);
-  const { last, scan } = settleLast(directory, notes);
-  const segments = reachedSegments(directory, last);
+  const files = scanDirectory(options);
+  const { last, scan } = settleLast(files, notes);
+  const segments = reachedSegments(files, last);
   const replay = replayDerived(segments, last, scan, options.limits.sessionsMax);
   const gaps = segments.flatMap((segment) => segment.gaps);
   for (const note of scan.notes) notes.push(`${last.name}: ${note}`);
@@ -184,16 +173,20 @@ function recoverLog(
   const unproven = scan.lastBatch?.head.first === true && last.head.creation !== FIRST_CREATION;
   const sealed = scan.lastBatch?.head.length === 0 && !unproven;
   const asIs = sealed && scan.torn === null && last.gaps.length === 0 && scan.notes.length === 0;
-  const begun = directory.torn.some((name) => (creationOf(name) ?? 0) > last.head.creation);
+  const [newest, state] = [...files].at(-1)!;
+  const blank = state === "blank" ? openBlank(options.disk, newest) : null;
+  const creation = blank === null ? newest + 1 : newest;
+  const isBegun = newest > last.head.creation && state === "torn";
   const start =
-    asIs && !begun
-      ? {
-          segments,
-          nextBatch: scan.nextBatch,
-          prepared: directory.blank,
-          sealed: true,
-        }
-      : beginAnew(options, directory, segments, scan, replay);
+    asIs && !isBegun
+      ? { segments, nextBatch: scan.nextBatch, prepared: blank, sealed: true }
+      : {
+          segments: beginAnew(options, creation, blank, segments, scan, replay),
+          nextBatch: scan.nextBatch + 2,
+          prepared: null,
+          // An empty batch that begins a segment proves nothing about itself.
+          sealed: false,
+        };
   removeRest(options.disk, start.segments, start.prepared);
   const used = Math.max(...start.segments.map((segment) => segment.head.creation));
   const nextCreation = Math.max(used, start.prepared?.creation ?? 0) + 1;
@@ -217,95 +210,64 @@ export const ZEROS = "all of it reads as zeros";
 
 export type ScanOptions = Pick<LogOptions, "disk" | "clusterId" | "incarnation" | "limits">;
 
-/** The segments found in a directory. */
-interface DirectoryScan {
-  /** With a valid head, by creation. */
-  readonly segments: SegmentFile[];
-  /** Used, but the write that began them never finished. */
-  readonly torn: string[];
-  /** Heads that were good once: these stop the node if they belong to the log. */
-  readonly bad: Map<number, StorageDamage>;
-  /** Full of zeros. */
-  readonly blanks: readonly number[];
-  /** The one of them that can be used as it is, being newer than all that were used. */
-  readonly blank: PreparedSegment | null;
-  /** The highest number of those that were used. */
-  readonly usedMax: number;
+/** What a file with the name of a segment is: *blank* is full of zeros, *torn* was used, but the
+ *  write that begins it never finished. A head that was good once is damage, if the log needs
+ *  it. */
+type Found = SegmentFile | StorageDamage | "blank" | "torn";
+
+/** By creation, sorted. */
+type Files = Map<number, Found>;
+
+/** Reads every head. Throws DiskError. */
+export function scanDirectory(options: ScanOptions): Files {
+  const creations = options.disk.list().flatMap((name) => creationOf(name) ?? []);
+  const newest = creations.at(-1);
+  return new Map(creations.map((each) => [each, lookAt(options, each, each === newest)]));
 }
 
-/** Reads every head. Throws StorageDamage, or DiskError. */
-function scanDirectory(options: ScanOptions): DirectoryScan {
-  const { disk, clusterId } = options;
-  const segments: SegmentFile[] = [];
-  const torn: string[] = [];
-  const bad = new Map<number, StorageDamage>();
-  const blanks: number[] = [];
-  let usedMax = 0;
-  const creations = disk.list().flatMap((name) => creationOf(name) ?? []);
-  for (const creation of creations) {
-    const name = segmentName(creation);
-    const file = disk.open(name, false);
-    const head = readSegmentHead(file, creation === creations.at(-1));
-    const seed = batchSeed(clusterId, options.incarnation, creation);
-    const use =
-      typeof head === "string"
-        ? headlessUse(
-            file.readSync(0, file.size()),
-            seed,
-            options.limits.segmentBytesMin,
-            head,
-            name,
-          )
-        : checkHead(head, clusterId, creation, name);
-    if (typeof head !== "string" && use === "good") {
+/** A segment by its head. Without a valid one it is a prepared file, or one whose first write was
+ *  cut off. Anything valid behind that first write says that it was not: then the head itself is
+ *  damaged. Throws DiskError. */
+export function lookAt(
+  { disk, clusterId, incarnation, limits }: ScanOptions,
+  creation: number,
+  isNewest: boolean,
+): Found {
+  const name = segmentName(creation);
+  const seed = batchSeed(clusterId, incarnation, creation);
+  const damage = (reason: string, offset: number): StorageDamage =>
+    new StorageDamage(reason, name, offset);
+  const file = disk.open(name, false);
+  try {
+    const head = readSegmentHead(file, isNewest);
+    const size = file.size();
+    if (typeof head !== "string") {
+      if (head.clusterId !== clusterId) return damage("a segment of another cluster", 32);
+      if (head.creation !== creation)
+        return damage(`a segment that was created as ${head.creation}`, 24);
       const segment = new SegmentFile(disk, head, seed, null);
-      segment.endOffset = file.size();
-      segments.push(segment);
+      segment.endOffset = size;
+      return segment;
     }
+    if (isNeed(head)) return damage(head, 8);
+    const bytes = file.readSync(0, size);
+    const isBlank = endOfBytes(bytes, 0) === 0;
+    // The segments of a backup are as large as what is in them.
+    const isCut = incarnation !== BACKUP_INCARNATION && size < limits.segmentBytesMin;
+    if (isCut) return damage(isBlank ? ZEROS : "the file was cut", size);
+    const at = findBatchHead(bytes, 0, seed);
+    if (at >= 0) return damage(`${head}, but batches follow at offset ${at}`, 0);
+    return isBlank ? "blank" : "torn";
+  } finally {
     file.close();
-    if (use === "blank") blanks.push(creation);
-    else usedMax = Math.max(usedMax, creation);
-    if (use === "torn") torn.push(name);
-    if (use instanceof StorageDamage) bad.set(creation, use);
   }
-  const first = blanks.find((creation) => creation > usedMax);
-  const blank = first === undefined ? null : openBlank(disk, first);
-  return { segments, torn, bad, blanks, blank, usedMax };
 }
 
+/** One that was prepared. */
 function openBlank(disk: Disk, creation: number): PreparedSegment {
   disk.syncDirectory();
   const file = disk.open(segmentName(creation), false);
   return { creation, bytes: file.size(), file };
-}
-
-function checkHead(
-  head: BriefHead,
-  clusterId: ClusterId,
-  creation: number,
-  name: string,
-): "good" | StorageDamage {
-  if (head.clusterId !== clusterId)
-    return new StorageDamage("a segment of another cluster", name, 32);
-  if (head.creation !== creation)
-    return new StorageDamage(`a segment that was created as ${head.creation}`, name, 24);
-  return "good";
-}
-
-/** A file without a valid head is a prepared one, or one whose first write was cut off. Anything
- *  valid behind that first write says that it was not: then the head itself is damaged. */
-function headlessUse(
-  bytes: Uint8Array,
-  seed: number,
-  bytesMin: number,
-  reason: string,
-  name: string,
-): "blank" | "torn" | StorageDamage {
-  if (isNeed(reason)) return new StorageDamage(reason, name, 8);
-  if (bytes.length < bytesMin) return new StorageDamage("the file was cut", name, bytes.length);
-  const at = findBatchHead(bytes, 0, seed);
-  if (at >= 0) return new StorageDamage(`${reason}, but batches follow at offset ${at}`, name, 0);
-  return bytes.every((byte) => byte === 0) ? "blank" : "torn";
 }
 
 /** Hears of what no crash leaves behind. A start ends with it; whoever only reads takes what is
@@ -319,25 +281,22 @@ const endStart: Refuse = (damage) => {
 /** The last segment whose first batch is good. The one behind it, without a batch or a head, was
  *  being begun when the node died; what it was to replace still counts. */
 function settleLast(
-  directory: DirectoryScan,
+  files: Files,
   notes: string[],
   refuse = endStart,
 ): { readonly last: SegmentFile; readonly scan: Scan } {
   let begun: SegmentFile | null = null;
-  for (;;) {
-    const last = directory.segments.at(-1);
-    const begunLast = last?.head.creation ?? 0;
-    const newer = [...directory.bad].findLast(([creation]) => creation > begunLast);
-    if (newer !== undefined) {
-      refuse(newer[1]);
-      directory.bad.delete(newer[0]);
+  for (const [creation, last] of [...files].toReversed()) {
+    if (typeof last === "string") continue;
+    if (last instanceof StorageDamage) {
+      refuse(last);
+      files.delete(creation);
       continue;
     }
-    if (last === undefined) throw new StorageDamage("no segment with a valid head", ".", 0);
     const size = last.opened().size();
     const scan = last.scan();
     const isBegun = scan.nextBatch > last.head.firstBatch;
-    if (isBegun) checkBehind(directory, last.head.creation, refuse);
+    if (isBegun) checkBehind(files, creation, refuse);
     if (size < last.head.segmentBytes)
       refuse(new StorageDamage("the file was cut", last.name, size));
     if (isBegun) {
@@ -347,62 +306,56 @@ function settleLast(
         const reason = `entries up to ${durable} were durable, found ${scan.lastIndex}`;
         refuse(new StorageDamage(reason, last.name, scan.endOffset));
       }
-      for (const name of directory.torn)
-        notes.push(`${name}: its first write was cut off, nothing in it was acknowledged`);
+      for (const [each, found] of files) {
+        const what = "its first write was cut off, nothing in it was acknowledged";
+        if (found === "torn") notes.push(`${segmentName(each)}: ${what}`);
+      }
       return { last, scan };
     }
-    if (notBegun(directory, last.head.creation).length > 0)
+    if (notBegun(files, creation).length > 0)
       refuse(new StorageDamage("no valid batch behind the head", last.name, last.head.headBytes));
     begun = last;
-    directory.torn.push(last.name);
-    directory.segments.pop();
+    files.set(creation, "torn");
     last.close();
   }
+  throw new StorageDamage("no segment with a valid head", ".", 0);
 }
 
-/** Prepared or torn, and newer than `creation`; sorted. */
-function notBegun({ blanks, torn }: DirectoryScan, creation: number): readonly number[] {
-  const all = [...blanks, ...torn.flatMap((name) => creationOf(name) ?? [])];
-  return all.filter((newer) => newer > creation).sort((a, b) => a - b);
+/** Prepared or torn, and newer than `last`. */
+function notBegun(files: Files, last: number): readonly number[] {
+  const behind = [...files].filter(([at, found]) => at > last && typeof found === "string");
+  return behind.map(([creation]) => creation);
 }
 
 /** A segment gets its name only after the first write to the one before it was synced. So behind
  *  the last one that was begun there is one file at most, the next by its number, prepared or cut
  *  off; where there are more, the first of them was lost. */
-function checkBehind(directory: DirectoryScan, last: number, refuse = endStart): void {
-  const [first, second] = notBegun(directory, last);
+function checkBehind(files: Files, last: number, refuse = endStart): void {
+  const [first, second] = notBegun(files, last);
   if (first === undefined || (first === last + 1 && second === undefined)) return;
-  const what = whatIsLost(first, last, directory.blanks);
+  const what = whatIsLost(files, last + 1);
   refuse(new StorageDamage(`${what}, a later one is there`, segmentName(last + 1), 0));
 }
 
-/** Of the segment behind `last`; `first`: the first file there. */
-function whatIsLost(first: number, last: number, blanks: readonly number[]): string {
-  if (first > last + 1) return "the file is missing";
-  if (blanks.includes(first)) return ZEROS;
-  return "its head is missing";
+function whatIsLost(files: Files, creation: number): string {
+  if (!files.has(creation)) return "the file is missing";
+  return files.get(creation) === "blank" ? ZEROS : "its head is missing";
 }
 
 /** The log is what the last segment reaches through the numbers of the ones before. From its first
  *  index on a segment replaces what the one before holds. Whatever is not reached was replaced or
  *  given up. */
-function reachedSegments(
-  directory: DirectoryScan,
-  last: SegmentFile,
-  from: LogIndex = 1,
-): SegmentFile[] {
+function reachedSegments(files: Files, last: SegmentFile, from: LogIndex = 1): SegmentFile[] {
   const reached = [last];
   const start = Math.max(from, last.head.logStart);
   // One that was written anew, because others had let go what was damaged in it, has none before.
   for (let next = last; next.firstIndex > start && next.head.previous !== 0;) {
     const { previous } = next.head;
-    const segment = directory.segments.find((candidate) => candidate.head.creation === previous);
-    const name = segmentName(previous);
-    if (segment === undefined) {
-      const what = directory.blanks.includes(previous) ? ZEROS : "the file is missing";
-      throw (
-        directory.bad.get(previous) ?? new StorageDamage(`${what}, ${next.name} needs it`, name, 0)
-      );
+    const segment = files.get(previous);
+    if (segment instanceof StorageDamage) throw segment;
+    if (segment === undefined || typeof segment === "string") {
+      const reason = `${whatIsLost(files, previous)}, ${next.name} needs it`;
+      throw new StorageDamage(reason, segmentName(previous), 0);
     }
     segment.endBefore(next.firstIndex, next.head.chainBefore);
     reached.unshift(segment);
@@ -419,16 +372,12 @@ export function findLog(
   from: LogIndex = 1,
   refuse?: Refuse,
 ): { readonly segments: readonly SegmentFile[]; readonly scan: Scan } {
-  const isBackup = options.incarnation === BACKUP_INCARNATION;
-  // Its segments are as large as what is in them.
-  const limits = isBackup ? { ...options.limits, segmentBytesMin: 0 } : options.limits;
-  const directory = scanDirectory({ ...options, limits });
-  const { last, scan } = settleLast(directory, [], refuse);
-  directory.blank?.file.close();
+  const files = scanDirectory(options);
+  const { last, scan } = settleLast(files, [], refuse);
   // Whoever keeps a backup may delete its oldest files.
-  const mayBegin = isBackup && directory.bad.size === 0;
-  const oldest = mayBegin ? (directory.segments[0]?.firstIndex ?? 1) : 1;
-  return { segments: reachedSegments(directory, last, Math.max(from, oldest)), scan };
+  const [oldest] = options.incarnation === BACKUP_INCARNATION ? files.values() : [];
+  const begin = oldest instanceof SegmentFile ? oldest.firstIndex : 1;
+  return { segments: reachedSegments(files, last, Math.max(from, begin)), scan };
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -451,27 +400,19 @@ export function replayDerived(
   const head = segments[from]?.wholeHead().derived;
   if (head === undefined || head === null)
     throw new StorageDamage("no head says what lies before it", last.name, 68);
-  const derived = new Derived(head, sessionsMax);
   const earlier = segments.slice(0, from).flatMap((segment) => segment.head.derived ?? []);
   const base = segments[0]?.firstIndex ?? 1;
   const baseTerm = segments[0]?.head.termBefore ?? 0;
-  const runs = [...earlier.flatMap((entry) => entry.runs), ...head.runs].filter(
-    (run) => run.firstIndex >= base,
-  );
+  const all = [...earlier, head];
+  const runs = all.flatMap((entry) => entry.runs).filter((run) => run.firstIndex >= base);
   // A term that began before the log does is told by heads that are gone.
   const goesOn = baseTerm > 0 && from > 0 && runs[0]?.firstIndex !== base;
   if (goesOn) runs.unshift({ firstIndex: base, term: baseTerm });
-  derived.runs.splice(0, derived.runs.length, ...runs);
-  const all = [...earlier.flatMap((entry) => entry.configurations), ...head.configurations];
-  const configurations = all.filter(
-    (entry, at) => all.findIndex((other) => other.index === entry.index) === at,
-  );
-  const inForce = configurations.findLastIndex((entry) => entry.index < base);
-  derived.configurations.splice(
-    0,
-    derived.configurations.length,
-    ...configurations.slice(Math.max(0, inForce)),
-  );
+  const told = all.flatMap((entry) => entry.configurations);
+  const each = told.filter(({ index }, at) => told.findIndex((one) => one.index === index) === at);
+  const inForce = each.findLastIndex((entry) => entry.index < base);
+  const configurations = each.slice(Math.max(0, inForce));
+  const derived = new Derived({ ...head, runs, configurations }, sessionsMax);
   let derivedKnown = true;
   for (const segment of segments.slice(from)) {
     const scan = segment === last ? lastScan : segment.scan();
@@ -514,86 +455,72 @@ function checkHeads(segments: readonly SegmentFile[], runs: Derived["runs"]): vo
 // ---------------------------------------------------------------------------------------------
 // Going on.
 
-interface Continuation {
-  readonly segments: readonly SegmentFile[];
-  readonly nextBatch: number;
-  readonly prepared: PreparedSegment | null;
-  readonly sealed: boolean;
-}
-
 /** Begins a new segment with a copy of the last unsealed batch, synced before the node says a word:
  *  what was read may have been in the page cache only. Leaves torn bytes behind in a segment that
  *  nobody reads to its end. */
 function beginAnew(
   options: LogOptions,
-  directory: DirectoryScan,
+  creation: number,
+  blank: PreparedSegment | null,
   segments: readonly SegmentFile[],
   scan: Scan,
-  replay: Replay,
-): Continuation {
+  { derived, derivedKnown }: Replay,
+): readonly SegmentFile[] {
   const last = segments.at(-1);
-  assert(last !== undefined, "a log has a segment");
-  const batch = scan.lastBatch;
-  const length = batch?.head.length ?? 0;
-  const isCopied = batch !== null && length > 0;
-  const firstIndex = isCopied ? batch.head.firstIndex : scan.lastIndex + 1;
-  const chainBefore = isCopied ? batch.head.chainBefore : scan.lastChain;
+  const base = segments[0];
+  assert(last !== undefined && base !== undefined, "a log has a segment");
+  const nothing = { firstIndex: scan.lastIndex + 1, chainBefore: scan.lastChain, length: 0 };
+  const { firstIndex, chainBefore, length } = scan.lastBatch?.head ?? nothing;
+  const at = (scan.lastBatch?.offset ?? 0) + BATCH_HEAD_BYTES;
   const held = segments.filter((segment) => segment.firstIndex < firstIndex);
-  const base = segments[0] ?? last;
-  const fields = {
-    segmentBytes: 0,
-    creation: 0,
+  const head = {
     clusterId: options.clusterId,
     firstIndex,
-    termBefore: termInRuns(replay.derived.runs, firstIndex - 1, base.head.termBefore),
+    termBefore: termInRuns(derived.runs, firstIndex - 1, base.head.termBefore),
     chainBefore,
     firstBatch: scan.nextBatch + 1,
     logStart: base.firstIndex,
     firstEntry: last.head.firstEntry,
     previous: held.at(-1)?.head.creation ?? 0,
-    derived: replay.derivedKnown ? replay.derived.headAt(firstIndex, toldFrom(held)) : null,
+    derived: derivedKnown ? derived.headAt(firstIndex, toldFrom(held)) : null,
   };
-  const headBytes = encodeSegmentHead(fields).length;
-  const least = headBytes + 2 * BATCH_HEAD_BYTES + length;
-  const prepared = takeSegment(options, directory, least);
-  const head = { ...fields, segmentBytes: prepared.bytes, creation: prepared.creation, headBytes };
-  const seed = batchSeed(options.clusterId, options.incarnation, prepared.creation);
-  const copy = { first: true, length, number: fields.firstBatch, firstIndex, chainBefore };
-  prepared.file.writeSync(0, encodeSegmentHead(head));
-  prepared.file.writeSync(headBytes, encodeBatchHead(copy, seed));
-  if (isCopied) {
-    const records = last.opened().readSync(batch.offset + BATCH_HEAD_BYTES, length);
-    prepared.file.writeSync(headBytes + BATCH_HEAD_BYTES, records);
-  }
-  prepared.file.syncNow();
-  const file = prepared === directory.blank ? prepared.file : nameNow(options.disk, prepared);
-  const segment = new SegmentFile(options.disk, head, seed, file);
+  const records = last.opened().readSync(at, length);
+  const segment = beginSegment(options, head, records, creation, blank);
   segment.scan();
   held.at(-1)?.endBefore(firstIndex, chainBefore);
   held.at(-1)?.giveBackRest();
   for (const old of segments) old.close();
-  return {
-    segments: [...held, segment],
-    nextBatch: fields.firstBatch + 1,
-    prepared: null,
-    // An empty batch that begins a segment proves nothing about itself (recoverLog).
-    sealed: false,
-  };
+  return [...held, segment];
 }
 
-/** The prepared segment if it is large enough: a full disk must not keep a node from recovering.
- *  One that is too small gives its number away, as with the preallocator. */
-function takeSegment(
-  options: LogOptions,
-  directory: DirectoryScan,
-  least: number,
-): PreparedSegment {
-  const { disk, limits } = options;
-  const { blank } = directory;
-  if (blank !== null && blank.bytes >= least) return blank;
-  blank?.file.close();
-  if (blank !== null) disk.remove(segmentName(blank.creation));
-  return fillNow(disk, directory.usedMax + 1, Math.max(least, limits.segmentBytesMin));
+/** Durable on return. `blank`: taken if it is large enough, for a full disk must not keep a node
+ *  from recovering; one that is too small gives its number away, as with the preallocator. Throws
+ *  DiskError. */
+function beginSegment(
+  { disk, incarnation, limits }: LogOptions,
+  fields: Omit<SegmentHead, "segmentBytes" | "creation" | "headBytes">,
+  records: Uint8Array,
+  creation: number,
+  blank: PreparedSegment | null = null,
+): SegmentFile {
+  const headBytes = encodeSegmentHead({ ...fields, segmentBytes: 0, creation }).length;
+  const least = headBytes + 2 * BATCH_HEAD_BYTES + records.length;
+  const isReady = blank !== null && blank.bytes >= least;
+  if (blank !== null && !isReady) {
+    blank.file.close();
+    disk.remove(segmentName(creation));
+  }
+  const prepared = isReady
+    ? blank
+    : fillNow(disk, creation, Math.max(least, limits.segmentBytesMin));
+  const head = { ...fields, segmentBytes: prepared.bytes, creation, headBytes };
+  const { firstIndex, chainBefore, firstBatch: number } = head;
+  const seed = batchSeed(head.clusterId, incarnation, creation);
+  const batch = { first: true, length: records.length, number, firstIndex, chainBefore };
+  const first = [encodeSegmentHead(head), encodeBatchHead(batch, seed), records];
+  prepared.file.writeSync(0, Buffer.concat(first));
+  prepared.file.syncNow();
+  return new SegmentFile(disk, head, seed, isReady ? blank.file : nameNow(disk, prepared));
 }
 
 /** Removes what is replaced, torn, or was being prepared; only once what counts is durable. */
@@ -613,27 +540,18 @@ function removeRest(
 
 /** The first segment of a new directory: no entry yet. Throws DiskError. */
 function createLog(options: LogOptions, founding: SegmentHead["derived"]): void {
-  const { disk, clusterId, incarnation } = options;
-  const { segmentBytesMin, firstIndex = 1 } = options.limits;
-  const prepared = fillNow(disk, FIRST_CREATION, segmentBytesMin);
-  const chainBefore = chainSeed(clusterId);
-  const head = encodeSegmentHead({
-    segmentBytes: prepared.bytes,
-    creation: FIRST_CREATION,
+  const { clusterId } = options;
+  const { firstIndex = 1 } = options.limits;
+  const head = {
     clusterId,
     firstIndex,
     termBefore: 0,
-    chainBefore,
+    chainBefore: chainSeed(clusterId),
     firstBatch: 1,
     logStart: firstIndex,
     firstEntry: firstIndex,
     previous: 0,
     derived: founding,
-  });
-  const seed = batchSeed(clusterId, incarnation, FIRST_CREATION);
-  const batch = { first: true, length: 0, number: 1, firstIndex, chainBefore };
-  prepared.file.writeSync(0, head);
-  prepared.file.writeSync(head.length, encodeBatchHead(batch, seed));
-  prepared.file.syncNow();
-  nameNow(disk, prepared).close();
+  };
+  beginSegment(options, head, new Uint8Array(0), FIRST_CREATION).close();
 }

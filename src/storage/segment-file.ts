@@ -98,9 +98,14 @@ export class SegmentFile {
     return this.head.firstIndex;
   }
 
+  headOnDisk(): Uint8Array {
+    const { headBytes } = this.head;
+    return this.readAt(0, headBytes, new Uint8Array(headBytes));
+  }
+
   /** The head with its sessions, from the disk. Throws StorageDamage, or DiskError. */
   wholeHead(): SegmentHead {
-    const head = decodeSegmentHead(this.opened().readSync(0, this.head.headBytes));
+    const head = decodeSegmentHead(this.headOnDisk());
     if (typeof head === "string") throw new StorageDamage(head, this.name, 0);
     return head;
   }
@@ -132,6 +137,15 @@ export class SegmentFile {
     for (const place of known) this.note(place, CLOSED_INDEX_EVERY_BYTES);
   }
 
+  /** The same with another file, of which nothing is known yet. */
+  renewed(head: BriefHead, bytes: number): SegmentFile {
+    const renewed = new SegmentFile(this.disk, head, this.seed, null);
+    renewed.endOffset = bytes;
+    renewed.gaps = this.gaps;
+    renewed.endBefore(this.untilIndex, this.untilChain);
+    return renewed;
+  }
+
   /** Gives the room behind the last batch back to the disk, once the next segment is durable. */
   giveBackRest(): void {
     this.opened().cutSoon(this.endOffset);
@@ -151,9 +165,7 @@ export class SegmentFile {
     this.untilChain = chainBefore;
     this.gaps = this.gaps
       .filter((gap) => gap.from < index)
-      .map((gap) =>
-        gap.to < index ? gap : { ...gap, to: index - 1, chainAfter: chainBefore, next: null },
-      );
+      .map((gap) => (gap.to < index ? gap : { ...gap, to: index - 1, chainAfter: chainBefore }));
   }
 
   /** Reads and verifies everything; afterwards the index, the gaps and the end are known. */
@@ -242,8 +254,12 @@ export class SegmentFile {
     yield* this.look();
   }
 
+  gapAt(index: LogIndex): Gap | undefined {
+    return this.gaps.find((gap) => index >= gap.from && index <= gap.to);
+  }
+
   inGap(index: LogIndex): boolean {
-    return this.gaps.some((gap) => index >= gap.from && index <= gap.to);
+    return this.gapAt(index) !== undefined;
   }
 
   /** The nearest known place from which `index` can be reached. */
@@ -509,10 +525,12 @@ export class SegmentList {
     return gone;
   }
 
-  /** One was written anew, under its name. */
-  renew(old: SegmentFile, renewed: SegmentFile): void {
-    renewed.endBefore(old.untilIndex, old.untilChain);
+  /** One is written anew, under its name. */
+  renew(old: SegmentFile, head: BriefHead, bytes: number): SegmentFile {
+    old.close();
+    const renewed = old.renewed(head, bytes);
     this.items = this.items.map((segment) => (segment === old ? renewed : segment));
+    return renewed;
   }
 
   /** Takes out those in front of the one that the log begins with, to be deleted. */

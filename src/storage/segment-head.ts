@@ -313,12 +313,12 @@ export function creationOf(name: string): number | null {
  *     | magic | length | number   | first index | chain before | crc    | records
  *     +-------+--------+----------+-------------+--------------+--------+------------
  *
- *  `number` rises by one from batch to batch within a segment. A batch is written only after the
- *  sync of the one before it returned, so a valid header n+1 proves that n was durable. A batch
- *  without records is a *seal*. The crc is seeded with a value of this directory and segment, so
- *  bytes inside a user's entry never look like a later header, nor do those of another segment. The
- *  first batch of a segment has its own magic: it is written in one go with the head and proves
- *  nothing about it. */
+ *  `number` rises by one from batch to batch within a segment; where one that is written anew keeps
+ *  a gap, a number is left out. A batch is written only after the sync of the one before it
+ *  returned, so a valid header n+1 proves that n was durable. A batch without records is a *seal*.
+ *  The crc is seeded with a value of this directory and segment, so bytes inside a user's entry
+ *  never look like a later header, nor do those of another segment. The first batch of a segment
+ *  has its own magic: it is written in one go with the head and proves nothing about it. */
 export interface BatchHead {
   readonly first: boolean;
   /** Bytes of the records behind this header; 0 for a seal. */
@@ -362,6 +362,8 @@ export function readBatchHead(bytes: Uint8Array, offset: number, seed: number): 
   const magic = readU32(bytes, offset);
   if (magic !== FIRST_MAGIC && magic !== NEXT_MAGIC) return null;
   if (crc32(bytes.subarray(offset, offset + 28), seed) !== readU32(bytes, offset + 28)) return null;
+  // Entries begin at 1, whatever the checksum says.
+  if (readU64(bytes, offset + 16) === 0) return null;
   return {
     first: magic === FIRST_MAGIC,
     length: readU32(bytes, offset + 4),
@@ -372,13 +374,22 @@ export function readBatchHead(bytes: Uint8Array, offset: number, seed: number): 
 }
 
 /** Where the next valid header begins, at or after `from`, of a batch that is not the segment's
- *  first and has a number above `above`; -1 if nowhere. An entry may hold a copy of its own
- *  segment: the headers in it are older than the batch that it lies in. */
-export function findBatchHead(bytes: Uint8Array, from: number, seed: number, above = 0): number {
+ *  first and follows `after`; -1 if nowhere. An entry may hold a copy of its own segment: the
+ *  headers in it are older than the batch that it lies in. */
+export function findBatchHead(
+  bytes: Uint8Array,
+  from: number,
+  seed: number,
+  after: Pick<BatchHead, "number" | "firstIndex"> = { number: 0, firstIndex: 0 },
+): number {
   const end = Math.min(bytes.length, endOfBytes(bytes, from) + NEXT_MAGIC_BYTES.length);
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, end);
+  // In a segment that was written anew the number alone does not tell.
+  const isLater = (at: number): boolean => {
+    const head = readBatchHead(bytes, at, seed);
+    return head !== null && head.number > after.number && head.firstIndex >= after.firstIndex;
+  };
   let at = buffer.indexOf(NEXT_MAGIC_BYTES, from);
-  while (at >= 0 && (readBatchHead(bytes, at, seed)?.number ?? 0) <= above)
-    at = buffer.indexOf(NEXT_MAGIC_BYTES, at + 1);
+  while (at >= 0 && !isLater(at)) at = buffer.indexOf(NEXT_MAGIC_BYTES, at + 1);
   return at;
 }

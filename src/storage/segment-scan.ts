@@ -41,12 +41,6 @@ export interface Gap {
   readonly chainAfter: number;
   readonly offset: number;
   readonly reason: string;
-  /** The batch that it begins in; null: the head of one was there. */
-  readonly batch: ScannedBatch | null;
-  /** Of the first batch whose head is lost. */
-  readonly number: number;
-  /** The valid batch behind it; null: what is there no longer counts. */
-  readonly next: ScannedBatch | null;
 }
 
 /** What a person is told of it. */
@@ -54,17 +48,12 @@ export function gapText({ from, to, reason }: Gap): string {
   return `entries ${from} to ${to} are damaged: ${reason}`;
 }
 
-interface ScannedBatch {
-  readonly head: BatchHead;
-  readonly offset: number;
-}
-
 export interface Scan {
   readonly records: readonly ScannedRecord[];
   readonly gaps: readonly Gap[];
   /** The last good batch or seal if nothing is missing behind it; else null: whatever lies in front
    *  of something missing was synced, a valid header behind both says so. */
-  readonly lastBatch: ScannedBatch | null;
+  readonly lastBatch: { readonly head: BatchHead; readonly offset: number } | null;
   /** The number of the next batch; above the head's `firstBatch` if any was ever written. */
   readonly nextBatch: number;
   /** Where the next batch goes. */
@@ -77,81 +66,82 @@ export interface Scan {
   readonly notes: readonly string[];
 }
 
-/** Follows the batches from the head on. A batch that does not verify is a gap if anything valid
- *  was written after it, else torn. */
+/** Goes from record to record, through all batches. What does not verify is a gap if anything valid
+ *  was written after it, else it is torn, and so is its batch. */
 export function* scanSegment(input: ScanInput): Steps<Scan> {
+  const { bytes, seed, until } = input;
+  const untilIndex = until?.index ?? Infinity;
   const records: ScannedRecord[] = [];
   const gaps: Gap[] = [];
   const notes: string[] = [];
-  let lastBatch: ScannedBatch | null = null;
-  let offset = input.headBytes;
-  let index = input.firstIndex;
-  let chain = input.chainBefore;
-  let number = input.firstBatch;
+  let { firstIndex: index, chainBefore: chain, firstBatch: number, headBytes: offset } = input;
+  let batchEnd = offset;
+  let lastBatch: Scan["lastBatch"] = null;
+  let batchBefore: Scan["lastBatch"] = null;
   let torn: Scan["torn"] = null;
   let restedAt = 0;
-  const finished = (): boolean => input.until !== null && index > input.until.index;
-  while (!finished()) {
+  while (index <= untilIndex) {
     if (offset - restedAt >= STEP_BYTES || buggify("short step")) {
       yield;
       restedAt = offset;
     }
-    const head = readBatchHead(input.bytes, offset, input.seed);
-    const fits =
-      head !== null &&
-      head.number === number &&
-      head.firstIndex === index &&
-      head.chainBefore === chain;
-    const good = fits ? yield* readBatchRecords(input, head, offset) : null;
-    if (fits && good !== null && good.reason === null) {
-      for (const record of good.records) records.push(record);
-      lastBatch = { head, offset };
-      offset += BATCH_HEAD_BYTES + head.length;
-      index = good.lastIndex + 1;
-      chain = good.lastChain;
-      number += 1;
-      continue;
+    const isInside = offset < batchEnd;
+    let reason: string;
+    if (isInside) {
+      const head = recordAt(input, offset, batchEnd, index, chain);
+      if (typeof head !== "string") {
+        records.push({ head, offset, chainBefore: chain, batchEnd });
+        ({ chain } = head);
+        index = head.lastIndex + 1;
+        offset += head.bytes;
+        continue;
+      }
+      reason = head;
+    } else {
+      const head = readBatchHead(bytes, offset, seed);
+      const isNext = head?.number === number && head.firstIndex === index;
+      if (isNext && head.chainBefore === chain) {
+        batchBefore = lastBatch;
+        lastBatch = { head, offset };
+        number += 1;
+        offset += BATCH_HEAD_BYTES;
+        batchEnd = offset + head.length;
+        continue;
+      }
+      reason = head === null ? "no valid batch here" : "a batch that does not belong here";
     }
-    if (good?.strange === true) throw new StorageDamage(good.reason ?? "", input.name, good.offset);
-    const later = head !== null && !head.first && head.number > number;
-    const nextAt = later ? offset : findBatchHead(input.bytes, offset + 1, input.seed, number);
-    if (nextAt < 0 && input.until === null) {
-      torn = tornAt(input.bytes, offset);
+    const after = { number: isInside ? number - 1 : number, firstIndex: index };
+    const nextAt = findBatchHead(bytes, offset, seed, after);
+    const next = nextAt < 0 ? null : readBatchHead(bytes, nextAt, seed);
+    if (next === null && until === null) {
+      // Never acknowledged: nothing of that batch counts.
+      if (isInside && lastBatch !== null) {
+        ({ offset } = lastBatch);
+        ({ number, firstIndex: index, chainBefore: chain } = lastBatch.head);
+        while ((records.at(-1)?.offset ?? 0) > offset) records.pop();
+        lastBatch = batchBefore;
+        batchEnd = offset;
+      }
+      torn = tornAt(bytes, offset);
       break;
     }
-    const next = nextAt < 0 ? null : readBatchHead(input.bytes, nextAt, input.seed);
-    // What verifies in front of the bad record is kept: the gap is as small as the chain can
-    // prove.
-    for (const record of good?.records ?? []) records.push(record);
-    const from = good === null ? index : good.lastIndex + 1;
-    const chainBefore = good === null ? chain : good.lastChain;
-    const reason =
-      good?.reason ?? (head === null ? "no valid batch here" : "a batch that does not belong here");
-    const batch = good === null || head === null ? null : { head, offset };
-    const gap = gapUntil(input, next === null ? null : { head: next, offset: nextAt }, {
-      from,
-      chainBefore,
-      offset: good?.offset ?? offset,
-      reason,
-      batch,
-      number: batch === null ? number : number + 1,
-    });
-    if (gap.to >= gap.from) gaps.push(gap);
-    else notes.push(`a seal at offset ${offset} is lost: nothing was in it`);
+    const { index: to, chain: chainAfter } = endOfGap(next, until);
+    if (to < index) notes.push(`a seal at offset ${offset} is lost: nothing was in it`);
+    else gaps.push({ from: index, to, chainBefore: chain, chainAfter, offset, reason });
     lastBatch = null;
-    index = gap.to + 1;
-    chain = gap.chainAfter;
-    // What verifies in front of a bad record may lie anywhere behind here.
-    offset = next === null ? input.bytes.length : nextAt;
+    index = to + 1;
+    chain = chainAfter;
+    offset = next === null ? bytes.length : nextAt;
+    batchEnd = offset;
     if (next === null) break;
-    number = next.number;
+    ({ number } = next);
   }
   return {
     records,
     gaps,
     lastBatch,
     nextBatch: number,
-    endOffset: offset,
+    endOffset: Math.max(offset, batchEnd),
     lastIndex: index - 1,
     lastChain: chain,
     torn,
@@ -159,82 +149,36 @@ export function* scanSegment(input: ScanInput): Steps<Scan> {
   };
 }
 
-function gapUntil(
-  input: ScanInput,
-  next: ScannedBatch | null,
-  at: Omit<Gap, "to" | "chainAfter" | "next">,
-): Gap {
-  const until = input.until;
-  const beyond = next === null || (until !== null && next.head.firstIndex > until.index);
-  if (!beyond) {
-    const { firstIndex, chainBefore: chainAfter } = next.head;
-    return { ...at, to: firstIndex - 1, chainAfter, next };
-  }
-  const [to, chainAfter] = [until?.index ?? at.from - 1, until?.chain ?? at.chainBefore];
-  return { ...at, to, chainAfter, next: null };
+/** In front of the next valid batch, or of the next segment. */
+function endOfGap(
+  next: BatchHead | null,
+  until: ScanInput["until"],
+): NonNullable<ScanInput["until"]> {
+  if (next === null || next.firstIndex > (until?.index ?? Infinity)) return until!;
+  return { index: next.firstIndex - 1, chain: next.chainBefore };
 }
 
-interface BatchRecords {
-  /** Those that count. */
-  readonly records: readonly ScannedRecord[];
-  readonly lastIndex: LogIndex;
-  readonly lastChain: number;
-  /** Null when the whole batch verifies. */
-  readonly reason: string | null;
-  /** Where it went wrong. */
-  readonly offset: number;
-  /** The record there is whole and counts, and another release wrote it. */
-  readonly strange: boolean;
-}
-
-function* readBatchRecords(
-  input: ScanInput,
-  batch: BatchHead,
-  batchOffset: number,
-): Steps<BatchRecords> {
-  const records: ScannedRecord[] = [];
-  const untilIndex = input.until?.index ?? Number.MAX_SAFE_INTEGER;
-  const batchEnd = batchOffset + BATCH_HEAD_BYTES + batch.length;
-  let offset = batchOffset + BATCH_HEAD_BYTES;
-  let chain = batch.chainBefore;
-  let index = batch.firstIndex;
-  let restedAt = offset;
-  const stopped = (reason: string | null, isWhole = false): BatchRecords => {
-    const strange = isWhole && index <= untilIndex;
-    return { records, lastIndex: index - 1, lastChain: chain, reason, offset, strange };
-  };
-  if (batchEnd > input.bytes.length) return stopped("the file ends inside this batch");
-  while (offset < batchEnd) {
-    if (offset - restedAt >= STEP_BYTES) {
-      yield;
-      restedAt = offset;
-    }
-    const head = readHead(input.bytes, offset);
-    if (typeof head === "string") {
-      const isWhole = isChained(input.bytes, offset, chain);
-      return stopped(isWhole ? strangeText(head) : head, isWhole);
-    }
-    if (offset + head.bytes > batchEnd) return stopped("a record crosses the end of its batch");
-    if (head.firstIndex !== index)
-      return stopped(`index ${head.firstIndex} where ${index} belongs`);
-    if (chainOf(input.bytes, offset, head.bytes, chain) !== head.chain)
-      return stopped("the chain does not hold");
-    const decision = head.kind === RECORD_KIND.format && decisionAt(head.kind, input.bytes, offset);
-    if (typeof decision === "string") return stopped(decision, true);
-    // A truncation may cut through a batch: what lies behind it was replaced and says nothing.
-    if (index <= untilIndex) records.push({ head, offset, chainBefore: chain, batchEnd });
-    chain = head.chain;
-    index = head.lastIndex + 1;
-    offset += head.bytes;
-  }
-  return stopped(null);
-}
-
-/** True when the bytes are a record by length and chain. */
-function isChained(bytes: Uint8Array, offset: number, chain: number): boolean {
+/** The record that follows in a batch. A string is the reason why there is none. Throws
+ *  StorageDamage where it is whole, and another release wrote it. */
+function recordAt(
+  { bytes, name }: ScanInput,
+  offset: number,
+  batchEnd: number,
+  index: LogIndex,
+  chain: number,
+): RecordHead | string {
+  const head = readHead(bytes, offset);
   const size = recordBytesAt(bytes, offset);
-  if (size === 0 || offset + size > bytes.length) return false;
-  return chainOf(bytes, offset, size, chain) === readU32(bytes, offset);
+  const isWhole =
+    size > 0 &&
+    offset + size <= Math.min(batchEnd, bytes.length) &&
+    chainOf(bytes, offset, size, chain) === readU32(bytes, offset);
+  if (!isWhole) return typeof head === "string" ? head : "the chain does not hold";
+  if (typeof head === "string") throw new StorageDamage(strangeText(head), name, offset);
+  if (head.firstIndex !== index) return `index ${head.firstIndex} where ${index} belongs`;
+  const decision = head.kind === RECORD_KIND.format && decisionAt(head.kind, bytes, offset);
+  if (typeof decision === "string") throw new StorageDamage(decision, name, offset);
+  return head;
 }
 
 /** What is not zero behind the last good batch was being written when the node died. */

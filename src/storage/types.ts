@@ -23,6 +23,9 @@ export interface DiskFile {
   /** Writes and syncs, both off the loop; the bytes do not change meanwhile. `done(null)` when
    *  durable. */
   writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void;
+  /** Takes the room up to `size` from the disk at once; it reads as zeros. False: the system
+   *  cannot, or there is not enough. */
+  allocate(size: number): boolean;
   /** The same, blocking: start-up and rare turns only. */
   syncNow(): void;
   /** Cuts off what is behind the first `size` bytes, off the loop. It need not succeed, and may be
@@ -146,7 +149,7 @@ export interface DamagedRange {
 
 /** Why a directory is not opened. */
 export type IdentityProblem = {
-  readonly problem: "unreadable" | "other cluster" | "other id";
+  readonly problem: "unreadable" | "other cluster" | "other id" | "other files";
   readonly found: Identity | null;
   readonly reason: string;
 };

@@ -107,8 +107,9 @@ export class ChunkReceiver {
     this.#toAcknowledge.clear();
   }
 
-  /** Returns how many streams were given up. */
-  forgetStalled(nowMs: MonotonicMs): number {
+  /** Streams that stalled; with Infinity all, which gives the shared budget back. Returns how
+   *  many. */
+  forget(nowMs: MonotonicMs): number {
     let givenUp = 0;
     for (const [id, stream] of this.#streams) {
       if (nowMs - stream.heardMs < STALLED_MS) continue;
@@ -116,11 +117,6 @@ export class ChunkReceiver {
       givenUp++;
     }
     return givenUp;
-  }
-
-  /** Gives the shared budget back when the connection ends. */
-  close(): void {
-    for (const [id, stream] of this.#streams) this.#remove(id, stream);
   }
 
   #begin(chunk: Chunk, nowMs: MonotonicMs): Incoming | string {
@@ -202,29 +198,27 @@ function hasBit(bits: Uint8Array, at: number): boolean {
 //
 // At most a window of bytes is in flight (what the peer's kernel buffer holds), and of each stream
 // what its acknowledgements allow, for others send to the same buffer. A part is sent again when
-// one sent clearly later has arrived (as in RACK, RFC 8985), or after a retry time; while nothing
-// at all comes back, few parts are sent, ever more rarely. A stream that has to wait asks with one
-// part now and then, and those behind it wait with it. So do those behind the first few: the other
-// side keeps no more unfinished.
+// one sent later has arrived and it has not within a little more time (RACK, RFC 8985), or after a
+// retry time; while nothing at all comes back, few parts are sent, ever more rarely. A stream that
+// has to wait asks with one part now and then, and those behind it wait with it. So do those behind
+// the first few: the other side keeps no more unfinished.
 
-/** A part is taken for lost when one sent later than it by this share of the round trip has
- *  arrived, or when one sent later has arrived and it has not within the round trip and this
- *  share. */
+/** A part that others have overtaken is lost after the round trip of the newest one and this share
+ *  of it. */
 const REORDER_SHARE = 0.25;
 const REORDER_MIN_MS = 0.5;
-/** A part that was lost goes out so often at once: on a bad network the last parts of a stream
- *  would cost a retry time each. */
-const COPIES_OF_LOST = 2;
-/** So do the next parts that leave after a loss, where the frame is small: all of it waits for one
- *  lost part, and the sender for the frame. */
+/** A lost part goes out in two copies: on a bad network the last parts of a stream would cost a
+ *  retry time each. So do the next parts that leave after a loss, where the frame is small: all of
+ *  it waits for one lost part, and the sender for the frame. */
 const COPIED_AFTER_LOSS = 64;
 const SMALL_BYTES = 32_768;
 /** The ceiling of the retry time, however long nothing comes back. */
 const RETRY_MAX_MS = 250;
-const PROBE_PARTS = 8;
-/** What is in flight at first, and at least however much is lost: two parts or these bytes. */
+/** What is in flight at first, and at least however much is lost: two parts or these bytes; and
+ *  while nothing comes back. */
 const START_BYTES = 524_288;
 const LEAST_BYTES = 32_768;
+const PROBE_BYTES = 9_600;
 /** What a loss leaves of what may be in flight, once a round trip. */
 const SHARE_AFTER_LOSS = 0.7;
 /** What the first retry of a stream sends. */
@@ -233,8 +227,10 @@ const TAIL_PARTS = 2;
 const ASK_AGAIN_MS = 250;
 
 const UNSENT = 0;
-const IN_FLIGHT = 1;
-const ARRIVED = 2;
+/** To be sent again. */
+const LOST = 1;
+const IN_FLIGHT = 2;
+const ARRIVED = 3;
 
 interface Outgoing {
   readonly stream: number;
@@ -249,8 +245,6 @@ interface Outgoing {
   readonly sentAtMs: Float64Array;
   /** Which sending of this connection it was, counted from 1. */
   readonly sending: Float64Array;
-  /** Parts that were taken for lost before. */
-  readonly repeated: Uint8Array;
   /** The last sending of a part that has arrived. */
   newest: number;
   arrived: number;
@@ -282,7 +276,7 @@ export class ChunkSender {
   /** Retry times that passed since something came back. */
   #silentRetries = 0;
   #timeoutMs: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** When parts that others have overtaken are taken for lost. */
+  /** When parts that others have overtaken are lost. */
   #overtakenMs: MonotonicMs = Number.POSITIVE_INFINITY;
   /** When the stream asks again that was told to wait. */
   #askAgainMs: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -290,6 +284,7 @@ export class ChunkSender {
   #sendings = 0;
   /** Up to this sending small frames go out in copies. */
   #copiedUntil = 0;
+  /** Of the newest part that has arrived. */
   #rttMs = 0;
 
   /** `unaskedBytes`: what may be in flight of a stream that was not answered yet. Streams are
@@ -355,7 +350,6 @@ export class ChunkSender {
       fate: new Uint8Array(parts),
       sentAtMs: new Float64Array(parts),
       sending: new Float64Array(parts),
-      repeated: new Uint8Array(parts),
       newest: 0,
       arrived: 0,
       nextUnsent: 0,
@@ -380,14 +374,17 @@ export class ChunkSender {
     backgroundParts = 0,
   ): number {
     const givenUp = this.#forgetStalled(nowMs);
-    if (nowMs >= this.#overtakenMs) this.#markOvertaken(nowMs);
-    if (nowMs >= this.#timeoutMs) this.#handleTimeouts(nowMs, retryMs, windowBytes);
+    if (nowMs >= this.#overtakenMs) {
+      this.#overtakenMs = Number.POSITIVE_INFINITY;
+      for (const stream of this.#streams.values()) this.#markOvertaken(stream, nowMs);
+    }
+    if (nowMs >= this.#timeoutMs) this.#handleTimeouts(nowMs, this.#patienceMs(retryMs));
     const patienceMs = this.#patienceMs(retryMs);
     this.#allowedBytes = Math.min(this.#allowedBytes, windowBytes);
     const copies: Chunk[] = [];
     this.#emitUnsent(nowMs, patienceMs, emit, copies, backgroundParts);
     // Behind everything else, so that what takes the first copy does not take the second.
-    for (let copy = 1; copy < COPIES_OF_LOST; copy++) for (const chunk of copies) emit(chunk);
+    for (const chunk of copies) emit(chunk);
     return givenUp;
   }
 
@@ -412,7 +409,8 @@ export class ChunkSender {
       }
       while (stream.nextUnsent < stream.parts) {
         const part = stream.nextUnsent;
-        if (stream.fate[part] === UNSENT) {
+        const fate = stream.fate[part]!;
+        if (fate < IN_FLIGHT) {
           const bytes = partOf(stream, part);
           if (!fits(bytes, this.#inFlightBytes, this.#allowedBytes)) return;
           if (!fits(bytes, stream.inFlightBytes, stream.windowBytes)) return;
@@ -430,7 +428,7 @@ export class ChunkSender {
           const chunk = { type: "chunk", stream: id, totalBytes, partBytes, part, bytes } as const;
           emit(chunk);
           const isCopied = totalBytes <= SMALL_BYTES && this.#sendings <= this.#copiedUntil;
-          if (isCopied || stream.repeated[part] === 1) copies.push(chunk);
+          if (isCopied || fate === LOST) copies.push(chunk);
         }
         stream.nextUnsent++;
       }
@@ -441,16 +439,16 @@ export class ChunkSender {
     const stream = this.#streams.get(ack.stream);
     if (stream === undefined) return;
     let arrived = 0;
-    let newestMs = 0;
     const bitsEnd = Math.min(stream.parts, ack.base + ack.bits.length * 8);
     for (let part = stream.base; part < bitsEnd; part++) {
       if (part >= ack.base && !hasBit(ack.bits, part - ack.base)) continue;
       if (stream.fate[part] === ARRIVED) continue;
       this.#grow(partLength(stream, part), stream.partBytes);
+      const tookMs = nowMs - stream.sentAtMs[part]!;
       // Acknowledged faster than the network can: it was an earlier copy that arrived.
-      if (nowMs - stream.sentAtMs[part]! >= rttMs / 2) {
-        newestMs = Math.max(newestMs, stream.sentAtMs[part]!);
-        stream.newest = Math.max(stream.newest, stream.sending[part]!);
+      if (stream.sending[part]! > stream.newest && tookMs >= rttMs / 2) {
+        stream.newest = stream.sending[part]!;
+        this.#rttMs = Math.max(rttMs, tookMs);
       }
       this.#setFate(stream, part, ARRIVED);
       arrived++;
@@ -464,11 +462,7 @@ export class ChunkSender {
     this.#silentRetries = 0;
     if (stream.arrived === stream.parts) return this.#remove(stream);
     while (stream.fate[stream.base] === ARRIVED) stream.base++;
-    this.#rttMs = rttMs;
-    const reorderMs = this.#reorderMs();
-    const lost = this.#markLost(stream, (part) => stream.sentAtMs[part]! + reorderMs < newestMs);
-    if (lost > 0) this.#shrink(stream.partBytes, nowMs);
-    this.#awaitOvertaken(stream);
+    this.#markOvertaken(stream, nowMs);
   }
 
   /** It is heard and has to wait; what was sent of it was not kept. */
@@ -505,84 +499,46 @@ export class ChunkSender {
     this.#slowFromBytes = this.#allowedBytes;
   }
 
-  #reorderMs(): number {
-    return Math.max(REORDER_MIN_MS, this.#rttMs * REORDER_SHARE);
+  /** Parts that were sent before one that has arrived are lost, or will be. */
+  #markOvertaken(stream: Outgoing, nowMs: MonotonicMs): void {
+    const patienceMs = this.#rttMs + Math.max(REORDER_MIN_MS, this.#rttMs * REORDER_SHARE);
+    const lost = this.#markLost(stream, (part) => {
+      if (stream.sending[part]! > stream.newest) return false;
+      const lostMs = stream.sentAtMs[part]! + patienceMs;
+      if (lostMs > nowMs) this.#overtakenMs = Math.min(this.#overtakenMs, lostMs);
+      return lostMs <= nowMs;
+    });
+    if (lost > 0) this.#shrink(stream.partBytes, nowMs);
   }
 
-  /** Parts that were sent before one that has arrived have this long left. */
-  #awaitOvertaken(stream: Outgoing): void {
-    const patienceMs = this.#rttMs + this.#reorderMs();
-    for (let part = stream.base; part < stream.parts; part++) {
-      if (stream.fate[part] !== IN_FLIGHT || stream.sending[part]! > stream.newest) continue;
-      this.#overtakenMs = Math.min(this.#overtakenMs, stream.sentAtMs[part]! + patienceMs);
-    }
-  }
-
-  #markOvertaken(nowMs: MonotonicMs): void {
-    const patienceMs = this.#rttMs + this.#reorderMs();
-    this.#overtakenMs = Number.POSITIVE_INFINITY;
-    for (const stream of this.#streams.values()) {
-      const lost = this.#markLost(
-        stream,
-        (part) =>
-          stream.sending[part]! < stream.newest && stream.sentAtMs[part]! + patienceMs <= nowMs,
-      );
-      if (lost > 0) this.#shrink(stream.partBytes, nowMs);
-      this.#awaitOvertaken(stream);
-    }
-  }
-
-  #handleTimeouts(nowMs: MonotonicMs, retryMs: number, windowBytes: number): void {
+  #handleTimeouts(nowMs: MonotonicMs, patienceMs: number): void {
     let lost = 0;
-    const patienceMs = this.#patienceMs(retryMs);
-    // An acknowledgement may be all that was lost: the answer to the last parts tells.
-    const isFirst = this.#silentRetries === 0;
     for (const stream of this.#streams.values()) {
-      const from = isFirst ? lastInFlight(stream) - TAIL_PARTS + 1 : stream.base;
-      lost += this.#markLost(
-        stream,
-        (part) => part >= from && stream.sentAtMs[part]! + patienceMs <= nowMs,
-      );
+      // An acknowledgement may be all that was lost: the answer to the last parts tells.
+      let most = this.#silentRetries === 0 ? TAIL_PARTS : stream.parts;
+      const isLost = (part: number) => stream.sentAtMs[part]! + patienceMs <= nowMs && most-- > 0;
+      lost += this.#markLost(stream, isLost);
     }
-    if (lost > 0 && this.#silentRetries > 0) {
-      const probe =
-        Math.max(...[...this.#streams.values()].map((stream) => stream.partBytes)) * PROBE_PARTS;
-      this.#allowedBytes = Math.max(
-        Math.min(probe, windowBytes),
-        Math.min(this.#allowedBytes, windowBytes) / 2,
-      );
-    }
-    if (lost > 0) this.#silentRetries++;
-    this.#timeoutMs = Math.max(nowMs, this.#oldestInFlightMs()) + patienceMs;
+    if (lost > 0 && this.#silentRetries++ > 0)
+      this.#allowedBytes = Math.max(PROBE_BYTES, this.#allowedBytes / 2);
+    this.#timeoutMs = this.#inFlightBytes > 0 ? nowMs + patienceMs : Number.POSITIVE_INFINITY;
   }
 
   #patienceMs(retryMs: number): number {
     return Math.min(RETRY_MAX_MS, retryMs * 2 ** Math.max(0, this.#silentRetries - 1));
   }
 
-  /** Parts in flight that are `lost` may be sent again. */
+  /** Parts in flight that are lost may be sent again; asked from the last on. */
   #markLost(stream: Outgoing, isLost: (part: number) => boolean): number {
     let lost = 0;
     for (let part = stream.parts - 1; part >= stream.base; part--) {
       if (stream.fate[part] !== IN_FLIGHT || !isLost(part)) continue;
-      this.#setFate(stream, part, UNSENT);
-      stream.repeated[part] = 1;
+      this.#setFate(stream, part, LOST);
       stream.nextUnsent = Math.min(stream.nextUnsent, part);
       lost++;
     }
     if (lost > 0) this.#copiedUntil = this.#sendings + COPIED_AFTER_LOSS;
     return lost;
-  }
-
-  /** Infinity: nothing is in flight. */
-  #oldestInFlightMs(): MonotonicMs {
-    let oldest = Number.POSITIVE_INFINITY;
-    for (const stream of this.#streams.values()) {
-      for (let part = stream.base; part < stream.parts; part++) {
-        if (stream.fate[part] === IN_FLIGHT) oldest = Math.min(oldest, stream.sentAtMs[part]!);
-      }
-    }
-    return oldest;
   }
 
   #forgetStalled(nowMs: MonotonicMs): number {
@@ -612,13 +568,6 @@ export class ChunkSender {
 /** One part always does. */
 function fits(bytes: Uint8Array, inFlightBytes: number, windowBytes: number): boolean {
   return inFlightBytes === 0 || inFlightBytes + bytes.length <= windowBytes;
-}
-
-/** The last part that is in flight; -1: none. */
-function lastInFlight(stream: Outgoing): number {
-  for (let part = stream.parts - 1; part >= stream.base; part--)
-    if (stream.fate[part] === IN_FLIGHT) return part;
-  return -1;
 }
 
 function partLength(stream: Outgoing, part: number): number {

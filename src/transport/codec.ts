@@ -19,6 +19,7 @@ import {
   founding,
   id16,
   integer,
+  type Kind,
   list,
   maybe,
   member,
@@ -44,7 +45,7 @@ import { DATAGRAM_BYTES_MAX } from "./datagram.ts";
 /** The largest frame: an entry of 1 MiB with its outline, a segment head, a large reply. */
 export const FRAME_BYTES_MAX = 4_259_840;
 /** How often a request may be passed on. */
-export const HOPS_MAX = 8;
+const HOPS_MAX = 8;
 
 // ---------------------------------------------------------------------------------------------
 // What processes say of themselves.
@@ -240,34 +241,34 @@ export interface RaftFrame {
   readonly bytes?: Uint8Array;
 }
 
-const otherFrames = variants({ ...frames, ...linkFrames });
 const ownFrames = variants(frames);
+const allFrames = variants({ ...frames, ...linkFrames });
 
 /** What travels inside sealed datagrams between met peers. A frame larger than a datagram goes by
  *  chunks and arrives whole. */
 export type Frame = RaftFrame | ValueOf<typeof ownFrames>;
-export type WireFrame = RaftFrame | ValueOf<typeof otherFrames>;
+export type WireFrame = RaftFrame | ValueOf<typeof allFrames>;
+export type LinkFrame = Exclude<WireFrame, Frame>;
 /** An answer may be packed on its way. */
 export type SentFrame =
-  | WireFrame
+  | Frame
   | { readonly type: "response"; readonly requestId: number; readonly body: Uint8Array | Packed };
-export type LinkFrame = Exclude<WireFrame, Frame>;
 
 const NO_BYTES = new Uint8Array(0);
 
 /** Requests and answers are written out here and read in place below: there are far more of them
  *  than of all others, and a loop over fields takes longer. */
-export function encodeFrame(frame: SentFrame): readonly Wire[] {
+export function encodeFrame(frame: SentFrame | LinkFrame): readonly Wire[] {
   if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
-  if (frame.type !== "raft") return otherFrames.write(frame);
+  if (frame.type !== "raft") return allFrames.write(frame);
   const { message, prevChain = 0, bytes = NO_BYTES } = frame;
   const said = { ...message, prevChain, bytes };
   return [RAFT_CODE, ...raftMessages.write(said)];
 }
 
-function readFrame(given: unknown): WireFrame | Refusal {
-  if (!Array.isArray(given) || given[0] !== RAFT_CODE) return otherFrames.read(given);
+function readFrame<F>(given: unknown, others: Kind<F>): RaftFrame | F | Refusal {
+  if (!Array.isArray(given) || given[0] !== RAFT_CODE) return others.read(given);
   const said = raftMessages.read(given.slice(1));
   if (said instanceof Refusal) return said;
   if (said.type === "append") {
@@ -320,7 +321,7 @@ function decodeExchange(bytes: Uint8Array): Body | null {
   return values >= 2 && areTimes && reader.isDone ? { timeUs, echoUs, frames } : null;
 }
 
-function decodeAnyBody(bytes: Uint8Array): Body | string {
+export function decodeAnyBody(bytes: Uint8Array): Body | string {
   const given = unpack(bytes);
   if (typeof given === "string") return given;
   const timeUs = u32.read(given[0]);
@@ -328,7 +329,7 @@ function decodeAnyBody(bytes: Uint8Array): Body | string {
   if (timeUs instanceof Refusal || echoUs instanceof Refusal) return "not a body";
   const frames: WireFrame[] = [];
   for (let i = 2; i < given.length; i++) {
-    const frame = readFrame(given[i]);
+    const frame = readFrame(given[i], allFrames);
     if (frame instanceof Refusal) return frame.why;
     frames.push(frame);
   }
@@ -336,8 +337,8 @@ function decodeAnyBody(bytes: Uint8Array): Body | string {
 }
 
 /** A frame that came whole through a chunk stream, or the reason to drop it. */
-export function decodeLargeFrame(bytes: Uint8Array): WireFrame | string {
+export function decodeLargeFrame(bytes: Uint8Array): Frame | string {
   const given = unpack(bytes);
-  const frame = typeof given === "string" ? new Refusal(given) : readFrame(given);
+  const frame = typeof given === "string" ? new Refusal(given) : readFrame(given, ownFrames);
   return frame instanceof Refusal ? frame.why : frame;
 }

@@ -15,17 +15,10 @@ import {
   type SentFrame,
   type WireFrame,
 } from "./codec.ts";
-import { Handshake, type Session } from "./handshake.ts";
+import { Handshake, type Outlet, type Session } from "./handshake.ts";
 import { Intake } from "./intake.ts";
-import { bulkWindowBytes, type FlushOptions, isMemberFrame, Peer } from "./peer.ts";
-import type {
-  Connection,
-  EndpointOptions,
-  Frame,
-  NodeHello,
-  Remote,
-  WireCounters,
-} from "./types.ts";
+import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
+import type { Connection, EndpointOptions, Frame, NodeHello, WireCounters } from "./types.ts";
 import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
 
 /** Who was silent for so long is forgotten and has to meet again. */
@@ -49,10 +42,9 @@ export class Endpoint {
   readonly #options: EndpointOptions;
   readonly #handshake: Handshake;
   readonly #bootId: BootId;
-  readonly #flushOptions: FlushOptions;
+  readonly #peerOptions: PeerOptions;
   /** What this node last said of itself; raft frames pass only within it. */
   #clusterId: ClusterId | null = null;
-  readonly #selfId: NodeId | 0;
   readonly #table = new ConnectionTable();
   /** Peers with something to flush, and those with something to repeat later. */
   readonly #dirty = new Set<Peer>();
@@ -62,7 +54,6 @@ export class Endpoint {
   #timedMs: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Those with parts that wait for `flushBackground`. */
   readonly #background = new Set<Peer>();
-  readonly #intakes: Readonly<Record<Remote["kind"], Intake>>;
   /** The highest number that was used in a conversation that ended here. The other side may
    *  remember it, and would take lower ones for late copies. */
   #countedTo = 0;
@@ -70,32 +61,31 @@ export class Endpoint {
   #sweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
+    const { self, dice, key, datagramBytesMax, heldBytes = () => 0 } = options;
     this.#options = options;
-    this.#selfId = options.self.kind === "node" ? options.self.identity.id : 0;
+    this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(dice);
     const windowBytes = bulkWindowBytes(options.receiveWindowBytes);
     const common = { windowBytes, bytesMax: REASSEMBLY_BYTES_MAX };
-    this.#intakes = {
-      node: new Intake({ ...common, heldBytes: null }),
-      client: new Intake({ ...common, heldBytes: options.heldBytes ?? (() => 0) }),
+    const outlet: Outlet = {
+      introduction: () => this.#introduction(),
+      transmit: (datagram, address) => this.#transmit(datagram, address),
+      drop: (reason, count) => this.#drop(reason, count),
     };
-    const introduction = () => this.#introduction();
-    const transmit = (datagram: Uint8Array, address: Address) => this.#transmit(datagram, address);
-    const drop = (reason: string, count = 1) => this.#drop(reason, count);
-    this.#flushOptions = {
-      introduction,
-      transmit,
-      drop,
-      datagramBytesMax: options.datagramBytesMax,
+    this.#peerOptions = {
+      ...outlet,
+      selfId: self.kind === "node" ? self.identity.id : null,
+      datagramBytesMax,
+      intakes: {
+        node: new Intake({ ...common, heldBytes: null }),
+        client: new Intake({ ...common, heldBytes }),
+      },
+      onOwes: (peer) => void this.#dirty.add(peer),
     };
-    const { self, dice, key } = options;
-    this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(dice);
     this.#handshake = new Handshake({
+      ...outlet,
       key,
       isNode: self.kind === "node",
       dice,
-      introduction,
-      transmit,
-      drop,
       onMet: (session, introduction, nowMs) => this.#meet(session, introduction, nowMs),
       onAsked: (peer, nowMs) => {
         peer.answerBy(nowMs);
@@ -126,7 +116,7 @@ export class Endpoint {
   helloChanged(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#introduction();
-    for (const peer of this.#table.all()) {
+    for (const peer of this.#table.peers.values()) {
       if (peer.remote.kind !== "node") continue;
       peer.introduceAgain(nowMs);
       this.#awaken(peer);
@@ -151,10 +141,9 @@ export class Endpoint {
   send(connection: Connection, frame: SentFrame, isBackground = false): void {
     const peer = this.#ours(connection);
     if (peer === undefined) return this.#drop("sent to a connection that ended");
-    if (isMemberFrame(frame) && !peer.isOf(this.#clusterId)) {
+    if (isMemberFrame(frame) && !peer.isOf(this.#clusterId))
       return this.#drop("not sent: other cluster id");
-    }
-    peer.enqueue(frame, this.#nowMs, this.#flushOptions, isBackground);
+    peer.enqueue(frame, this.#nowMs, isBackground);
     this.#dirty.add(peer);
   }
 
@@ -166,7 +155,7 @@ export class Endpoint {
   /** Seals and transmits everything queued. Once per turn. */
   flush(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
-    this.#intakes.client.turn(nowMs);
+    this.#peerOptions.intakes.client.turn(nowMs);
     if (nowMs >= this.#timedMs) this.#collectDue(nowMs);
     const dirty = [...this.#dirty];
     this.#dirty.clear();
@@ -187,7 +176,7 @@ export class Endpoint {
     this.#handshake.tick(nowMs);
     if (nowMs < this.#sweepMs) return;
     this.#sweepMs = nowMs + SWEEP_MS;
-    for (const peer of this.#table.all()) this.#sweep(peer, nowMs);
+    for (const peer of this.#table.peers.values()) this.#sweep(peer, nowMs);
     this.#handshake.sweep(nowMs);
   }
 
@@ -197,7 +186,7 @@ export class Endpoint {
       this.#timedMs = Number.POSITIVE_INFINITY;
       for (const peer of this.#timed) this.#awaken(peer);
     }
-    const sweepMs = this.#table.size > 0 ? this.#sweepMs : Number.POSITIVE_INFINITY;
+    const sweepMs = this.#table.peers.size > 0 ? this.#sweepMs : Number.POSITIVE_INFINITY;
     return Math.min(this.#handshake.nextDeadlineMs(), sweepMs, this.#timedMs);
   }
 
@@ -209,8 +198,8 @@ export class Endpoint {
 
   #flushPeer(peer: Peer, backgroundParts: number, nowMs: MonotonicMs): void {
     if (peer.closed) return;
-    peer.flush(nowMs, this.#flushOptions, backgroundParts);
-    for (const address of peer.toAsk(nowMs, this.#flushOptions))
+    peer.flush(nowMs, backgroundParts);
+    for (const address of peer.toAsk(nowMs))
       this.#handshake.ask(address, nowMs, undefined, this.#table.at(address)?.inUse(nowMs));
     if (peer.sender.hasBackground) this.#background.add(peer);
     if (peer.nextDeadlineMs() < Number.POSITIVE_INFINITY) this.#awaken(peer);
@@ -260,35 +249,28 @@ export class Endpoint {
       return this.#drop(isOver ? "an earlier boot" : "own voice");
     }
     if (!session.start.opened) this.#handshake.accept(session);
-    const known = this.#table.byBoot(bootId);
-    if (known !== undefined) return known.maybeMove(session, nowMs, this.#flushOptions);
+    const known = this.#table.peers.get(bootId);
+    if (known !== undefined) return known.maybeMove(session, nowMs);
     for (const other of boots) if (other.hello.bootCount < bootCount) this.#close(other);
     this.#admit(session, introduction, bootId, nowMs);
   }
 
   #admit(session: Session, introduction: Introduction, bootId: BootId, nowMs: MonotonicMs): void {
     const { hello } = introduction;
-    const remote = remoteOf(session, hello);
-    const double = hello !== null && hello.id === this.#selfId;
-    const chunks = {
-      intake: this.#intakes[remote.kind],
-      onOwes: (owing: Peer) => void this.#dirty.add(owing),
-      takesTurns: this.#options.self.kind === "client",
-      countedTo: this.#countedTo,
-    };
-    const surplus = this.#table.surplus(remote.kind);
+    const kind = hello === null ? "client" : "node";
+    const surplus = this.#table.surplus(kind);
     if (surplus !== null) {
       this.#close(surplus);
-      this.#drop(remote.kind === "client" ? "too many clients" : "too many nodes");
+      this.#drop(`too many ${kind}s`);
     }
-    const peer = new Peer(session, introduction, bootId, remote, double, chunks, nowMs);
+    const peer = new Peer(this.#peerOptions, session, introduction, bootId, this.#countedTo, nowMs);
     session.peer = peer;
     this.#table.add(peer);
     this.#awaken(peer);
     if (hello === null) return;
-    if (double) {
+    if (peer.double) {
       // The owner may stop at once on hearing this, and the other must hear of it as well.
-      peer.flush(nowMs, this.#flushOptions);
+      peer.flush(nowMs, 0);
       return this.#options.onDouble(hello, session.address, false);
     }
     this.#table.place(peer, hello.id, nowMs);
@@ -308,7 +290,7 @@ export class Endpoint {
     if (typeof body === "string") return this.#drop(body);
     peer.handleTimes(body.timeUs, body.echoUs, nowMs);
     // A node answers whatever is said to it; a client is often gone before.
-    const wantsAnswer = body.frames.length > 0 && this.#selfId !== 0;
+    const wantsAnswer = body.frames.length > 0 && this.#options.self.kind === "node";
     const isMoved = peer.heardOn(session, counter, wantsAnswer, nowMs);
     if (wantsAnswer) this.#awaken(peer);
     for (const frame of body.frames) {
@@ -323,14 +305,18 @@ export class Endpoint {
   #handleFrame(peer: Peer, frame: WireFrame, nowMs: MonotonicMs): void {
     switch (frame.type) {
       case "introduction":
-        return this.#handleIntroduction(peer, frame.sequence, frame.introduction, nowMs);
+        return this.#handleIntroduction(peer, frame.sequence, frame.introduction);
       case "introductionAck":
         return peer.handleIntroductionAck(frame.sequence);
       case "chunk": {
         const whole = peer.receiver.accept(frame, nowMs);
         this.#dirty.add(peer);
+        if (whole === null) return;
         if (typeof whole === "string") return this.#drop(whole);
-        return whole === null ? undefined : this.#handleLargeFrame(peer, whole, nowMs);
+        const large = decodeLargeFrame(whole);
+        if (typeof large === "string") return this.#drop(large);
+        this.#deliver(peer, large, nowMs);
+        return giveBackWireMemory(whole);
       }
       case "chunkAck":
         peer.sender.handleAck(frame, nowMs, peer.rttMs ?? 0);
@@ -351,33 +337,7 @@ export class Endpoint {
     this.#options.onFrame(peer, frame, nowMs);
   }
 
-  #handleLargeFrame(peer: Peer, whole: Uint8Array, nowMs: MonotonicMs): void {
-    const frame = decodeLargeFrame(whole);
-    if (typeof frame === "string") return this.#drop(frame);
-    switch (frame.type) {
-      case "raft":
-      case "check":
-      case "request":
-      case "response":
-      case "fence":
-      case "needRecords":
-      case "heal":
-      case "machine":
-      case "first":
-      case "bye":
-        this.#deliver(peer, frame, nowMs);
-        return giveBackWireMemory(whole);
-      default:
-        return this.#drop("chunk: not a frame for chunks");
-    }
-  }
-
-  #handleIntroduction(
-    peer: Peer,
-    sequence: number,
-    introduction: Introduction,
-    nowMs: MonotonicMs,
-  ): void {
+  #handleIntroduction(peer: Peer, sequence: number, introduction: Introduction): void {
     const { hello } = introduction;
     const before = peer.hello;
     if (
@@ -387,7 +347,7 @@ export class Endpoint {
     ) {
       return this.#drop("introduction: names another");
     }
-    peer.enqueue({ type: "introductionAck", sequence }, nowMs, this.#flushOptions);
+    peer.enqueueLink({ type: "introductionAck", sequence });
     this.#dirty.add(peer);
     if (sequence <= peer.introductionSeen) return;
     peer.introductionSeen = sequence;
@@ -403,7 +363,7 @@ export class Endpoint {
 
   #sweep(peer: Peer, nowMs: MonotonicMs): void {
     if (nowMs - peer.lastHeardMs >= IDLE_MS || peer.current.isOver(nowMs)) return this.#close(peer);
-    const stalled = peer.receiver.forgetStalled(nowMs);
+    const stalled = peer.receiver.forget(nowMs);
     if (stalled > 0) this.#drop("chunk stream stalled", stalled);
     this.#table.tidy(peer, nowMs);
   }
@@ -427,11 +387,9 @@ export class Endpoint {
   }
 }
 
-function remoteOf(session: Session, hello: NodeHello | null): Remote {
-  const { address, hasNodeKey } = session.start;
-  if (hello === null) return { kind: "client", hasNodeKey, address };
-  const identity = { id: hello.id, incarnation: hello.incarnation, bootId: hello.bootId };
-  return { kind: "node", identity, hello, address };
+/** Frames that only nodes of one cluster may say to each other. */
+function isMemberFrame({ type }: SentFrame): boolean {
+  return type !== "request" && type !== "response" && type !== "fence" && type !== "bye";
 }
 
 /** Clients that a node hears at once. */
@@ -443,23 +401,14 @@ export const LIVE_MS = 2_000;
 
 /** Who was met: every process by its boot id, and for each node id the one that counts. */
 class ConnectionTable {
-  readonly #peers = new Map<BootId, Peer>();
+  readonly peers = new Map<BootId, Peer>();
   readonly #nodes = new Map<NodeId, Peer>();
-  readonly #counts = { node: 0, client: 0 };
   /** Made when it is asked for, and kept until somebody comes or goes. */
   #single: readonly Peer[] | null = null;
 
-  get size(): number {
-    return this.#peers.size;
-  }
-
-  all(): Iterable<Peer> {
-    return this.#peers.values();
-  }
-
   /** All but those that claim this node's own id. */
   single(): readonly Peer[] {
-    this.#single ??= [...this.#peers.values()].filter((peer) => !peer.double);
+    this.#single ??= [...this.peers.values()].filter((peer) => !peer.double);
     return this.#single;
   }
 
@@ -469,10 +418,6 @@ class ConnectionTable {
       sameAddress(current.address, address),
     );
     return there.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs)[0];
-  }
-
-  byBoot(bootId: BootId): Peer | undefined {
-    return this.#peers.get(bootId);
   }
 
   /** The process that counts for `id`; if that one does not fit, another one of that id that
@@ -488,25 +433,23 @@ class ConnectionTable {
       remote.identity.id === id &&
       !double &&
       fits(remote.identity, remote.hello);
-    return isIt(placed) ? placed : [...this.#peers.values()].find(isIt);
+    return isIt(placed) ? placed : [...this.peers.values()].find(isIt);
   }
 
   add(peer: Peer): void {
     this.#single = null;
-    this.#peers.set(peer.bootId, peer);
-    this.#counts[peer.remote.kind]++;
+    this.peers.set(peer.bootId, peer);
   }
 
   remove(peer: Peer): void {
     this.#single = null;
     peer.closed = true;
-    peer.receiver.close();
-    this.#peers.delete(peer.bootId);
-    this.#counts[peer.remote.kind]--;
+    peer.receiver.forget(Infinity);
+    this.peers.delete(peer.bootId);
     const id = peer.hello?.id;
     if (id === undefined || this.#nodes.get(id) !== peer) return;
     this.#nodes.delete(id);
-    for (const other of this.#peers.values()) {
+    for (const other of this.peers.values()) {
       if (other.hello?.id === id && !other.double) this.#nodes.set(id, other);
     }
   }
@@ -514,16 +457,18 @@ class ConnectionTable {
   /** Who must leave before one more of a kind is added: the longest silent of the machine that has
    *  most of them, or nobody. */
   surplus(kind: "node" | "client"): Peer | null {
-    if (this.#counts[kind] < (kind === "client" ? CLIENTS_MAX : NODES_MAX)) return null;
-    const alike = [...this.#peers.values()].filter((peer) => peer.remote.kind === kind);
+    const most = kind === "client" ? CLIENTS_MAX : NODES_MAX;
+    if (this.peers.size < most) return null;
+    const alike = [...this.peers.values()].filter((peer) => peer.remote.kind === kind);
+    if (alike.length < most) return null;
     const byHost = Map.groupBy(alike, ({ remote }) => remote.address.host);
-    const most = [...byHost.values()].reduce((a, b) => (a.length >= b.length ? a : b));
-    return most.reduce((a, b) => (a.lastHeardMs <= b.lastHeardMs ? a : b));
+    const crowd = [...byHost.values()].reduce((a, b) => (a.length >= b.length ? a : b));
+    return crowd.reduce((a, b) => (a.lastHeardMs <= b.lastHeardMs ? a : b));
   }
 
   /** Other processes on the same directory. A later one ends the earlier ones. */
   otherBoots(hello: NodeHello): (Peer & { readonly hello: NodeHello })[] {
-    return [...this.#peers.values()].filter((other): other is Peer & { hello: NodeHello } => {
+    return [...this.peers.values()].filter((other): other is Peer & { hello: NodeHello } => {
       if (other.hello?.id !== hello.id || other.bootId === hello.bootId) return false;
       return other.hello.incarnation === hello.incarnation;
     });

@@ -50,14 +50,20 @@ const RETRY_MAX_MS = 1_000;
 const SPARE_MS = 10_000;
 const SPARES_MAX = 4;
 
-export interface HandshakeOptions {
+/** How all parts of an endpoint speak. */
+export interface Outlet {
+  /** What this process says of itself now. */
+  readonly introduction: () => Introduction;
+  readonly transmit: (datagram: Uint8Array, address: Address) => void;
+  /** Counts what is not used, by its reason. */
+  readonly drop: (reason: string, count?: number) => void;
+}
+
+export interface HandshakeOptions extends Outlet {
   readonly key: ClusterKey;
   /** A client asks, and is not asked. */
   readonly isNode: boolean;
   readonly dice: Dice;
-  readonly introduction: () => Introduction;
-  readonly transmit: (datagram: Uint8Array, address: Address) => void;
-  readonly drop: (reason: string) => void;
   /** That process is here, now, at the session's address, and has the key. */
   readonly onMet: (session: Session, introduction: Introduction, nowMs: MonotonicMs) => void;
   /** It asks whether this side still uses the connection that it uses: an answer on it says so. */

@@ -1,36 +1,30 @@
 /** One process that was met: its queue, its batches, its round trips and its chunk streams. */
 
 import { type Address, sameAddress } from "../base/hosts.ts";
-import type { BootId, ClusterId, MonotonicMs } from "../base/types.ts";
+import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { ChunkReceiver, ChunkSender } from "./chunks.ts";
 import {
   encodeFrame,
   FRAME_BYTES_MAX,
   type Introduction,
+  type LinkFrame,
   type SentFrame,
-  type WireFrame,
 } from "./codec.ts";
 import { takeWireMemory } from "./wire-memory.ts";
 import { HEADER_BYTES, TAG_BYTES, kinds } from "./datagram.ts";
 import { type Intake, UNASKED_BYTES } from "./intake.ts";
 import { pack, packBody, packedBytes, type Wire } from "../base/schema.ts";
-import type { Session } from "./handshake.ts";
+import type { Outlet, Session } from "./handshake.ts";
 import type { Connection, NodeHello, Remote } from "./types.ts";
 
-/** Frames wait only until the turn's flush; past these bounds the oldest raft frames go first. */
-const QUEUED_BYTES_MAX = 4 * 1_048_576;
-const QUEUED_FRAMES_MAX = 16_384;
 /** [timeUs, echoUs, ...]: an array head of 3 and two integers of 5 bytes. */
 const BODY_HEAD_BYTES = 13;
-/** Requests and answers of so many bytes leave before their turn ends, so that the other side works
- *  on them meanwhile. */
+/** Frames of so many bytes leave before their turn ends, so that the other side works on them
+ *  meanwhile. */
 const EARLY_BYTES = 16_384;
 /** A chunk's fields around its bytes: an array head, a code, 9 + 5 + 3 + 5 for its numbers, 3 for
  *  the length. */
 const CHUNK_HEAD_BYTES = 27;
-/** An append's fields before its records: an array head, two codes, seven numbers of 9, the length
- *  of the bytes. */
-const APPEND_HEAD_BYTES = 74;
 /** A kernel counts up to 2.3 times a small datagram's bytes, and acknowledgements need room too. */
 const WINDOW_SHARE = 4;
 const WINDOW_BYTES_MIN = 16_384;
@@ -62,22 +56,13 @@ const INTRODUCTION_MAX_MS = 1_000;
 
 type OutFrame = readonly Wire[];
 
-export interface FlushOptions {
-  readonly introduction: () => Introduction;
+export interface PeerOptions extends Outlet {
+  /** Of the node that this process is; null: it is a client, whose large frames take turns. */
+  readonly selfId: NodeId | null;
   readonly datagramBytesMax: (address: Address) => number;
-  readonly transmit: (datagram: Uint8Array, address: Address) => void;
-  readonly drop: (reason: string, count?: number) => void;
-}
-
-/** How its large frames come and go. */
-interface PeerChunks {
-  readonly intake: Intake;
+  readonly intakes: Readonly<Record<Remote["kind"], Intake>>;
   /** It owes an acknowledgement, and nothing of it has arrived just now. */
   readonly onOwes: (peer: Peer) => void;
-  /** This side is a client: a node lets its streams in, one after another. */
-  readonly takesTurns: boolean;
-  /** Its streams and introductions are numbered from above this. */
-  readonly countedTo: number;
 }
 
 export class Peer implements Connection {
@@ -109,7 +94,7 @@ export class Peer implements Connection {
   introductionSeen = 0;
   readonly receiver: ChunkReceiver;
   readonly sender: ChunkSender;
-  readonly #takesTurns: boolean;
+  readonly #options: PeerOptions;
   #introduction: number;
   #introductionDueMs: MonotonicMs;
   #introductionBackoffMs = INTRODUCTION_MIN_MS;
@@ -120,31 +105,29 @@ export class Peer implements Connection {
   #remoteTimeUs: number | null = null;
   #remoteTimeAtMs: MonotonicMs = 0;
 
+  /** `countedTo`: its streams and introductions are numbered from above this. */
   constructor(
+    options: PeerOptions,
     session: Session,
-    introduction: Introduction,
+    { hello, receiveWindowBytes }: Introduction,
     bootId: BootId,
-    remote: Remote,
-    double: boolean,
-    chunks: PeerChunks,
+    countedTo: number,
     nowMs: MonotonicMs,
   ) {
-    this.remote = remote;
+    const { selfId, intakes, onOwes } = options;
+    this.#options = options;
+    this.remote = remoteOf(session, hello);
     this.lastHeardMs = nowMs;
     this.bootId = bootId;
-    this.double = double;
+    this.double = hello !== null && hello.id === selfId;
     this.current = session;
     this.#renewMs = this.#renewalOf(session);
-    this.receiveWindowBytes = introduction.receiveWindowBytes;
-    this.receiver = new ChunkReceiver(chunks.intake, () => chunks.onOwes(this));
-    this.#takesTurns = chunks.takesTurns;
-    const unaskedBytes = chunks.takesTurns
-      ? Math.min(UNASKED_BYTES, this.#unaskedBytesMax)
-      : Number.POSITIVE_INFINITY;
-    this.sender = new ChunkSender(unaskedBytes, chunks.countedTo);
-    this.#introduction = chunks.countedTo + 1;
+    this.receiveWindowBytes = receiveWindowBytes;
+    this.receiver = new ChunkReceiver(intakes[this.remote.kind], () => onOwes(this));
+    this.sender = new ChunkSender(this.#unaskedBytesMax, countedTo);
+    this.#introduction = countedTo + 1;
     // What this node said of itself when it asked may have changed since.
-    const isOld = session.start.opened && !chunks.takesTurns;
+    const isOld = session.start.opened && selfId !== null;
     this.#introductionDueMs = isOld ? nowMs : Number.POSITIVE_INFINITY;
   }
 
@@ -164,22 +147,28 @@ export class Peer implements Connection {
   }
 
   /** Queues a frame, or starts a chunk stream. `bytes` in it must not change before the flush. */
-  enqueue(frame: SentFrame, nowMs: MonotonicMs, options: FlushOptions, isBackground = false): void {
+  enqueue(frame: SentFrame, nowMs: MonotonicMs, isBackground = false): void {
+    const { drop } = this.#options;
     const encoded = encodeFrame(frame);
     const bytes = packedBytes(encoded);
-    const room = this.#bodyBytesMax(options) - BODY_HEAD_BYTES;
+    const room = this.#bodyBytesMax - BODY_HEAD_BYTES;
     if (bytes <= room) {
-      this.#push(encoded, bytes, options);
-      const isAsked = frame.type === "request" || frame.type === "response";
-      if (isAsked && this.#queuedBytes >= EARLY_BYTES) this.#flushQueue(nowMs, options);
+      this.#push(encoded, bytes);
+      if (this.#queuedBytes >= EARLY_BYTES) this.#flushQueue(nowMs);
       return;
     }
-    if (bytes > FRAME_BYTES_MAX) return options.drop("frame too large to send");
-    const partBytesMax = this.#takesTurns ? this.#unaskedBytesMax : Number.POSITIVE_INFINITY;
-    const partBytes = Math.min(room - CHUNK_HEAD_BYTES, partBytesMax);
+    if (bytes > FRAME_BYTES_MAX) return drop("frame too large to send");
+    const partBytes = Math.min(room - CHUNK_HEAD_BYTES, this.#unaskedBytesMax);
     const packed = pack(encoded, takeWireMemory(bytes));
     const taken = this.sender.add(packed, nameOfLarge(frame), partBytes, nowMs, isBackground);
-    if (!taken) options.drop("chunk streams full");
+    if (!taken) drop("chunk streams full");
+  }
+
+  /** The transport's own frames: small, or cut to fit. */
+  enqueueLink(frame: LinkFrame): void {
+    const encoded = encodeFrame(frame);
+    const isPart = frame.type === "chunk";
+    this.#push(encoded, isPart ? frame.bytes.length + CHUNK_HEAD_BYTES : packedBytes(encoded));
   }
 
   /** That request is larger than a datagram, and has not arrived whole as far as is known. */
@@ -237,11 +226,10 @@ export class Peer implements Connection {
 
   /** Where to ask for another session, when it is time: where it is heard, and where it says that
    *  it is. A beacon may have led to where it is by now before anybody knew that it had moved. */
-  toAsk(nowMs: MonotonicMs, options: FlushOptions): readonly Address[] {
+  toAsk(nowMs: MonotonicMs): readonly Address[] {
     if (nowMs < Math.max(this.#anotherSessionMs, this.#askAtMs)) return NOWHERE;
     this.#askAtMs = nowMs + SILENT_MS;
-    if (this.#spare !== null && nowMs >= this.#silentMs)
-      this.#sayHello(this.#spare, nowMs, options);
+    if (this.#spare !== null && nowMs >= this.#silentMs) this.#sayHello(this.#spare, nowMs);
     this.#spare = null;
     this.#isSought = true;
     return [this.current.address, ...(this.hello?.addresses ?? NOWHERE)];
@@ -285,26 +273,26 @@ export class Peer implements Connection {
   }
 
   /** Seals and transmits what is queued, due and owed; of background frames so many parts. */
-  flush(nowMs: MonotonicMs, options: FlushOptions, backgroundParts = 0): void {
-    if (nowMs >= this.#introductionDueMs) this.#introduce(nowMs, options);
-    if (this.receiver.owesAcks) this.receiver.takeAcks((ack) => this.#pushFrame(ack));
+  flush(nowMs: MonotonicMs, backgroundParts: number): void {
+    if (nowMs >= this.#introductionDueMs) this.#introduce(nowMs);
+    if (this.receiver.owesAcks) this.receiver.takeAcks((ack) => this.enqueueLink(ack));
     if (this.sender.busy) {
       const windowBytes = bulkWindowBytes(this.receiveWindowBytes);
       const givenUp = this.sender.pump(
         nowMs,
         this.retryMs(),
         windowBytes,
-        (chunk) => this.#pushFrame(chunk),
+        (chunk) => this.enqueueLink(chunk),
         backgroundParts,
       );
-      if (givenUp > 0) options.drop("chunk stream given up", givenUp);
+      if (givenUp > 0) this.#options.drop("chunk stream given up", givenUp);
     }
-    if (this.#queue.length > 0 || nowMs >= this.#answerByMs) this.#flushQueue(nowMs, options);
+    if (this.#queue.length > 0 || nowMs >= this.#answerByMs) this.#flushQueue(nowMs);
   }
 
   /** A new session. Whoever sought one says hello on the first, and on one to where the other says
    *  that it is as long as the one in use leads elsewhere. */
-  maybeMove(session: Session, nowMs: MonotonicMs, options: FlushOptions): void {
+  maybeMove(session: Session, nowMs: MonotonicMs): void {
     session.peer = this;
     if (!session.start.opened) return;
     const isWanted = this.#isSought && nowMs >= this.#anotherSessionMs;
@@ -316,18 +304,13 @@ export class Peer implements Connection {
     this.#isSought = false;
     this.#askAtMs = nowMs + this.#askWaitMs;
     this.#askWaitMs = Math.min(2 * this.#askWaitMs, ASK_MS_MAX);
-    this.#sayHello(session, nowMs, options);
+    this.#sayHello(session, nowMs);
   }
 
   /** As data: what gets through moves both sides. */
-  #sayHello(session: Session, nowMs: MonotonicMs, options: FlushOptions): void {
-    const { introduction } = options;
-    const sequence = this.#introduction;
-    const hello = encodeFrame({ type: "introduction", sequence, introduction: introduction() });
-    options.transmit(
-      session.seal(kinds.data, pack([...this.#times(nowMs), hello])),
-      session.address,
-    );
+  #sayHello(session: Session, nowMs: MonotonicMs): void {
+    const body = pack([...this.#times(nowMs), encodeFrame(this.#hello())]);
+    this.#options.transmit(session.seal(kinds.data, body), session.address);
   }
 
   /** After so long without an answer something small is sent again. */
@@ -336,37 +319,39 @@ export class Peer implements Connection {
     return Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, this.rttMs + 4 * this.#rttVarianceMs));
   }
 
-  #introduce(nowMs: MonotonicMs, options: FlushOptions): void {
-    this.#pushFrame({
-      type: "introduction",
-      sequence: this.#introduction,
-      introduction: options.introduction(),
-    });
+  #hello(): LinkFrame {
+    const introduction = this.#options.introduction();
+    return { type: "introduction", sequence: this.#introduction, introduction };
+  }
+
+  #introduce(nowMs: MonotonicMs): void {
+    this.enqueueLink(this.#hello());
     this.#introductionDueMs = nowMs + this.#introductionBackoffMs;
     this.#introductionBackoffMs = Math.min(INTRODUCTION_MAX_MS, this.#introductionBackoffMs * 2);
   }
 
-  #flushQueue(nowMs: MonotonicMs, options: FlushOptions): void {
+  #flushQueue(nowMs: MonotonicMs): void {
+    const { transmit } = this.#options;
     const queue = this.#queue;
     const sizes = this.#queueSizes;
     this.#queue = [];
     this.#queueSizes = [];
     this.#queuedBytes = 0;
-    const bodyBytesMax = this.#bodyBytesMax(options);
+    const bodyBytesMax = this.#bodyBytesMax;
     this.#answerByMs = Number.POSITIVE_INFINITY;
     if (queue.length > 0) this.#unansweredMs = Math.min(this.#unansweredMs, nowMs);
     let body: Wire[] = this.#times(nowMs);
     let bodyBytes = BODY_HEAD_BYTES;
     for (let i = 0; i < queue.length; i++) {
       if (bodyBytes + sizes[i]! > bodyBytesMax && body.length > 2) {
-        options.transmit(this.current.seal(kinds.data, packBody(body)), this.current.address);
+        transmit(this.current.seal(kinds.data, packBody(body)), this.current.address);
         body = this.#times(nowMs);
         bodyBytes = BODY_HEAD_BYTES;
       }
       body.push(queue[i]!);
       bodyBytes += sizes[i]!;
     }
-    options.transmit(this.current.seal(kinds.data, packBody(body)), this.current.address);
+    transmit(this.current.seal(kinds.data, packBody(body)), this.current.address);
   }
 
   #times(nowMs: MonotonicMs): Wire[] {
@@ -377,67 +362,35 @@ export class Peer implements Connection {
     ];
   }
 
+  /** What a client sends of a large frame before a node lets it in. Nodes need no leave. */
   get #unaskedBytesMax(): number {
-    return Math.max(UNASKED_BYTES_MIN, Math.floor(this.receiveWindowBytes / UNASKED_SHARE));
+    if (this.#options.selfId !== null) return Infinity;
+    const share = Math.floor(this.receiveWindowBytes / UNASKED_SHARE);
+    return Math.min(UNASKED_BYTES, Math.max(UNASKED_BYTES_MIN, share));
   }
 
-  #bodyBytesMax(options: FlushOptions): number {
-    return options.datagramBytesMax(this.current.address) - HEADER_BYTES - TAG_BYTES;
+  get #bodyBytesMax(): number {
+    return this.#options.datagramBytesMax(this.current.address) - HEADER_BYTES - TAG_BYTES;
   }
 
-  /** The transport's own frames: small, or cut to fit, and never dropped here. */
-  #pushFrame(frame: WireFrame): void {
-    const bytes = frame.type === "chunk" ? frame.bytes.length + CHUNK_HEAD_BYTES : null;
-    const encoded = encodeFrame(frame);
-    this.#queue.push(encoded);
-    this.#queueSizes.push(bytes ?? packedBytes(encoded));
-  }
-
-  /** Raft frames may be lost: the core says them again. */
-  #push(encoded: OutFrame, bytes: number, options: FlushOptions): void {
-    while (
-      this.#queue.length >= QUEUED_FRAMES_MAX ||
-      this.#queuedBytes + bytes > QUEUED_BYTES_MAX
-    ) {
-      options.drop("send queue full");
-      const oldest = this.#queue.findIndex((other) => other[0] === RAFT_CODE);
-      if (oldest < 0) return;
-      this.#queue.splice(oldest, 1);
-      this.#queuedBytes -= this.#queueSizes.splice(oldest, 1)[0]!;
-    }
+  #push(encoded: OutFrame, bytes: number): void {
     this.#queue.push(encoded);
     this.#queueSizes.push(bytes);
     this.#queuedBytes += bytes;
   }
 }
 
+function remoteOf({ start }: Session, hello: NodeHello | null): Remote {
+  const { address, hasNodeKey } = start;
+  if (hello === null) return { kind: "client", hasNodeKey, address };
+  const identity = { id: hello.id, incarnation: hello.incarnation, bootId: hello.bootId };
+  return { kind: "node", identity, hello, address };
+}
+
 /** What may be in flight of large frames to a process with that receive window. */
 export function bulkWindowBytes(receiveWindowBytes: number): number {
   return Math.max(WINDOW_BYTES_MIN, Math.floor(receiveWindowBytes / WINDOW_SHARE));
 }
-
-/** How many bytes of records fit beside nothing else into one datagram; more go as a chunk
- *  stream. */
-export function recordBytesMax(datagramBytesMax: number): number {
-  return datagramBytesMax - HEADER_BYTES - TAG_BYTES - BODY_HEAD_BYTES - APPEND_HEAD_BYTES;
-}
-
-/** Frames that only nodes of one cluster may say to each other. */
-export function isMemberFrame(frame: SentFrame): boolean {
-  return (
-    frame.type === "raft" ||
-    frame.type === "check" ||
-    frame.type === "needRecords" ||
-    frame.type === "heal" ||
-    frame.type === "machine" ||
-    frame.type === "first"
-  );
-}
-
-const RAFT_CODE = encodeFrame({
-  type: "raft",
-  message: { type: "timeoutNow", term: 0, round: 0 },
-})[0];
 
 /** Two streams of one name and length are the same frame said again. */
 function nameOfLarge(frame: SentFrame): string | null {

@@ -103,7 +103,7 @@ const append = {
   payloads: bytes(PAYLOADS_BYTES_MAX),
 };
 
-const requests = variants({
+export const requests = variants({
   append: [APPEND_CODE, append],
   /** Committed records from `from` on (the record that contains it). */
   read: [
@@ -280,7 +280,7 @@ export type NodeReport = ValueOf<typeof report>;
 
 const APPENDED_CODE = 0;
 
-const responses = variants({
+export const responses = variants({
   appended: [
     APPENDED_CODE,
     {

@@ -33,41 +33,28 @@ import type { Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios/index.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
+/** The temporary folder, unless it is memory: then the build's own. */
+const realDisk = fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
 
-if (process.argv.some((word) => /^--against(=|$)/.test(word)))
-  await answer(new URL("against/side-by-side.ts", import.meta.url).href, async () => {
-    needProc();
-    return sideBySide(process.argv.slice(2), root, realDisk());
-  });
-else
-  await answer(
-    import.meta.url,
-    main,
-    () => `\nThe scenarios:\n\n${SCENARIOS.map(render).join("\n")}`,
-  );
-
-function needProc(): void {
-  const reason = noProcReason();
-  if (reason !== null) throw new UsageError(`it cannot be measured here: ${reason}`);
-}
+const isAgainst = process.argv.some((word) => /^--against(=|$)/.test(word));
+await answer(
+  isAgainst ? new URL("against/side-by-side.ts", import.meta.url).href : import.meta.url,
+  async () => {
+    const reason = noProcReason();
+    if (reason !== null) throw new UsageError(`it cannot be measured here: ${reason}`);
+    return isAgainst ? sideBySide(process.argv.slice(2), realDisk) : main();
+  },
+  () => (isAgainst ? "" : `\nThe scenarios:\n\n${SCENARIOS.map(render).join("\n")}`),
+);
 
 async function main(): Promise<number> {
-  needProc();
-  const asked = typed();
-  const { scenarios, runs, seconds, seed, directory } = asked;
-  const interrupted = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
-    process.on(signal, () => interrupted.abort());
-  const setting = settingOf({ root, directory, executable, scenarios, seconds, seed });
-  const outcomes = await runAll({
-    ...asked,
-    signal: interrupted.signal,
-    say: (line) => process.stderr.write(`${line}\n`),
-  });
-  const report: Report = { setting, seed, seconds, runs, outcomes };
-  console.log(asked.json ? JSON.stringify(report) : renderReport(report));
-  if (interrupted.signal.aborted) return 130;
-  return outcomes.some(({ failures }) => failures.length > 0) ? 1 : 0;
+  const { json, ...asked } = typed();
+  const { seconds, seed } = asked;
+  const setting = settingOf({ executable, ...asked });
+  const report: Report = { setting, seed, seconds, ...(await runAll(asked)) };
+  console.log(json ? JSON.stringify(report) : renderReport(report));
+  if (report.isInterrupted) return 130;
+  return report.failures.length > 0 ? 1 : 0;
 }
 
 function typed() {
@@ -78,7 +65,7 @@ function typed() {
       runs: { type: "string", default: "3" },
       seconds: { type: "string", default: "2" },
       seed: { type: "string", default: "1" },
-      dir: { type: "string", default: realDisk() },
+      dir: { type: "string", default: realDisk },
       json: { type: "boolean", default: false },
       ...ONLY_AGAINST,
     },
@@ -93,10 +80,10 @@ function typed() {
     throw new UsageError(
       `${named.join(" ")} and --all: name the scenarios, or ask for all of them, not both`,
     );
-  const usual = SCENARIOS.filter(({ main: isMain }) => isMain || values.all);
-  const names = named.length === 0 ? usual.map(({ name }) => name) : named;
+  const isMeant = ({ name, main: isMain }: Scenario) =>
+    named.length > 0 ? named.includes(name) : isMain || values.all;
   return {
-    scenarios: SCENARIOS.filter(({ name }) => names.includes(name)),
+    scenarios: SCENARIOS.filter(isMeant),
     runs: wholeOf("--runs", values.runs, 1),
     seconds: lengthOf("--seconds", values.seconds),
     seed: wholeOf("--seed", values.seed),
@@ -105,14 +92,6 @@ function typed() {
   };
 }
 
-/** The temporary folder, unless it is memory: then the build's own. */
-function realDisk(): string {
-  return fileSystemOf(tmpdir()) === "tmpfs" ? join(root, "build/out") : tmpdir();
-}
-
-function render({ name, about, main: isMain, unavailable }: Scenario): string {
-  const reason = unavailable?.() ?? null;
-  const notes = [isMain ? "" : "with --all", reason === null ? "" : `not here: ${reason}`];
-  const text = notes.filter((note) => note !== "").join("; ");
-  return `    ${name.padEnd(20)} ${about}${text === "" ? "" : ` (${text})`}`;
+function render({ name, about, main: isMain }: Scenario): string {
+  return `    ${name.padEnd(20)} ${about}${isMain ? "" : " (with --all)"}`;
 }

@@ -1,7 +1,6 @@
 /** What the machine itself needs for the things that an acknowledgement cannot do without:
- *  fdatasync into a file that is there already, alone and beside two other writers; a round trip
- *  over loopback between two processes, bare and sealed; sealing and opening one datagram; and what
- *  the disk takes when it is only written to.
+ *  fdatasync into a file that is there already, beside two other writers; a sealed round trip over
+ *  loopback between two processes; and sealing and opening one datagram.
  *
  *  The floor of one entry with three nodes on one machine is one fdatasync with three writers at
  *  once and two sealed round trips: client to leader, leader to follower. */
@@ -17,14 +16,10 @@ import { median } from "../quantile.ts";
 
 export interface Floors {
   /** Medians, milliseconds. */
-  readonly fdatasyncMs: number;
   readonly fdatasyncOfThreeMs: number;
-  readonly roundTripMs: number;
   readonly sealedRoundTripMs: number;
   /** CPU of sealing one datagram and opening it, microseconds. */
   readonly sealedDatagramUs: number;
-  /** Megabytes (10^6) a second, written in a row and synced once at the end. */
-  readonly writeMBps: number;
   /** fdatasyncOfThreeMs and two sealed round trips. */
   readonly entryMs: number;
 }
@@ -37,23 +32,16 @@ const WRITERS = 3;
 const WRITERS_MS = 600;
 const SEAL_BURSTS = 10;
 const SEALS_PER_BURST = 2_000;
-const CHUNK_BYTES = 1_048_576;
-const WRITTEN_BYTES = 128 * CHUNK_BYTES;
 
-/** Measured while nothing else of ours runs, some 4 s long. The files stay in `directory`: removing
+/** Measured while nothing else of ours runs, some 2 s long. The files stay in `directory`: removing
  *  them would disturb what is measured next. */
 export async function measureFloors(directory: string): Promise<Floors> {
-  const fdatasyncMs = median(syncSpansMs(preparedFile(join(directory, "floor-0")), null));
   const fdatasyncOfThreeMs = await measureWriters(directory);
-  const roundTripMs = await measureRoundTrip("echo");
-  const sealedRoundTripMs = await measureRoundTrip("sealed-echo");
+  const sealedRoundTripMs = await measureRoundTrip();
   return {
-    fdatasyncMs,
     fdatasyncOfThreeMs,
-    roundTripMs,
     sealedRoundTripMs,
     sealedDatagramUs: measureSeal(),
-    writeMBps: measureWrite(join(directory, `floor-written-${Math.round(performance.now())}`)),
     entryMs: fdatasyncOfThreeMs + 2 * sealedRoundTripMs,
   };
 }
@@ -66,14 +54,12 @@ function preparedFile(path: string): number {
   return file;
 }
 
-/** How long each fdatasync took, after a block was written in the midst of the file: ROUNDS of
- *  them, or as many as begin within `forMs`. */
-function syncSpansMs(file: number, forMs: number | null): number[] {
+/** How long each fdatasync took, after a block was written in the midst of the file: as many
+ *  as begin within WRITERS_MS. */
+function syncSpansMs(file: number): number[] {
   const spansMs: number[] = [];
   const fromMs = performance.now();
-  const goesOn = (number: number): boolean =>
-    forMs === null ? number < ROUNDS : performance.now() - fromMs < forMs;
-  for (let number = 0; goesOn(number); number++) {
+  for (let number = 0; performance.now() - fromMs < WRITERS_MS; number++) {
     writeSync(file, BLOCK, 0, BLOCK.length, (number % ROUNDS) * BLOCK.length);
     const startedMs = performance.now();
     fdatasyncSync(file);
@@ -103,23 +89,21 @@ async function measureWriters(directory: string): Promise<number> {
   }
 }
 
-async function measureRoundTrip(role: "echo" | "sealed-echo"): Promise<number> {
-  const echo = new Running(other(role));
+async function measureRoundTrip(): Promise<number> {
+  const echo = new Running(other("echo"));
   const socket = createSocket("udp4");
   try {
     const port = Number((await echo.waitForLine(/^\d+$/))[0]);
-    const make = role === "echo" ? () => Buffer.alloc(BODY_BYTES, 1) : sealed;
-    const check = role === "echo" ? () => {} : opened;
     const spansMs: number[] = [];
     for (let number = 0; number < ROUNDS; number++) {
       const startedMs = performance.now();
       await new Promise<void>((resolve, reject) => {
         socket.once("error", reject);
         socket.once("message", (datagram) => {
-          check(datagram);
+          opened(datagram);
           resolve();
         });
-        const datagram = make();
+        const datagram = sealed();
         socket.send(datagram, port, "127.0.0.1", () => giveBackWireMemory(datagram));
       });
       socket.removeAllListeners("error");
@@ -150,19 +134,6 @@ export function measureSeal(): number {
   return leastUs / SEALS_PER_BURST;
 }
 
-function measureWrite(path: string): number {
-  const file = openSync(path, "w");
-  try {
-    const chunk = Buffer.alloc(CHUNK_BYTES, 1);
-    const startedMs = performance.now();
-    for (let written = 0; written < WRITTEN_BYTES; written += CHUNK_BYTES) writeSync(file, chunk);
-    fdatasyncSync(file);
-    return WRITTEN_BYTES / 1_000 / (performance.now() - startedMs);
-  } finally {
-    closeSync(file);
-  }
-}
-
 const KEY = createSecretKey(Buffer.alloc(32, 1));
 const BODY = Buffer.alloc(BODY_BYTES, 3);
 let counter = 0;
@@ -182,10 +153,11 @@ function other(...args: string[]): ChildProcess {
 }
 
 /** The other end of a round trip, in a process of its own. */
-function echo(answerTo: (datagram: Uint8Array) => Uint8Array): void {
+function echo(): void {
   const socket = createSocket("udp4");
   socket.on("message", (datagram, from) => {
-    const answer = answerTo(datagram);
+    opened(datagram);
+    const answer = sealed();
     socket.send(answer, from.port, from.address, () => giveBackWireMemory(answer));
   });
   socket.bind(0, "127.0.0.1", () => console.log(socket.address().port));
@@ -195,7 +167,7 @@ function echo(answerTo: (datagram: Uint8Array) => Uint8Array): void {
 function write(path: string): void {
   const file = preparedFile(path);
   process.stdin.once("data", () => {
-    console.log(JSON.stringify(syncSpansMs(file, WRITERS_MS)));
+    console.log(JSON.stringify(syncSpansMs(file)));
     process.stdin.destroy();
   });
   console.log("ready");
@@ -203,12 +175,6 @@ function write(path: string): void {
 
 if (import.meta.main) {
   const [role, path = ""] = process.argv.slice(2);
-  if (role === "echo") echo((datagram) => datagram);
-  if (role === "sealed-echo") {
-    echo((datagram) => {
-      opened(datagram);
-      return sealed();
-    });
-  }
+  if (role === "echo") echo();
   if (role === "writer") write(path);
 }

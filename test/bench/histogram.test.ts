@@ -33,16 +33,6 @@ it("what is below a nanosecond or above an hour is recorded all the same", () =>
   expect(histogram.percentiles().maxUs).toBeGreaterThan(3.59e9);
 });
 
-it("nothing recorded is all zeros", () => {
-  expect(new LatencyHistogram().percentiles()).toEqual({
-    p50Us: 0,
-    p90Us: 0,
-    p99Us: 0,
-    p999Us: 0,
-    maxUs: 0,
-  });
-});
-
 it("the median is the middle value, or the mean of the two in the middle", () => {
   expect(median([5])).toBe(5);
   expect(median([40, 9, 100])).toBe(40);

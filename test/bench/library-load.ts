@@ -1,28 +1,51 @@
-/** A load from this process through the public library: for measures that trouble the cluster
- *  meanwhile. */
-import { type LogIndex, RaftClient } from "../../src/index.ts";
+/** A load from this process on whatever takes entries and shows them again: our library, or the
+ *  clients of others in `against/`. */
+import type { LogIndex } from "../../src/index.ts";
 import { EntryForm, runName } from "../../src/bench/entries.ts";
-import { Load, type LoadFigures } from "../../src/bench/load.ts";
+import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
 import { systemClock, systemDice } from "../../src/transport/clock.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** What `start` begins is ended by whoever began it, or after a day. */
 const SECONDS_MAX = 86_400;
 
+/** Takes entries, and shows what is there from an index on. */
+export interface Readable extends LoadTarget {
+  log(options: {
+    readonly from: LogIndex;
+    readonly timeoutMs: number;
+  }): AsyncIterable<{ readonly index: LogIndex; readonly bytes: Uint8Array }>;
+}
+
 export class LibraryLoad {
-  readonly #clients: readonly [RaftClient, ...RaftClient[]];
+  readonly #reader: Readable;
   readonly #load: Load;
 
-  /** Entries have `size` bytes, 16 at least, and come from all clients in turn. */
-  constructor(clients: RaftClient | readonly [RaftClient, ...RaftClient[]], size: number) {
-    this.#clients = clients instanceof RaftClient ? [clients] : clients;
+  /** Entries have `size` bytes, 16 at least, and go to all targets in turn; there are `entriesMax`
+   *  at most. */
+  constructor(
+    targets: Readable | readonly [Readable, ...LoadTarget[]],
+    size: number,
+    entriesMax?: number,
+  ) {
+    const all = "send" in targets ? ([targets] as const) : targets;
+    [this.#reader] = all;
     const form = new EntryForm(runName(systemDice(5)), size);
-    this.#load = new Load({ targets: this.#clients, form, clock: systemClock });
+    this.#load = new Load({ targets: all, form, clock: systemClock, entriesMax });
   }
 
   /** Entries that were acknowledged. */
   get count(): number {
     return this.#load.written.acknowledged;
+  }
+
+  /** Where the last of them lies. */
+  get lastIndex(): LogIndex {
+    return this.#load.written.span?.lastIndex ?? 0;
+  }
+
+  set onPhase(told: (phase: LoadPhase) => void) {
+    this.#load.onPhase = told;
   }
 
   /** Keeps `outstanding` entries under way for `seconds`, after a warm-up. Throws when one of them
@@ -41,11 +64,13 @@ export class LibraryLoad {
     };
   }
 
-  /** Reads the log back from index `from` on, where the load had not begun yet: every acknowledged
-   *  entry is there once, whole, at its index. Throws if one is not. */
-  async verify(from: LogIndex = 1): Promise<number> {
-    const log = this.#clients[0].log({ from, timeoutMs: READ_TIMEOUT_MS });
-    const { verified, problems, problemCount } = await this.#load.written.verify(log);
+  /** Reads back what is there from the first acknowledged entry on: each of them is there once,
+   *  whole, at its index. Throws if one is not. */
+  async verify(): Promise<number> {
+    const { written } = this.#load;
+    const from = written.span?.firstIndex ?? 1;
+    const log = this.#reader.log({ from, timeoutMs: READ_TIMEOUT_MS });
+    const { verified, problems, problemCount } = await written.verify(log);
     if (problemCount > 0) throw new Error(`${problemCount} of them: ${problems.join("; ")}`);
     if (verified !== this.count)
       throw new Error(`${this.count} were acknowledged, ${verified} are there`);

@@ -24,16 +24,6 @@ class FakeCluster implements LoadTarget {
     this.latencyMs = latencyMs;
   }
 
-  get clock() {
-    const { time } = this;
-    return {
-      monotonicMs: () => time.nowMs,
-      wallMs: () => 0,
-      after: (delayMs: number, run: () => void) => time.after(delayMs, run),
-      soon: (run: () => void) => void time.after(0, run),
-    };
-  }
-
   send(entry: Uint8Array): Promise<{ index: number; term: number }> {
     this.underWay++;
     this.underWayMost = Math.max(this.underWayMost, this.underWay);
@@ -54,7 +44,7 @@ class FakeCluster implements LoadTarget {
 
   load(targets: readonly LoadTarget[] = [this], size = SIZE, entriesMax = 1e9): Load {
     const form = new EntryForm("k3f9q", size);
-    return new Load({ targets, form, clock: this.clock, entriesMax });
+    return new Load({ targets, form, clock: this.time.clock, entriesMax });
   }
 
   async *read() {

@@ -3,21 +3,15 @@
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, statfsSync } from "node:fs";
-import { arch, cpus, release, totalmem, type } from "node:os";
+import { cpus, release, totalmem, type } from "node:os";
 import type { Scenario } from "./scenario.ts";
 
 export interface Setting {
-  readonly cpu: string;
-  readonly cores: number;
-  readonly memoryGiB: number;
-  readonly kernel: string;
-  readonly fileSystem: string;
-  readonly runtime: string;
+  readonly machine: string;
   /** What the executable says of itself: its version, and the commit that it was built from. */
   readonly version: string;
-  /** The commit of the sources, of the load and the scenarios that is, with "+" when files differ
-   *  from it; null outside of a repository. */
-  readonly commit: string | null;
+  /** Of the sources, of the load and the scenarios that is. */
+  readonly commit: string;
   /** First digits of the executable's SHA-256. */
   readonly executable: string;
   /** First digits of the SHA-256 of what was asked for: equal work has equal hashes. */
@@ -27,48 +21,37 @@ export interface Setting {
 const HASH_DIGITS = 12;
 
 export function settingOf(options: {
-  readonly root: string;
   readonly directory: string;
   readonly executable: string;
   readonly scenarios: readonly Scenario[];
   readonly seconds: number;
   readonly seed: number;
-  /** What else was asked for. */
-  readonly more?: unknown;
 }): Setting {
-  const { root, directory, scenarios, seconds, seed, more } = options;
+  const { directory, executable, seconds, seed } = options;
+  const scenarios = options.scenarios.map(({ name, settings }) => ({ name, settings }));
   return {
-    cpu: cpus()[0]?.model.trim() ?? "unknown",
-    cores: cpus().length,
-    memoryGiB: Math.round((totalmem() / 2 ** 30) * 10) / 10,
-    kernel: `${type()} ${release()} ${arch()}`,
-    fileSystem: fileSystemOf(directory),
-    runtime: `Bun ${Bun.version}`,
-    version: execFileSync(options.executable, ["version"], { encoding: "utf8" }).trim(),
-    commit: commitOf(root),
-    executable: digest(readFileSync(options.executable)),
-    work: workHash(scenarios, seconds, seed, more),
+    machine: `${machineText()}, ${fileSystemOf(directory)}`,
+    version: execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
+    commit: commitHere(),
+    executable: digest(readFileSync(executable)),
+    work: digest(JSON.stringify({ scenarios, seconds, seed })),
   };
 }
 
 /** The head of a report: on what it ran, and what ran. */
 export function headLines(setting: Setting): readonly string[] {
-  const { cpu, cores, memoryGiB, kernel, fileSystem, version, executable, commit } = setting;
+  const { machine, version, executable, commit } = setting;
   return [
-    `machine:    ${cpu}, ${cores} cores, ${memoryGiB} GiB, ${kernel}, ${fileSystem}`,
-    `what ran:   ${version}, SHA-256 ${executable}...; measured by commit ${commit ?? "unknown"}, ${setting.runtime}`,
+    `machine:    ${machine}`,
+    `what ran:   ${version}, SHA-256 ${executable}...; measured by commit ${commit}`,
   ];
 }
 
-/** The same for the same scenarios, settings and seed, on every machine. */
-export function workHash(
-  scenarios: readonly Scenario[],
-  seconds: number,
-  seed: number,
-  more?: unknown,
-): string {
-  const work = scenarios.map(({ name, settings }) => ({ name, settings }));
-  return digest(JSON.stringify({ work, seconds, seed, more }));
+export function machineText(): string {
+  const processors = cpus();
+  const model = processors[0]?.model.trim() ?? "processor unknown";
+  const gib = Math.round(totalmem() / 2 ** 30);
+  return `${processors.length} x ${model}, ${gib} GiB, ${type()} ${release()}, Bun ${Bun.version}`;
 }
 
 /** Linux's number of a file system as a name. */
@@ -86,14 +69,15 @@ export function fileSystemOf(directory: string): string {
   return names[number] ?? `0x${number.toString(16)}`;
 }
 
-function commitOf(root: string): string | null {
+/** What is checked out, with "+" when files differ from it. */
+export function commitHere(): string {
   const git = (...args: string[]) =>
-    execFileSync("git", args, { cwd: root, encoding: "utf8", stdio: "pipe" }).trim();
+    execFileSync("git", args, { cwd: import.meta.dir, encoding: "utf8", stdio: "pipe" }).trim();
   try {
-    const dirty = git("status", "--porcelain") !== "";
-    return `${git("rev-parse", "--short=12", "HEAD")}${dirty ? "+" : ""}`;
+    const isChanged = git("status", "--porcelain", "--untracked-files=no") !== "";
+    return git("rev-parse", "--short", "HEAD") + (isChanged ? "+" : "");
   } catch {
-    return null;
+    return "unknown";
   }
 }
 

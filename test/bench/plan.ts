@@ -1,25 +1,9 @@
-/** How a series of runs goes: in which order, each on a quiet machine, and until it is cut
- *  short. */
+/** What a series of runs needs: another order each time, a quiet machine, and an end on Ctrl-C. */
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { type Random, seededRandom } from "../../src/base/random.ts";
+import type { Random } from "../../src/base/random.ts";
 import { sleep } from "../e2e/world.ts";
-import type { Scenario } from "./scenario.ts";
-
-export interface Turn {
-  /** From 0. */
-  readonly round: number;
-  readonly scenario: Scenario;
-}
-
-/** All runs, in order; it follows from the seed. */
-export function plan(scenarios: readonly Scenario[], runs: number, seed: number): readonly Turn[] {
-  const random = seededRandom(seed);
-  return Array.from({ length: runs }, (_, round) =>
-    shuffled(scenarios, random).map((scenario) => ({ round, scenario })),
-  ).flat();
-}
 
 /** The same values in an order of chance. */
 export function shuffled<T>(values: readonly T[], random: Random): readonly T[] {

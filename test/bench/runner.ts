@@ -1,97 +1,94 @@
-/** Runs the plan: each turn in a directory of its own, on a quiet machine, and whatever it started
- *  ends with it. */
+/** Runs scenarios in rounds, each time in another order: every run in a directory of its own, on a
+ *  quiet machine, and whatever it started ends with it. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { executable } from "../e2e/world.ts";
-import { orAborted, plan, settle, type Turn } from "./plan.ts";
+import { seededRandom } from "../../src/base/random.ts";
+import { orAborted, settle, shuffled } from "./plan.ts";
 import { Cluster } from "./cluster.ts";
-import { drive } from "./drive.ts";
-import { outcomeOf, type Outcome, type Run } from "./report.ts";
+import { numberText } from "./report.ts";
 import type { Bench, RunResult, Scenario } from "./scenario.ts";
 
 export interface RunnerOptions {
   readonly scenarios: readonly Scenario[];
+  /** How many rounds; the first has this number. */
   readonly runs: number;
+  readonly firstRound?: number;
   readonly seconds: number;
+  /** Of the order. */
   readonly seed: number;
   /** Where the runs' directories are made. */
   readonly directory: string;
-  readonly signal: AbortSignal;
-  readonly say: (line: string) => void;
+  /** Whether these stay until all is over: to remove them disturbs what is measured next. */
+  readonly keepsFiles?: boolean;
+  readonly onRun?: (run: Run) => void;
 }
 
-interface Tally {
-  readonly runs: Run[];
-  readonly failures: string[];
+/** What one run gave. */
+export interface Run extends RunResult {
+  readonly scenario: string;
+  readonly round: number;
+  /** Whether the machine was quiet when it began. */
+  readonly isQuiet: boolean;
 }
 
-/** Ends early, with what there is, when the signal is aborted. */
-export async function runAll(options: RunnerOptions): Promise<readonly Outcome[]> {
-  const { scenarios, signal, say } = options;
-  const skipped = new Map(scenarios.map((one) => [one.name, one.unavailable?.() ?? null]));
-  const able = scenarios.filter(({ name }) => skipped.get(name) === null);
-  const tallies = new Map<string, Tally>(
-    scenarios.map(({ name }) => [name, { runs: [], failures: [] }]),
-  );
-  const turns = plan(able, options.runs, options.seed);
-  for (const [at, turn] of turns.entries()) {
+export interface Ran {
+  readonly runs: readonly Run[];
+  /** What went wrong, in words. */
+  readonly failures: readonly string[];
+  readonly isInterrupted: boolean;
+}
+
+/** Ends early, with what there is, on Ctrl-C. */
+export async function runAll(options: RunnerOptions): Promise<Ran> {
+  const { scenarios, firstRound = 0, seconds, keepsFiles = false } = options;
+  const interrupted = new AbortController();
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+    process.on(signal, () => interrupted.abort());
+  const { signal } = interrupted;
+  const random = seededRandom(options.seed + firstRound);
+  const turns = Array.from({ length: options.runs }, (_, at) =>
+    shuffled(scenarios, random).map((scenario) => ({ scenario, round: firstRound + at })),
+  ).flat();
+  const runs: Run[] = [];
+  const failures: string[] = [];
+  const own = mkdtempSync(join(options.directory, "raft-bench-"));
+  for (const [at, { scenario, round }] of turns.entries()) {
     if (signal.aborted) break;
-    const tally = tallies.get(turn.scenario.name);
-    const title = `${at + 1}/${turns.length} ${turn.scenario.name}, round ${turn.round + 1}`;
-    const startedMs = performance.now();
-    const isQuiet = await settle(signal, options.seconds);
-    if (!isQuiet && !signal.aborted) say(`${title}: the machine does not become quiet`);
+    const { name } = scenario;
+    const say = (line: string) =>
+      process.stderr.write(`${at + 1}/${turns.length} ${name}, round ${round + 1}: ${line}\n`);
+    const isQuiet = await settle(signal, seconds);
+    if (!isQuiet && !signal.aborted) say("the machine does not become quiet");
+    const directory = mkdtempSync(join(own, "run-"));
+    const ends: (() => unknown)[] = [];
+    const defer = (end: () => unknown) => void ends.unshift(end);
+    const cluster: Bench["cluster"] = (wanted) => {
+      const starting = Cluster.start(directory, wanted);
+      defer(() => starting.then((started) => started.end()).catch(() => undefined));
+      return starting;
+    };
     try {
-      const result = await runOne(turn, options, title);
-      const { figures } = result;
-      tally?.runs.push({ ...result, round: turn.round, isQuiet });
-      const text = figures
-        .map(({ name, value, unit }) => `${name} ${brief(value)} ${unit}`.trim())
-        .join(", ");
-      say(`${title}: ${text} (${Math.round((performance.now() - startedMs) / 1_000)} s)`);
+      const running = scenario.run({ seconds, directory, signal, say, cluster, defer }, round);
+      const run = { scenario: name, round, isQuiet, ...(await orAborted(running, signal)) };
+      runs.push(run);
+      options.onRun?.(run);
+      // Of several loads the first figure of each.
+      const shown = run.figures.filter(
+        ({ load }, place, all) => load === undefined || load !== all[place - 1]?.load,
+      );
+      const told = shown.map(
+        (one) => `${one.load ?? one.name} ${numberText(one.value)} ${one.unit}`,
+      );
+      say(told.join(", "));
     } catch (error) {
       if (signal.aborted) break;
-      const text = error instanceof Error ? error.message : String(error);
-      tally?.failures.push(`round ${turn.round + 1}: ${text}`);
-      say(`${title}: FAILED: ${text}`);
+      failures.push(`${name}, round ${round + 1}: ${String(error)}`);
+      say(`FAILED: ${String(error)}`);
+    } finally {
+      for (const end of ends) await end();
+      if (!keepsFiles) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     }
   }
-  return scenarios.map((scenario) => {
-    const { runs = [], failures = [] } = tallies.get(scenario.name) ?? {};
-    return outcomeOf(scenario, runs, failures, skipped.get(scenario.name) ?? null);
-  });
-}
-
-async function runOne(
-  { scenario, round }: Turn,
-  options: RunnerOptions,
-  title: string,
-): Promise<RunResult> {
-  const directory = mkdtempSync(join(options.directory, "raft-bench-"));
-  const ends: (() => void | Promise<void>)[] = [];
-  const bench: Bench = {
-    seconds: options.seconds,
-    seed: options.seed,
-    directory,
-    executable,
-    signal: options.signal,
-    say: (line) => options.say(`${title}: ${line}`),
-    defer: (end) => void ends.push(end),
-    async cluster(wanted) {
-      const starting = Cluster.start(join(directory, `cluster-${ends.length}`), wanted);
-      ends.push(() => starting.then((cluster) => cluster.stop()).catch(() => undefined));
-      return starting;
-    },
-    load: drive,
-  };
-  try {
-    return await orAborted(scenario.run(bench, round), options.signal);
-  } finally {
-    for (const end of ends.reverse()) await end();
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
-  }
-}
-
-function brief(value: number): string {
-  return value.toLocaleString("en", { maximumSignificantDigits: 4 });
+  rmSync(own, { recursive: true, force: true, maxRetries: 5 });
+  return { runs, failures, isInterrupted: signal.aborted };
 }

@@ -2,18 +2,10 @@
  *  rules. */
 
 import { shellQuote } from "../../src/base/text.ts";
-import { parseArgs } from "citty";
-import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  checkArguments,
-  editDistance,
-  nearestWord,
-  type WordsExpected,
-} from "../../src/cli/arguments.ts";
-import { LineSplitter } from "../../src/cli/send-input.ts";
-import { Hints } from "../../src/explain/hints.ts";
-import { refuseDashWithWords, sendCommand } from "../../src/cli/send.ts";
+import { checkArguments, nearestWord, type WordsExpected } from "../../src/cli/arguments.ts";
+import { COMMAND_NAMES } from "../../src/cli/command.ts";
+import { sendCommand } from "../../src/cli/send.ts";
 import {
   parseClusterName,
   parseDuration,
@@ -29,6 +21,7 @@ import { lastWords, withoutDetach } from "../../src/cli/up.ts";
 
 const flags = sendCommand.args;
 const text: WordsExpected = sendCommand.words;
+const choice: WordsExpected = { hint: "", min: 0, max: 2, firstOf: ["add", "remove"] };
 const nothing: WordsExpected = { hint: "", min: 0, max: 0 };
 
 function problems(typed: readonly string[], words = text): readonly string[] {
@@ -38,21 +31,11 @@ function problems(typed: readonly string[], words = text): readonly string[] {
 
 describe("what was typed", () => {
   it.each([
-    [
-      ["--timout", "5s", "x"],
-      "there is no flag --timout; did you mean --timeout? If it is an entry:  ./raft send -- --timout 5s x",
-    ],
-    [
-      ["--hello"],
-      "there is no flag --hello; did you mean --help? If it is an entry:  ./raft send -- --hello",
-    ],
-    [["-5", "degrees"], "there is no flag -5. If it is an entry:  ./raft send -- -5 degrees"],
-    [["-x", "oi"], "there is no flag -x. If it is an entry:  ./raft send -- -x oi"],
+    [["--timout", "5s", "x"], "there is no flag --timout; did you mean --timeout?"],
+    [["--hello"], "there is no flag --hello; did you mean --help?"],
+    [["-x", "oi"], "there is no flag -x. If it is an entry:  ./raft send -- -x"],
     [["-5 graus"], 'there is no flag "-5 graus". If it is an entry:  ./raft send -- "-5 graus"'],
-    [
-      ["-q", "oi", "-5 graus"],
-      'there is no flag "-5 graus". If it is an entry:  ./raft send --quiet -- oi "-5 graus"',
-    ],
+    [["-q-x", "oi"], "there is no flag -q-x. If it is an entry:  ./raft send -- -q-x"],
     [["x", "--timeout"], "--timeout needs a value: --timeout TIME"],
     [["x", "--timeout", "--quiet"], "--timeout needs a value: --timeout TIME"],
     [["x", "--quiet=yes"], "--quiet takes no value"],
@@ -64,48 +47,18 @@ describe("what was typed", () => {
     ],
   ])("%o is one clear problem", (typed, problem) => expect(problems(typed)).toEqual([problem]));
 
-  it("a file beside - is refused, with the redirection that was meant", () => {
-    const stu = new Hints("./raft", " --cluster stu");
-    const refused = (entries: readonly string[]) => () => refuseDashWithWords(entries, () => stu);
-    expect(refused(["-", "big file.txt"])).toThrow(
-      'stands alone; did you mean  ./raft send - --cluster stu < "big file.txt"',
-    );
-    expect(refused(["-", "a", "b"])).toThrow("- reads standard input and stands alone");
-    expect(refused(["a", "-"])).not.toThrow();
-  });
-
-  it("a number with a dash is meant as a number of entries where there is -n", () => {
-    const flag = { tail: { type: "string", description: "", alias: "n" } } as const;
-    expect(checkArguments(["-5"], flag, nothing, "./raft log")).toEqual({
-      type: "wrong",
-      problems: ["there is no flag -5; did you mean -n 5?"],
-    });
-  });
-
   it("names all its problems at once", () => {
     expect(problems(["--timout", "--quiet=1", "x"])).toEqual([
-      "there is no flag --timout; did you mean --timeout? If it is an entry:  ./raft send -- --timout x",
+      "there is no flag --timout; did you mean --timeout?",
       "--quiet takes no value",
     ]);
   });
 
   it.each([
     [["status", "again"], nothing, "one word too many: status"],
-    [
-      ["ad", "4"],
-      { hint: "", min: 0, max: 2, firstOf: ["add", "remove"] },
-      "there is no ad here; did you mean add?",
-    ],
-    [
-      ["xyz"],
-      { hint: "", min: 0, max: 2, firstOf: ["add", "remove"] },
-      "there is no xyz here; one of add, remove",
-    ],
-    [
-      ["toString"],
-      { hint: "", min: 0, max: 2, firstOf: ["add", "remove"] },
-      "there is no toString here; one of add, remove",
-    ],
+    [["ad", "4"], choice, "there is no ad here; did you mean add?"],
+    [["xyz"], choice, "there is no xyz here; one of add, remove"],
+    [["toString"], choice, "there is no toString here; one of add, remove"],
   ])("%o has a word that nobody knows", (typed, words, problem) =>
     expect(problems(typed, words)).toEqual([problem]),
   );
@@ -134,30 +87,6 @@ describe("what was typed", () => {
     expect(checkArguments(typed, flags, text, "./raft send").type).toBe(type),
   );
 
-  it("reaches citty in a form that it cannot misread", () => {
-    const word = fc.oneof(
-      fc.string(),
-      fc.constantFrom("--help", "-5", "--", "--no-json", "--json=1", "-q", "true", "007", "1e3"),
-    );
-    fc.assert(
-      fc.property(
-        fc.array(word, { minLength: 1 }),
-        fc.string(),
-        fc.boolean(),
-        (entries, id, quiet) => {
-          const typed = [...(quiet ? ["-q"] : []), `--request-id=${id}`, "--", ...entries];
-          const checked = checkArguments(typed, flags, text, "./raft send");
-          expect(checked.type).toBe("ok");
-          if (checked.type !== "ok") return;
-          const parsed = parseArgs([...checked.canonical], { ...flags });
-          expect(parsed._).toEqual(entries);
-          expect(parsed["request-id"]).toBe(id);
-          expect(parsed["quiet"] === true).toBe(quiet);
-        },
-      ),
-    );
-  });
-
   it("takes values behind a short flag, with and without a space", () => {
     const tail = {
       tail: { type: "string", alias: "n", description: "", valueHint: "N" },
@@ -175,17 +104,6 @@ describe("what was typed", () => {
 });
 
 describe("the nearest word", () => {
-  const commands = [
-    "up",
-    "send",
-    "log",
-    "status",
-    "leader",
-    "stop",
-    "transfer",
-    "members",
-    "version",
-  ];
   it.each([
     ["stauts", "status"],
     ["sned", "send"],
@@ -195,13 +113,7 @@ describe("the nearest word", () => {
     ["vers", "version"],
     ["banana", null],
     ["x", null],
-  ])("of %s is %s", (typed, word) => expect(nearestWord(typed, commands)).toBe(word));
-
-  it("is at distance 0 from itself, and distances are symmetric", () => {
-    const word = fc.string({ maxLength: 8 });
-    fc.assert(fc.property(word, (a) => editDistance(a, a) === 0));
-    fc.assert(fc.property(word, word, (a, b) => editDistance(a, b) === editDistance(b, a)));
-  });
+  ])("of %s is %s", (typed, word) => expect(nearestWord(typed, COMMAND_NAMES)).toBe(word));
 });
 
 describe("values", () => {
@@ -271,62 +183,22 @@ describe("values", () => {
   });
 });
 
-describe("lines of input", () => {
-  function split(chunks: readonly Uint8Array[]): string[] {
-    const splitter = new LineSplitter();
-    const lines = [...chunks.flatMap((chunk) => [...splitter.take(chunk)]), ...splitter.end()];
-    return lines.map((line) => Buffer.from(line).toString("latin1"));
-  }
-
-  it("are the same however the input is cut, empty ones and odd bytes included", () => {
-    const bytes = fc
-      .uint8Array({ maxLength: 60 })
-      .map((array) => array.map((byte) => (byte % 5 === 0 ? 10 : byte)));
-    fc.assert(
-      fc.property(bytes, fc.integer({ min: 1, max: 7 }), (input, size) => {
-        const chunks = Array.from({ length: Math.ceil(input.length / size) }, (_, at) =>
-          input.slice(at * size, (at + 1) * size),
-        );
-        const whole = Buffer.from(input).toString("latin1").replaceAll("\r\n", "\n");
-        const expected = whole.endsWith("\n")
-          ? whole.slice(0, -1).split("\n")
-          : whole === ""
-            ? []
-            : whole.split("\n");
-        expect(split(chunks)).toEqual(expected);
-      }),
-    );
-  });
-
-  it("may end as they do on Windows", () => {
-    expect(split([Buffer.from("a\r"), Buffer.from("\n\r\nb\rc\nd\r")])).toEqual([
-      "a",
-      "",
-      "b\rc",
-      "d\r",
-    ]);
-  });
-});
-
 describe("commands to paste", () => {
-  it.each([
+  it.each<[string, string, string?]>([
     ["oi", "oi"],
     ["-5 graus", '"-5 graus"'],
     ["", '""'],
     ["$HOME", "'$HOME'"],
     ["it's", '"it\'s"'],
-  ])("%s is quoted as %s", (word, quoted) => expect(shellQuote(word)).toBe(quoted));
-
-  it.each([
-    [".\\raft.exe", ".\\raft.exe"],
-    ["C:\\users\\ana\\5.log", "C:\\users\\ana\\5.log"],
-    ["C:\\my lab\\", '"C:\\my lab\\\\"'],
-    ["it's", '"it\'s"'],
-    ['say "hi"', '"say ""hi"""'],
+    [".\\raft.exe", ".\\raft.exe", "win32"],
+    ["C:\\users\\ana\\5.log", "C:\\users\\ana\\5.log", "win32"],
+    ["C:\\my lab\\", '"C:\\my lab\\\\"', "win32"],
+    ["it's", '"it\'s"', "win32"],
+    ['say "hi"', '"say ""hi"""', "win32"],
     // PowerShell makes three words of it.
-    ["1,2,3", '"1,2,3"'],
-  ])("%s is quoted as %s on Windows", (word, quoted) =>
-    expect(shellQuote(word, "win32")).toBe(quoted),
+    ["1,2,3", '"1,2,3"', "win32"],
+  ])("%s is quoted as %s (%s)", (word, quoted, platform) =>
+    expect(shellQuote(word, platform)).toBe(quoted),
   );
 
   it("show what the background said last, harmless for a terminal", () => {

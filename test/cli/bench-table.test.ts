@@ -1,10 +1,7 @@
-/** What `raft bench` asks, and what it prints, value by value. */
+/** What `raft bench` prints, value by value. */
 import { describe, expect, it } from "vitest";
 import type { LoadFigures } from "../../src/bench/load.ts";
 import { benchJson, type BenchResult, renderBench } from "../../src/cli/bench.ts";
-import { saysYes } from "../../src/cli/command.ts";
-import { plain } from "../../src/cli/terminal.ts";
-import { lines } from "./context.ts";
 
 const WISH = { outstanding: 64, rate: null, size: 100, seconds: 5, clients: 1 };
 const OPEN = { ...WISH, outstanding: null, rate: 5_000, clients: 3 };
@@ -33,17 +30,17 @@ function result(changes: Partial<LoadFigures> = {}, problems: string[] = []): Be
 
 describe("raft bench", () => {
   it("tells of an open loop that could not be followed", () => {
-    const text = renderBench(OPEN, result({ entries: 20_000, timed: 25_000, unsent: 300 }), plain);
+    const text = renderBench(OPEN, result({ entries: 20_000, timed: 25_000, unsent: 300 }));
     expect(text).toContain("5000 entries of 100 bytes a second from 3 clients");
     expect(text).toContain("latencies are from the moment at which an entry was due");
     expect(text).toContain("80% of the rate was reached, 300 were due and never sent");
-    const kept = renderBench(OPEN, result({ entries: 25_000 }), plain);
+    const kept = renderBench(OPEN, result({ entries: 25_000 }));
     expect(kept).not.toContain("of the rate");
   });
 
   it("never says verified of a log that is not as it was acknowledged", () => {
     const broken = result({}, ["entry 4 was acknowledged at 7 and is not in the log"]);
-    expect(renderBench(WISH, broken, plain)).not.toContain("verified");
+    expect(renderBench(WISH, broken)).not.toContain("verified");
     expect(benchJson(WISH, broken, false)).toMatchObject({ verified: false });
     const fewer = { ...result(), verdict: { verified: 1, problems: [], problemCount: 0 } };
     expect(benchJson(WISH, fewer, false)).toMatchObject({ verified: false });
@@ -51,7 +48,7 @@ describe("raft bench", () => {
 
   it("shows the figures of a load that could not be read back, and says that it is not verified", () => {
     const unread = { ...result({ seconds: 2.2 }), verdict: null };
-    const text = renderBench(WISH, unread, plain);
+    const text = renderBench(WISH, unread);
     expect(text).toContain("under way from 1 client, 2.2 s of 5 s\n");
     expect(text).toMatch(/^ENTRIES\/S /m);
     expect(text).toMatch(
@@ -62,25 +59,13 @@ describe("raft bench", () => {
 
   it("shows no figures when nothing was measured", () => {
     const nothing = { ...result({ timed: 0 }), acknowledged: 0, span: null };
-    expect(renderBench(WISH, nothing, plain)).toBe(
-      lines(
+    expect(renderBench(WISH, nothing)).toBe(
+      [
         "cluster raft: 64 entries of 100 bytes under way from 1 client, nothing was measured",
         "",
         "nothing was acknowledged",
-      ),
+      ].join("\n"),
     );
     expect(benchJson(WISH, nothing, false)).toMatchObject({ p50Us: null, maxUs: null });
   });
-});
-
-describe("its question", () => {
-  it.each([
-    ["y", true],
-    ["yes", true],
-    ["Yes", true],
-    ["", false],
-    ["n", false],
-    ["yesterday", false],
-    [null, false],
-  ])("is answered by %j: %s", (answer, agrees) => expect(saysYes(answer)).toBe(agrees));
 });

@@ -1,15 +1,20 @@
 /** What the tests of the command line share: a machine that is not this one, moments, a
  *  narrator's ear, rows of `raft status`. */
 
-import type { CommandContext } from "../../src/cli/command.ts";
+import type { CommandContext, RaftCommand } from "../../src/cli/command.ts";
 import { Hints } from "../../src/explain/hints.ts";
 import { createNarrator } from "../../src/cli/narrate.ts";
 import type { Machine } from "../../src/cli/places.ts";
-import { plain } from "../../src/cli/terminal.ts";
+import { SettingsReader, type Typed } from "../../src/cli/settings.ts";
+import { emptyRow } from "../../src/client/status.ts";
 import type { ClusterStatus, StatusRow } from "../../src/client/types.ts";
 import type { PeerName } from "../../src/explain/wording.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
+import { writeIdentity } from "../../src/storage/identity.ts";
+import { openRealDisk } from "../../src/storage/real-disk.ts";
+import type { Identity } from "../../src/storage/types.ts";
 import { systemClock } from "../../src/transport/clock.ts";
+import { FRESH_IDENTITY } from "../storage/fixture.ts";
 
 /** A moment of 14 November in local time, so that texts are the same in every time zone. */
 export function at(hours: number, minutes: number, seconds = 0): number {
@@ -61,9 +66,34 @@ export function commandContext(
       inputIsTerminal: answer !== null,
       outIsTerminal: false,
       talkIsTerminal: answer !== null,
-      paintOut: plain,
     },
   };
+}
+
+/** Runs a command with these words and flags. */
+export function runTyped(
+  command: RaftCommand,
+  typed: Typed,
+  context: CommandContext,
+): Promise<number> {
+  return command.run(new SettingsReader(typed, context.machine.environment), context);
+}
+
+/** The exit code that it ends with, or the text that it fails with. */
+export function endOf(running: Promise<number>) {
+  return running.then(
+    (code) => ({ code, error: "" }),
+    (error: unknown) => ({ code: null, error: String(error) }),
+  );
+}
+
+/** Data of a node that was started once, in that directory, which it returns. */
+export function makeNode(
+  directory: string,
+  identity: Pick<Identity, "cluster" | "id"> & Partial<Identity>,
+): string {
+  writeIdentity(openRealDisk(directory, true), { ...FRESH_IDENTITY, ...identity });
+  return directory;
 }
 
 export function peer(
@@ -95,40 +125,17 @@ export function told(
     .join("\n");
 }
 
-/** A golden text, line by line. */
-export function lines(...texts: readonly string[]): string {
-  return texts.join("\n");
-}
-
 /** A voter of three that is well. */
 export function row(id: number, changes: Partial<StatusRow>): StatusRow {
   return {
-    id,
-    member: "voter",
-    role: "follower",
+    ...emptyRow(id, "voter", "follower"),
     term: 1,
     lastIndex: 42,
     commitIndex: 42,
     lag: 0,
-    lastContactMs: null,
-    lastHeardWallMs: null,
     there: changes.role !== "unreachable",
-    cutOff: null,
-    stopped: false,
-    rttMs: null,
-    fsyncMs: null,
-    longestPauseMs: 12,
     address: { host: `10.0.0.${6 + id}`, port: 7400 + id },
     host: `lab-0${6 + id}`,
-    uptimeMs: 812_345,
-    version: "1.0.0",
-    firstIndex: 1,
-    mute: null,
-    lostData: false,
-    networkDisk: false,
-    diskFull: false,
-    disk: null,
-    dataDir: null,
     ...changes,
   };
 }

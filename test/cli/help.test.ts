@@ -15,8 +15,7 @@ import {
 } from "../../src/cli/command.ts";
 import { completionCommand } from "../../src/cli/completion.ts";
 import { renderCommandHelp, renderMainHelp, renderShortScreen } from "../../src/cli/help.ts";
-import { FLAG_ENVIRONMENT, FLAGS } from "../../src/cli/settings.ts";
-import { lines } from "./context.ts";
+import { FLAG_ENVIRONMENT, FLAGS, SettingsReader } from "../../src/cli/settings.ts";
 
 const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
   (command) => command !== null,
@@ -27,39 +26,29 @@ function words(line: string): string[] {
   return [...line.matchAll(/"([^"]*)"|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
 }
 
-describe("bare raft", () => {
-  it("prints the short screen", () => {
-    expect(renderShortScreen("./raft", "1.0.0", COMMAND_NAMES)).toBe(
-      lines(
-        "raft 1.0.0: the same log on a few machines",
-        "",
-        "  ./raft up --id 1        a node here; then --id 2 and --id 3 on other machines or in other terminals",
-        "  ./raft up --local 3     three nodes in this terminal, to try it",
-        '  ./raft send "hello"     ./raft log      ./raft status      ./raft leader',
-        "",
-        "  also: stop transfer members lock once each keep wipe key http clusters simulate bench backup restore recover verify completion version          ./raft COMMAND --help",
-      ),
-    );
-  });
-});
-
-describe("on a terminal of 80 columns", () => {
-  it.each([
-    ["bare raft", renderShortScreen("./raft", "1.0.0", COMMAND_NAMES, 80)],
-    ["raft --help", renderMainHelp("./raft", "1.0.0", commands, TOPIC_NAMES, 80)],
-  ])("%s wraps at words, under itself", (_name, text) => {
-    const [, , first, second] = text.split("\n");
-    expect(first).toMatch(/^ {2}\.\/raft up --id 1 {8}a node here; .* on other machines$/);
-    expect(second).toMatch(/^ {26}or in other terminals$/);
-    expect(text).toMatch(/^ {2}also: [^]*version\n {2}\.\/raft COMMAND --help$/m);
-    expect(Math.max(...text.split("\n").map((line) => line.length))).toBeLessThanOrEqual(80);
-  });
+it("bare raft prints the short screen", () => {
+  expect(renderShortScreen("./raft", "1.0.0", COMMAND_NAMES)).toBe(
+    [
+      "raft 1.0.0: the same log on a few machines",
+      "",
+      "  ./raft up --id 1     a node here; then --id 2 and --id 3 on other machines or",
+      "                       in other terminals",
+      "  ./raft up --local 3  three nodes in this terminal, to try it",
+      '  ./raft send "hello"  an entry on the disks of a majority',
+      "  ./raft log           all entries",
+      "  ./raft status        every node, and who leads",
+      "",
+      "  also: stop transfer members lock once each keep wipe key http clusters",
+      "        simulate bench backup restore recover verify completion version",
+      "  ./raft COMMAND --help",
+    ].join("\n"),
+  );
 });
 
 describe("raft --help", () => {
   const help = renderMainHelp("./raft", "1.0.0", commands, TOPIC_NAMES);
   it("names every command with its summary", () => {
-    for (const command of commands) expect(help).toMatch(new RegExp(`^  ${command.name}[, ]`, "m"));
+    for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
   });
   it("names every variable and every exit code", () => {
     for (const variable of Object.values(FLAG_ENVIRONMENT)) expect(help).toContain(variable);
@@ -73,13 +62,14 @@ describe.each(commands.map((command) => [command.name, command] as const))(
   (_name, command: RaftCommand) => {
     const help = renderCommandHelp("./raft", command);
 
-    it("fits 100 columns", () =>
-      expect(Math.max(...help.split("\n").map((line) => line.length))).toBeLessThanOrEqual(100));
-
-    it("wraps at words where the terminal is narrower", () => {
-      const narrow = renderCommandHelp("./raft", command, 80);
-      expect(Math.max(...narrow.split("\n").map((line) => line.length))).toBeLessThanOrEqual(80);
-      expect(narrow.split(/\s+/)).toEqual(help.split(/\s+/));
+    it("fits 80 columns, and breaks no command", () => {
+      for (const line of help.split("\n")) {
+        expect(line.length).toBeLessThanOrEqual(80);
+        expect(line.replaceAll(/[^`]/g, "").length % 2, line).toBe(0);
+      }
+      const said = [command.summary, ...(command.notes ?? [])].join(" ");
+      const name = new RegExp(`\\braft (help|${COMMAND_NAMES.join("|")})\\b`);
+      expect(said.replaceAll(/`[^`]*`/g, "")).not.toMatch(name);
     });
 
     it("names all its flags, their variables, its exit codes, and examples", () => {
@@ -138,7 +128,8 @@ describe("the commands", () => {
 async function scriptFor(shell: string): Promise<string> {
   let script = "";
   const terminal = { out: async (text: string) => void (script += text) };
-  await completionCommand.run({ _: [shell] }, { terminal } as unknown as CommandContext);
+  const args = new SettingsReader({ _: [shell] }, {});
+  await completionCommand.run(args, { terminal } as unknown as CommandContext);
   return script;
 }
 

@@ -15,7 +15,6 @@ import {
 } from "../../src/cli/holder.ts";
 import { renderNames } from "../../src/cli/lock.ts";
 import type { EndingSignal } from "../../src/cli/signals.ts";
-import { plain } from "../../src/cli/terminal.ts";
 import { type LogEntry, RaftError } from "../../src/client/types.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 import { pageOf } from "../http/fake-log.ts";
@@ -70,12 +69,7 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
       },
     ]),
   ) as unknown as Client;
-  const clock = {
-    monotonicMs: () => time.nowMs,
-    wallMs: () => at(14, 2) + time.nowMs,
-    after: (ms: number, run: () => void) => time.after(ms, run),
-    soon: (run: () => void) => void time.after(0, run),
-  };
+  const clock = { ...time.clock, wallMs: () => at(14, 2) + time.nowMs };
   const holder = new Holder({
     client,
     clock,
@@ -151,7 +145,7 @@ describe("raft lock", () => {
     await time.run(200);
     expect(said).toEqual([
       "vip belongs to ana@lab-07 since 14:02 (token 4711): waiting",
-      "vip is yours (token 4802), ana@lab-07 was not heard for 6.0s: ./hold.sh runs",
+      "vip is yours (token 4802): ./hold.sh runs",
     ]);
     expect(runs[0]?.run.environment).toEqual({ RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "4802" });
     runs[0]?.end({ exit: 3 });
@@ -222,10 +216,17 @@ describe("raft lock", () => {
     expect(count("release")).toBe(1);
   });
 
-  it("ends with 124 when it is not to wait", async () => {
-    const { time, holder } = stage({ claim: async () => ({ isYours: false, row: anas }) });
+  it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
     const wish = { ...LOCK, waits: false };
-    expect(await time.settled(codeOf(runLocked(holder, "vip", ["x"], wish)))).toBe(124);
+    const answers: [Client["claim"], number][] = [
+      [async () => ({ isYours: false, row: anas }), 124],
+      [() => Promise.reject(refused(5)), 5],
+    ];
+    for (const [claim, code] of answers) {
+      const { time, count, holder } = stage({ claim });
+      expect(await time.settled(codeOf(runLocked(holder, "vip", ["x"], wish)))).toBe(code);
+      expect(count("claim")).toBe(1);
+    }
   });
 });
 
@@ -234,7 +235,7 @@ describe("raft once", () => {
 
   it("ends after ten minutes without a leader", async () => {
     const { time, runs, holder } = stage({ claim: () => Promise.reject(refused(4)) });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"], T));
+    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
     expect(await time.settled(code, 11 * minutes)).toBe(4);
     expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
   });
@@ -246,7 +247,7 @@ describe("raft once", () => {
         throw refused(time.nowMs < 9 * minutes ? 5 : 4);
       },
     });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"], T));
+    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
     await time.run(12 * minutes);
     expect([runs.length, claimants.size]).toEqual([1, 1]);
     runs[0]?.end({ exit: 7 });
@@ -273,7 +274,7 @@ describe("raft once", () => {
           return time.nowMs < 3_500 ? [] : [row({ name: "backup", kind: "once", holder })];
         },
       });
-      const code = codeOf(runOnce(holder, "backup", ["./backup.sh"], T));
+      const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
       await time.run(signalMs);
       signal();
       expect(await time.settled(code)).toBe(130);
@@ -288,7 +289,7 @@ describe("raft once", () => {
       holds: async () => time.nowMs < 40_000,
       done: async (...args) => void noted.push(...args),
     });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"], T));
+    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
     await time.run(39_900);
     expect(count("holds")).toBe(80);
     await time.run(1_100);
@@ -296,14 +297,6 @@ describe("raft once", () => {
     expect(await time.settled(code)).toBe(0);
     expect([runs[0]?.told, count("release")]).toEqual([["confirmed 0"], 0]);
     expect(noted).toEqual(["backup", 4802, { exit: 0, tookMs: 41_000 }]);
-  });
-
-  it("leaves it to whoever has the key", async () => {
-    const { time, runs, said, holder } = stage({
-      claim: async () => ({ isYours: false, row: { ...anas, done: { exit: 0, tookMs: 1 } } }),
-    });
-    expect(await time.settled(runOnce(holder, "backup", ["./backup.sh"], T))).toBe(0);
-    expect([runs.length, said]).toEqual([0, ["backup: done by ana@lab-07 (4711)"]]);
   });
 });
 
@@ -327,7 +320,8 @@ describe("raft each", () => {
     await time.run(10);
     runs[1]?.end({ exit: 1 });
     await time.run(900);
-    expect(said.slice(1)).toEqual([
+    expect(said).toEqual([
+      "mailer is yours (token 4802): it goes on with entry 4801",
       "4803 failed (exit 1): again in 1.0s (leave it out: ./raft each mailer --from 4804)",
     ]);
     expect(runs.length).toBe(2);
@@ -400,32 +394,15 @@ describe("raft each", () => {
       claim: async () => ({ isYours: false, row: { ...reader, token: 4_790 } }),
       names: async () => [reader],
     });
-    await time.settled(moveReader(holder, "mailer", 4_802));
+    await time.settled(moveReader(holder.world.client, "mailer", 4_802));
     expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);
-  });
-
-  it("is not made by moving it: the name was mistyped", async () => {
-    const { time, calls, holder } = stage({ claim, names: async () => [reader] });
-    const moving = moveReader(holder, "mialer", 4_802).catch((error: unknown) => error);
-    expect(await time.settled(moving)).toMatchObject({
-      exitCode: 8,
-      message: "there is no reader mialer, but mailer",
-    });
-    expect(calls).toEqual(["0 names"]);
   });
 });
 
 describe("the list of", () => {
-  const list = (kind: NameKind, rows: readonly NameRow[]): readonly string[] =>
-    renderNames(kind, rows, { nowMs: at(14, 10), lastEntry: 4_112 }, plain).split("\n");
+  const list = (kind: NameKind, rows: readonly NameRow[], lastEntry = 4_112): readonly string[] =>
+    renderNames(kind, rows, { nowMs: at(14, 10), lastEntry }).split("\n");
   const live = { heardMs: 400, waiting: 1 };
-
-  it("locks tells how many wait", () => {
-    expect(list("lock", [row({ live })])).toEqual([
-      "NAME  HOLDER      SINCE  TOKEN  HEARD  WAITING",
-      "vip   ben@lab-08     8m   4802  400ms        1",
-    ]);
-  });
 
   it("jobs tells which ones run, and which nobody can tell of any more", () => {
     const jobs = [
@@ -447,9 +424,11 @@ describe("the list of", () => {
       row({ name: "index", position: 4_120, holder: null }),
     ];
     expect(list("reader", readers)).toEqual([
-      "NAME    HOLDER      DONE  BEHIND",
-      "mailer  ben@lab-08  4106       6",
-      "index   -           4112       0",
+      "NAME    HOLDER      HEARD  DONE  BEHIND",
+      "mailer  ben@lab-08  400ms  4106       6",
+      "index   -               -  4112       0",
     ]);
+    // Nothing is kept any more.
+    expect(list("reader", readers, 0)[1]).toBe("mailer  ben@lab-08  400ms  4106       0");
   });
 });

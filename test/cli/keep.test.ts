@@ -1,10 +1,9 @@
-/** `raft keep`: what may be typed, what is asked before entries go, and what is told. */
+/** `raft keep`: what may be typed, and what is told. */
 
-import { describe, expect, it } from "vitest";
-import { isConfirmed, keptText, parseKept } from "../../src/cli/keep.ts";
-import type { RaftClient } from "../../src/client/client.ts";
-import type { LogEntry, LogOptions } from "../../src/client/types.ts";
-import { at, commandContext, linuxMachine } from "./context.ts";
+import { expect, it } from "vitest";
+import { keptText, parseKept } from "../../src/cli/keep.ts";
+import type { LogEntry } from "../../src/client/types.ts";
+import { at } from "./context.ts";
 
 const DAY_MS = 86_400_000;
 const ALL = { bytes: null, ageMs: null };
@@ -49,30 +48,7 @@ it.each([
 ])("of a rule %o is told what it leaves", (rule, bytes, text) => {
   const kept = { rule, firstIndex: 1, lastIndex: 9, bytes };
   expect(keptText(kept, entryAt(2))).toBe(text);
-  expect(keptText({ ...kept, rule: ALL }, null)).toBe("everything is kept: there is no entry yet");
-});
-
-describe("before entries go", () => {
-  const client = {
-    log: async function* ({ from = 1 }: LogOptions) {
-      yield entryAt(from);
-    },
-  } as unknown as RaftClient;
-
-  it.each([
-    ["y", true],
-    ["", false],
-  ])("a person is asked, and %j means %s", async (answer, goesOn) => {
-    const said: string[] = [];
-    const context = commandContext(linuxMachine(), ["keep", "30GB"], said, answer);
-    expect(await isConfirmed({ client }, 2, 5, context)).toBe(goesOn);
-    expect(said).toEqual(["entries 2 to 4 would go (16 Nov to 18 Nov)", "go on? y/N "]);
-  });
-
-  it("nobody is asked who is not there, and nothing goes", async () => {
-    const context = commandContext(linuxMachine(), ["keep", "30GB"], []);
-    await expect(isConfirmed({ client }, 2, 5, context)).rejects.toThrow(
-      "nobody can be asked here: ./raft keep --yes 30GB",
-    );
-  });
+  expect(keptText({ ...kept, rule: ALL }, null)).toBe("everything is kept: there is no entry");
+  const later = keptText({ ...kept, rule: ALL, firstIndex: 2 }, entryAt(2));
+  expect(later).toMatch(/^what is left is kept: entries 2 to 9/);
 });

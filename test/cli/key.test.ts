@@ -1,26 +1,13 @@
 /** `raft key new` while nodes run here that have no key. */
 
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../src/cli/key.ts";
 import { findKey } from "../../src/cli/target.ts";
-import { writeIdentity } from "../../src/storage/identity.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
-import { FRESH_IDENTITY } from "../storage/fixture.ts";
-import { commandContext, linuxMachine } from "./context.ts";
+import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
 
 const HOLDER = { user: "ana", host: "lab-07", pid: 1, address: "", machineBootId: null };
@@ -28,9 +15,7 @@ const HOLDER = { user: "ana", host: "lab-07", pid: 1, address: "", machineBootId
 /** Makes a key where node 1 of cluster g4 runs; `answer` null: there is nobody to ask. */
 async function makeKey(answer: string | null, flags: Record<string, unknown> = {}) {
   const folder = temporaryFolder("key");
-  const directory = join(folder, "raft", "g4", "1");
-  mkdirSync(directory, { recursive: true });
-  writeIdentity(openRealDisk(directory, true), { ...FRESH_IDENTITY, cluster: "g4", id: 1 });
+  const directory = makeNode(join(folder, "raft", "g4", "1"), { cluster: "g4", id: 1 });
   const taken = acquireLock(directory, { ...HOLDER, sinceMs: 0 });
   if (taken.ok) onTestFinished(() => taken.lock.release());
   const environment = { XDG_STATE_HOME: folder, XDG_CONFIG_HOME: join(folder, "config") };
@@ -38,32 +23,24 @@ async function makeKey(answer: string | null, flags: Record<string, unknown> = {
   const machine = linuxMachine({ environment, ...places });
   const said: string[] = [];
   const context = commandContext(machine, ["key", "new"], said, answer);
-  const ended = await keyCommand.run({ _: ["new"], ...flags }, context).then(
-    (code) => ({ code, error: "" }),
-    (error: unknown) => ({ code: null, error: String(error) }),
-  );
-  return { ...ended, said: said.join("\n"), key: findKey(null, machine)?.key ?? null, folder };
+  const ended = await endOf(runTyped(keyCommand, { _: ["new"], ...flags }, context));
+  return { ...ended, said: said.join("\n"), key: findKey(null, machine)?.key ?? null };
 }
 
-it("says which nodes would be found no more, and in which order it works", async () => {
+it("says which nodes would be found no more, and what is better", async () => {
   const { error, said, key } = await makeKey(null);
   expect([key, error]).toEqual([null, expect.stringContaining("./raft key --yes new")]);
   expect(said).toBe(
-    [
-      "node 1 of cluster g4 runs here without this key: once the file is there, no command here finds it any more. The order that works:",
-      "  stop every node, here     ./raft stop 1 --cluster g4",
-      "  then make the key         ./raft key new --cluster g4",
-      "  then copy the file beside raft on every machine, and start the nodes again",
-    ].join("\n"),
+    "here without a key: node 1 of cluster g4. Once there is one no command finds them any more: " +
+      "stop them first, or change the key while they run: ./raft key new --add",
   );
   expect(await makeKey("no")).toMatchObject({ code: 4, key: null });
 });
 
-it("makes the key of the cluster that runs here when told to, and says how to go back", async () => {
+it("makes the key of the cluster that runs here when told to", async () => {
   for (const made of [await makeKey("yes"), await makeKey(null, { yes: true })]) {
     expect(made).toMatchObject({ code: 0, key: { cluster: "g4" } });
-    expect(made.said).toContain("Ctrl-C there, then start again. To go back");
-    expect(made.said).toContain(`remove ${join(made.folder, "raft.key")}`);
+    expect(made.said).toContain("end with Ctrl-C the nodes that run without it");
   }
 });
 
@@ -82,19 +59,12 @@ it("writes into no file that somebody has laid out, whatever its name", async ()
   expect(existsSync(target)).toBe(false);
 });
 
-it("asks nothing for a file elsewhere, which no command uses yet", async () => {
-  const path = join(mkdtempSync(join(tmpdir(), "raft-key-")), "other.key");
-  expect(await makeKey(null, { "key-file": path })).toMatchObject({ code: 0, key: null });
-  expect(existsSync(path)).toBe(true);
-});
-
 it("makes a file for clients of the key in force, once, and none of itself", async () => {
   const folder = temporaryFolder("key");
   const machine = linuxMachine({ executableDirectory: folder, workingDirectory: folder });
+  const context = commandContext(machine, ["key", "client"], []);
   const run = (flags: Record<string, unknown> = {}) =>
-    keyCommand
-      .run({ _: ["client"], ...flags }, commandContext(machine, ["key", "client"], [], null))
-      .catch((error: unknown) => String(error));
+    runTyped(keyCommand, { _: ["client"], ...flags }, context).catch((error) => String(error));
   expect(await run()).toContain("no key is in force here");
   const own = newKey("g4", (count) => new Uint8Array(count).fill(7));
   writeFileSync(join(folder, "raft.key"), renderKeyFile(own), { mode: 0o600 });

@@ -17,7 +17,7 @@ const founded: Extract<NodeEvent, { type: "founded" }> = {
 
 const missing: NodeEvent = { type: "fact", fact: { type: "not founded", ids: [3] }, seconds: 0 };
 
-it("a week later it says what its data holds and that its port was taken, and whom it hands over to", () => {
+it("a week later it says what its data holds and that its port was taken", () => {
   const opened: NodeEvent = {
     type: "opened",
     version: "1.0.0",
@@ -30,15 +30,11 @@ it("a week later it says what its data holds and that its port was taken, and wh
     portTaken: 7400,
     networkDisk: false,
   };
-  const text = told(1, [
-    [at(16, 0), opened],
-    [at(16, 1), { type: "handed over", to: 2 }],
-  ]);
+  const text = told(1, [[at(16, 0), opened]]);
   expect(text).toContain("stop it (./raft key new --cluster g4)");
   expect(text.split("\n").slice(1)).toEqual([
     "data in /home/ana/.local/state/raft/g4/1: 42 entries, founded 14 Nov 14:05, last used 14 Nov 15:31 (to start anew: ./raft wipe 1)",
     "port 7400 is taken by another program: this node uses 7401 and keeps it for next time",
-    "16:01:00  this node has handed the leadership to node 2",
   ]);
 });
 

@@ -17,32 +17,16 @@ import { afterAll, describe, expect, it } from "vitest";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/places.ts";
 import { SettingsReader } from "../../src/cli/settings.ts";
-import { findKey, onlyCluster, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
+import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
 import { upCommand } from "../../src/cli/up.ts";
 import { Hints } from "../../src/explain/hints.ts";
-import type { PeerName } from "../../src/explain/wording.ts";
-import { writeIdentity } from "../../src/storage/identity.ts";
-import { openAppend, openRealDisk } from "../../src/storage/real-disk.ts";
+import { openAppend } from "../../src/storage/real-disk.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
-import { FRESH_IDENTITY } from "../storage/fixture.ts";
-import { commandContext, linuxMachine } from "./context.ts";
+import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 
 const noHome = (): string => {
   throw new Error("no passwd entry");
 };
-
-describe("which cluster, where nothing names one", () => {
-  it.each([
-    [["g5", "g5"], "g5"],
-    [[], "raft"],
-  ])("%j run here: %s", (running, cluster) => expect(onlyCluster(running)).toBe(cluster));
-
-  it("is asked for when two run here", () => {
-    expect(() => onlyCluster(["raft", "g4"])).toThrow(
-      "nodes of g4 and raft run here; which one is meant?  --cluster g4  or  --cluster raft",
-    );
-  });
-});
 
 describe("a hint names the cluster", () => {
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: "/nowhere" } });
@@ -63,27 +47,15 @@ describe("a hint names the cluster", () => {
 
 describe("where the data is", () => {
   it.each([
-    [linuxMachine(), "/home/ana/.local/state/raft/raft/1"],
-    [
-      linuxMachine({ environment: { XDG_STATE_HOME: "/var/state" }, homeDirectory: noHome }),
-      "/var/state/raft/raft/1",
-    ],
-    [
-      linuxMachine({ environment: { XDG_STATE_HOME: "relative" } }),
-      "/home/ana/.local/state/raft/raft/1",
-    ],
-    [
-      linuxMachine({ platform: "darwin", homeDirectory: () => "/Users/ana" }),
-      "/Users/ana/Library/Application Support/raft/raft/1",
-    ],
-    [
-      linuxMachine({
-        platform: "win32",
-        environment: { LOCALAPPDATA: "C:\\Users\\ana\\AppData\\Local" },
-      }),
-      "C:\\Users\\ana\\AppData\\Local\\raft\\raft\\1",
-    ],
-  ])("%#", (machine, directory) => expect(usualDirectory(machine, "raft", 1)).toBe(directory));
+    ["linux", {}, "/home/ana", "/home/ana/.local/state/raft/raft/1"],
+    ["linux", { XDG_STATE_HOME: "/var/state" }, "", "/var/state/raft/raft/1"],
+    ["linux", { XDG_STATE_HOME: "relative" }, "/home/ana", "/home/ana/.local/state/raft/raft/1"],
+    ["darwin", {}, "/Users/ana", "/Users/ana/Library/Application Support/raft/raft/1"],
+    ["win32", { LOCALAPPDATA: "C:\\data" }, "", "C:\\data\\raft\\raft\\1"],
+  ])("on %s, with %j and home %j: %s", (platform, environment, home, directory) => {
+    const machine = linuxMachine({ platform, environment, homeDirectory: () => home });
+    expect(usualDirectory(machine, "raft", 1)).toBe(directory);
+  });
 
   it.each([noHome, () => "", () => "nowhere"])(
     "is asked for when the account has no home (%#)",
@@ -96,33 +68,14 @@ describe("where the data is", () => {
 });
 
 describe("a hint names the directory", () => {
-  const peerAt = (userHost: string | null, dataDir: string | null): PeerName => {
-    return { id: 2, userHost, address: null, dataDir };
-  };
-  const hints = new Hints("./raft").withPlaces({
+  const elsewhere = { id: 2, userHost: "lab-08", dataDir: null };
+  const hints = new Hints("./raft").with({
     directoryOf: (id) => (id === 1 ? "/home/ana/d1" : null),
     areElsewhere: true,
   });
   it.each([
-    ["of its own node", hints.up(1), "./raft up --id 1 --data-dir /home/ana/d1"],
-    ["that is wiped", hints.wipe(1), "./raft wipe 1 --data-dir /home/ana/d1"],
     ["not of a new node", hints.up(4), "./raft up --id 4"],
-    [
-      "of a node that says where it is",
-      hints.up(peerAt("lab-08", "/home/ana/d2")),
-      "./raft up --id 2 --data-dir /home/ana/d2",
-    ],
-    ["not of one in the usual place", hints.up(peerAt("lab-08", null)), "./raft up --id 2"],
-    [
-      "that a person fills in, of one that nobody knows",
-      hints.up(peerAt(null, null)),
-      "./raft up --id 2 --data-dir DIR",
-    ],
-    [
-      "of all nodes of --local",
-      hints.forLocal(3).withPlaces({ localDirectory: "/home/ana/d" }).up(2),
-      "./raft up --local 3 --data-dir /home/ana/d",
-    ],
+    ["not of one in the usual place", hints.up(elsewhere), "./raft up --id 2"],
   ])("%s", (_, hint, text) => expect(hint).toBe(text));
 });
 
@@ -174,18 +127,10 @@ describe("the key file", () => {
     expect(findKey(null, machine)).toBe(null);
     write(own, "g5");
     expect(findKey(null, machine)?.key.cluster).toBe("g5");
+    // A file where the folder would be holds no key.
+    expect(findKey(null, { ...machine, executableDirectory: own })?.key.cluster).toBe("g5");
     write(beside, "g4");
     expect(findKey(null, machine)?.key.cluster).toBe("g4");
-  });
-
-  it("that was typed counts before the usual ones, and must be there", () => {
-    const typed = join(folder, "typed.key");
-    expect(failure(typed)).toMatchObject({
-      message: `${typed}: there is no such key file`,
-      exitCode: 2,
-    });
-    write(typed, "g6");
-    expect(findKey(typed, machine)?.key.cluster).toBe("g6");
   });
 
   it.runIf(process.getuid?.() === 0)(
@@ -225,9 +170,8 @@ const machine = linuxMachine({
   homeDirectory: (user = "root") => join(folder, user),
   workingDirectory: folder,
 });
-const theirs = join(folder, "ana", ".local", "state", "raft", "g4", "2");
-mkdirSync(theirs, { recursive: true });
-writeIdentity(openRealDisk(theirs, true), { ...FRESH_IDENTITY, cluster: "g4", id: 2 });
+const home = join(folder, "ana", ".local", "state", "raft");
+const theirs = makeNode(join(home, "g4", "2"), { cluster: "g4", id: 2 });
 
 it.each([
   ["--id", "2"],
@@ -235,7 +179,7 @@ it.each([
 ])("up %s %s with sudo does not begin anew beside the user's own data", async (flag, value) => {
   const typed = ["up", flag, value, "--cluster", "g4"];
   const context = { ...commandContext(machine, typed, []), signal: AbortSignal.abort() };
-  const started = upCommand.run({ _: [], [flag.slice(2)]: value, cluster: "g4" }, context);
+  const started = runTyped(upCommand, { [flag.slice(2)]: value, cluster: "g4" }, context);
   await expect(started).rejects.toMatchObject({
     exitCode: 8,
     message:

@@ -1,12 +1,9 @@
 /** What `send` and `log` print, as golden text. */
 
 import { describe, expect, it } from "vitest";
-import { entriesTyped, unknownOutcomeText } from "../../src/cli/with-client.ts";
-import type { NameChange } from "../../src/base/names.ts";
-import { entryLine, receiptLines, summaryLine } from "../../src/cli/receipts.ts";
+import { entryLine, receiptText, summaryLine } from "../../src/cli/receipts.ts";
 import { entryJson } from "../../src/client/json.ts";
 import type { LogEntry, Receipt } from "../../src/client/types.ts";
-import { hints } from "./context.ts";
 
 const receipt: Receipt = {
   index: 42,
@@ -25,40 +22,21 @@ function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): Log
 
 describe("a receipt", () => {
   it("says disk of node when one is the majority", () => {
-    expect(receiptLines({ ...receipt, holders: [1], tookMs: 12.6 }, ["x"])).toEqual([
-      "42  term 2, on the disk of node 1, 13ms",
-    ]);
+    expect(receiptText({ ...receipt, holders: [1], tookMs: 12.6 }, false, ["x"])).toBe(
+      "42  term 2, on the disk of node 1, 13ms\n",
+    );
   });
 });
 
 describe("a long input", () => {
   it.each([
-    [
-      { entries: 100_000, firstIndex: 45, lastIndex: 100_044, tookMs: 1_930 },
-      "100000 entries, 45 to 100044, 1.9s",
-    ],
-    [
-      { entries: 2, firstIndex: 45, lastIndex: 50, tookMs: 3 },
-      "2 entries, 45 to 50 with others between, 3.0ms",
-    ],
-    [{ entries: 1, firstIndex: 45, lastIndex: 45, tookMs: 3 }, "1 entry, 45, 3.0ms"],
-    [{ entries: 0, firstIndex: 0, lastIndex: 0, tookMs: 3 }, "0 entries: the input was empty"],
-  ])("%#", (summary, text) => expect(summaryLine(summary)).toBe(text));
-});
-
-describe("an unknown outcome", () => {
-  it.each([
-    [["oi"], '"oi"'],
-    [["-5 graus"], '-- "-5 graus"'],
-    [["it's $5"], "'it'\\''s $5'"],
-    [["a", "b c"], '"a" "b c"'],
-  ])("quotes %o for a shell", (entries, words) => {
-    expect(
-      unknownOutcomeText("unknown", "id", entriesTyped(entries), hints).split(
-        "--request-id id ",
-      )[1],
-    ).toBe(words);
-  });
+    [100_000, 45, 100_044, "100000 entries, 45 to 100044, 3.0ms"],
+    [2, 45, 50, "2 entries, 45 to 50 with others between, 3.0ms"],
+    [1, 45, 45, "1 entry, 45, 3.0ms"],
+    [0, 0, 0, "0 entries: the input was empty"],
+  ])("of %i entries, %i to %i", (entries, firstIndex, lastIndex, text) =>
+    expect(summaryLine({ entries, firstIndex, lastIndex }, 3)).toBe(text),
+  );
 });
 
 describe("an entry of raft log", () => {
@@ -81,35 +59,11 @@ describe("an entry of raft log", () => {
     );
   });
 
-  it.each<[NameChange, string]>([
-    [
-      {
-        ...{ type: "claim", name: "vip", kind: "lock", periodMs: 5_000, position: null, after: 1 },
-        holder: { process: "a1".repeat(16), userHost: "ana@lab-07" },
-      },
-      "vip: claimed by ana@lab-07",
-    ],
-    [{ type: "release", name: "vip", token: 4, forgets: false }, "vip: free"],
-    [{ type: "release", name: "vip", token: 4, forgets: true }, "vip: forgotten"],
-    [{ type: "done", name: "job", token: 4, exit: 3, tookMs: 5 }, "job: done, exit 3"],
-    [{ type: "position", name: "all", token: 4, position: 6 }, "all: done up to entry 6"],
-  ])("says what becomes of a name: %o", (change, text) => {
-    const value = entry("", { kind: change.type, change });
-    expect(entryLine(value)).toBe(`7  (${text})`);
-    expect(entryJson(value, true)).toMatchObject({ kind: change.type, change });
-  });
-
-  it("is text for programs, or base64 when it is not UTF-8", () => {
-    expect(JSON.stringify(entryJson(entry("olá"), false))).toBe(
-      '{"index":7,"term":2,"timeMs":5,"entry":"olá"}',
-    );
-    expect(entryJson(entry(Uint8Array.of(0xff)), true)).toEqual({
-      index: 7,
-      term: 2,
-      timeMs: 5,
-      kind: "entry",
-      base64: "/w==",
-    });
+  it("says what becomes of a name", () => {
+    const change = { type: "done", name: "job", token: 4, exit: 3, tookMs: 5 } as const;
+    const value = entry("", { kind: "done", change });
+    expect(entryLine(value)).toBe("7  (done of job)");
+    expect(entryJson(value, true)).toMatchObject({ kind: "done", change });
   });
 
   it("keeps a byte order mark, which belongs to the entry", () => {

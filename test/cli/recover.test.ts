@@ -2,18 +2,18 @@
 
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { lockHere } from "../../src/cli/local-nodes.ts";
+import { lockOn } from "../../src/cli/local-nodes.ts";
 import { recoverHere } from "../../src/cli/recover.ts";
 import type { ClientSession } from "../../src/cli/with-client.ts";
 import { RaftError } from "../../src/client/types.ts";
-import { clusterIdOf, identityIn, writeIdentity } from "../../src/storage/identity.ts";
+import { clusterIdOf, identityIn } from "../../src/storage/identity.ts";
 import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Identity, LOG_LIMITS } from "../../src/storage/types.ts";
 import { systemClock } from "../../src/transport/clock.ts";
 import type { NodeReport } from "../../src/transport/requests.ts";
 import { REPORT } from "../fuzz/frames.ts";
-import { appendText, create, FOUNDING, FRESH_IDENTITY, open, written } from "../storage/fixture.ts";
-import { commandContext, hints, linuxMachine } from "./context.ts";
+import { appendText, create, FOUNDING, open, written } from "../storage/fixture.ts";
+import { commandContext, endOf, hints, linuxMachine, makeNode } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
 
 interface Around {
@@ -50,8 +50,8 @@ async function recover(
   log.close();
   hardStates.close();
   const founded = { founding: FOUNDING, foundedMs: 0, member: true, children };
-  writeIdentity(disk, { ...FRESH_IDENTITY, ...founded, cluster: "raft", id: 1 });
-  const lock = runsElsewhere ? lockHere(directory, systemClock) : null;
+  makeNode(directory, { ...founded, cluster: "raft", id: 1 });
+  const lock = runsElsewhere ? lockOn(directory, systemClock) : null;
   const others = runsElsewhere ? [{ id: 1, dataDir: directory, lastIndex: 2 }] : reports;
   const clusterId = clusterIdOf({ ...FOUNDING, cluster: "raft" });
   const heard = others.map((other) => ({ ...REPORT, clusterId, lastTerm: 1, ...other }));
@@ -74,97 +74,56 @@ async function recover(
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: folder } });
   const context = commandContext(machine, ["recover"], said, answer);
   const session = { client, cluster: "raft", hints, timeoutMs: 1 } as unknown as ClientSession;
-  const ended = await recoverHere(session, null, isSure, context).then(
-    (code) => ({ code, error: "" }),
-    (error: unknown) => ({ code: null, error: String(error) }),
-  );
-  if (lock?.ok === true) lock.lock.release();
-  const parent = identityIn(disk)?.founding?.parent ?? null;
-  return { ...ended, said: said.join("\n"), isChild: parent !== null };
+  const run = () => recoverHere(session, null, isSure, context);
+  const ended = await endOf(run());
+  lock?.release();
+  const founding = identityIn(disk)?.founding;
+  const isChild = (founding?.parent ?? null) !== null;
+  if (isChild) {
+    expect(await run(), "typed again it founds nothing").toBe(0);
+    expect(identityIn(disk)?.founding).toEqual(founding);
+  }
+  return { ...ended, said: said.join("\n"), isChild };
 }
 
-it("founds a new cluster when its name is typed, and shows before what is left", async () => {
-  const { code, said, isChild } = await recover("raft", []);
-  expect([code, isChild]).toEqual([0, true]);
-  expect(said).toMatch(
-    /what is left of cluster raft.*\n {2}node 1, here: entries up to 2 of term 1, last used/,
-  );
-});
+const LEADS = /node 2 leads cluster raft: there is nothing to recover/;
+const ELECTS = /2 of 3 voters of cluster raft can elect a leader/;
+const MORE = /node 2 on lab-08 holds more, [^]*, there: \.\/raft recover --data-dir \/disk\/2\n/;
+const LESS = /node 3, which answers on lab-09: entries up to 9 of term 0/;
+const HERE = /node 1, here: entries up to 2 of term 1, last used/;
+const child = { clusterId: "7".repeat(32), outlived: false };
+const other = { id: 2, userHost: "ana@lab-08", dataDir: "/disk/2" };
 
-it.each(["yes", "", "RAFT"])("changes nothing on %j", async (answer) => {
-  expect(await recover(answer, [])).toMatchObject({ code: 4, isChild: false });
-});
+/** Nobody is asked; so many voters answer at each look, and say this. */
+function sure(answering: readonly number[], ...reports: readonly Partial<NodeReport>[]): Around {
+  return { isSure: true, answering, reports };
+}
 
-it.each([
-  ["before it asks", [2]],
-  ["since it asked", [null, 2]],
-])("is refused when somebody leads: %s", async (_when, leaders) => {
-  const { error, isChild } = await recover("raft", leaders);
-  expect([error, isChild]).toEqual([
-    expect.stringContaining("node 2 leads cluster raft: there is nothing to recover"),
-    false,
-  ]);
-});
+const waiting = { ...sure([3, 3]), children: [child] };
+const longer = sure([0], { ...other, lastIndex: 3 });
+const later = sure([0], { ...other, lastIndex: 1, lastTerm: 2 });
+const less = sure([0, 0], { id: 3, userHost: "ana@lab-09", lastIndex: 9, lastTerm: 0 });
 
-it("looks for a leader again before it changes anything, also where nobody is asked", async () => {
-  const { error, isChild } = await recover(null, [null, 2], { isSure: true });
-  expect([error, isChild]).toEqual([expect.stringContaining("node 2 leads cluster raft"), false]);
-});
-
-it.each([
-  ["at once", [2]],
-  ["since it looked", [1, 2]],
-])("is refused while a majority answers, which is about to elect: %s", async (_when, answering) => {
-  const { error, isChild } = await recover(null, [], { isSure: true, answering });
-  expect([error, isChild]).toEqual([
-    expect.stringContaining("2 of 3 voters of cluster raft can elect a leader"),
-    false,
-  ]);
-});
-
-it("goes on while a minority answers, or a majority that waits for a child", async () => {
-  const minority = { isSure: true, answering: [1, 1] };
-  expect(await recover(null, [], minority)).toMatchObject({ code: 0, isChild: true });
-  const children = [{ clusterId: "7".repeat(32), outlived: false }];
-  const waiting = { isSure: true, answering: [3, 3], children };
-  expect(await recover(null, [], waiting)).toMatchObject({ code: 0, isChild: true });
-});
-
-it.each([
-  ["a longer log", { lastIndex: 3 }],
-  ["a later term", { lastIndex: 1, lastTerm: 2 }],
-])(
-  "is refused where a node that answers holds %s, with the command for there",
-  async (_what, more) => {
-    const reports = [{ id: 2, userHost: "ana@lab-08", dataDir: "/disk/2", ...more }];
-    const around = { isSure: true, answering: [0, 0], reports };
-    const { error, isChild } = await recover(null, [], around);
-    expect([error, isChild]).toEqual([
-      expect.stringMatching(
-        /node 2 on lab-08 holds more, [^]*, there: \.\/raft recover --data-dir \/disk\/2\n/,
-      ),
-      false,
-    ]);
-  },
-);
-
-it("shows who answers and holds less, also outside, and goes on", async () => {
-  const reports = [{ id: 3, userHost: "ana@lab-09", lastIndex: 9, lastTerm: 0 }];
-  const { said, isChild } = await recover(null, [], { isSure: true, answering: [0, 0], reports });
-  expect(said).toContain("node 3, which answers on lab-09: entries up to 9 of term 0");
-  expect(isChild).toBe(true);
-});
-
-it("finds the data of a node that runs here with it elsewhere", async () => {
-  const { code, said, error } = await recover("no", [], { answering: [0], runsElsewhere: true });
-  expect([code, said, error]).toEqual([
-    4,
-    expect.stringContaining("node 1, here: entries up to 2"),
-    "",
-  ]);
-});
-
-it("repeats what was typed where nobody can be asked", async () => {
-  const { error, isChild } = await recover(null, []);
-  expect([error, isChild]).toEqual([expect.stringContaining("./raft recover --yes"), false]);
+/** What is typed, who leads at each look, and what else is around; the exit code, null: it is
+ *  refused, and what is said. */
+it.each<[string, string | null, (number | null)[], Around, number | null, RegExp]>([
+  ["when its name is typed", "raft", [], {}, 0, HERE],
+  ["not when anything else is", "RAFT", [], {}, 4, HERE],
+  ["nor when nothing is", "", [], {}, 4, HERE],
+  ["not while somebody leads", "raft", [2], {}, null, LEADS],
+  ["nor who leads since it asked", "raft", [null, 2], {}, null, LEADS],
+  ["which it looks for where nobody is asked, too", null, [null, 2], sure([]), null, LEADS],
+  ["not while a majority is about to elect", null, [], sure([2]), null, ELECTS],
+  ["nor when it is there since it looked", null, [], sure([1, 2]), null, ELECTS],
+  ["while a minority answers", null, [], sure([1, 1]), 0, HERE],
+  ["while a majority waits for a child", null, [], waiting, 0, HERE],
+  ["not where one that answers has a longer log", null, [], longer, null, MORE],
+  ["nor one of a later term", null, [], later, null, MORE],
+  ["where one that answers holds less", null, [], less, 0, LESS],
+  ["from data elsewhere", "no", [], { answering: [0], runsElsewhere: true }, 4, HERE],
+  ["not where nobody can be asked", null, [], {}, null, /\.\/raft recover --yes/],
+])("founds a new cluster %s", async (_when, answer, leaders, around, code, text) => {
+  const ended = await recover(answer, leaders, around);
+  expect(ended).toMatchObject({ code, isChild: code === 0 });
+  expect(ended.said + ended.error).toMatch(text);
 });

@@ -3,9 +3,15 @@
 import { describe, expect, it } from "vitest";
 import type { CommandContext } from "../../src/cli/command.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
-import { type InputSession, sendInput } from "../../src/cli/send-input.ts";
+import { InputSending, type InputSession } from "../../src/cli/send-input.ts";
+import { SettingsReader } from "../../src/cli/settings.ts";
 import { RaftError, type Receipt } from "../../src/client/types.ts";
 import { commandContext, hints, linuxMachine } from "./context.ts";
+
+const sendInput = (...given: ConstructorParameters<typeof InputSending>): Promise<number> =>
+  new InputSending(...given).run();
+
+const QUIET = new SettingsReader({ quiet: true }, {});
 
 interface Sent {
   readonly entries: readonly string[];
@@ -78,7 +84,8 @@ function contextOf(input: readonly string[], signal = new AbortController().sign
   return { context, out, said };
 }
 
-const numbers = Array.from({ length: 10_000 }, (_, at) => `${at + 1}\n`);
+/** Some end as on Windows. */
+const numbers = Array.from({ length: 10_000 }, (_, at) => `${at + 1}${at % 3 === 0 ? "\r" : ""}\n`);
 
 describe("a long input", () => {
   it.each([
@@ -87,7 +94,7 @@ describe("a long input", () => {
   ])("arrives whole and in order, with a few batches under way (id %s: %i)", async (id, atOnce) => {
     const { session, log, underWayMax } = fakeLog();
     const { context, out, said } = contextOf([numbers.join("")]);
-    expect(await sendInput(session, { _: [], quiet: true }, context, id)).toBe(0);
+    expect(await sendInput(session, QUIET, context, id)).toBe(0);
     expect(log).toEqual(numbers.map((line) => line.trim()));
     expect(underWayMax()).toBe(atOnce);
     expect(out).toEqual([]);
@@ -101,7 +108,7 @@ describe("a long input", () => {
     const sentTwice = await Promise.all(
       cuts.map(async (input) => {
         const { session, sent } = fakeLog();
-        await sendInput(session, { _: [], quiet: true }, contextOf(input).context, "abc");
+        await sendInput(session, QUIET, contextOf(input).context, "abc");
         return sent;
       }),
     );
@@ -126,12 +133,7 @@ describe("an input that is interrupted", () => {
       const receipt = await session.client.send(entries, options);
       return sent.length >= silent ? new Promise(() => undefined) : receipt;
     };
-    const code = await sendInput(
-      { ...session, client: { send } },
-      { _: [], quiet: true },
-      context,
-      requestId,
-    );
+    const code = await sendInput({ ...session, client: { send } }, QUIET, context, requestId);
     expect(code).toBe(130);
     return said;
   }
@@ -161,12 +163,7 @@ describe("an input that fails in the middle", () => {
   async function failure(error: RaftError, failing = 2, requestId?: string): Promise<CommandError> {
     const { session } = fakeLog(failing, error);
     try {
-      await sendInput(
-        session,
-        { _: [], quiet: true },
-        contextOf(["a\n", "b\n", "c\n"]).context,
-        requestId,
-      );
+      await sendInput(session, QUIET, contextOf(["a\n", "b\n", "c\n"]).context, requestId);
     } catch (thrown) {
       if (thrown instanceof CommandError) return thrown;
       throw thrown;
@@ -194,7 +191,7 @@ describe("an input that fails in the middle", () => {
   it("says what is in the log, and that nobody knows of the rest", async () => {
     const error = await failure(silent);
     expect(error.exitCode).toBe(5);
-    expect(error.message).toContain("In the log: the first 1 entry of the input, at 1.");
+    expect(error.message).toContain("In the log: the first entry of the input, at 1.");
     expect(error.message).toMatch(/Line 2 and those after it may be in it: \.\/raft log --from 2$/);
   });
 
@@ -214,7 +211,7 @@ describe("an input that fails in the middle", () => {
       };
       const running = sendInput(
         { ...session, client: { send } },
-        { _: [], quiet: true },
+        QUIET,
         contextOf(["a\n", "b\n", "c\n"]).context,
         undefined,
       );
@@ -247,7 +244,7 @@ describe("an input that fails in the middle", () => {
   it("says that a line is too long after everything before it was sent", async () => {
     const { session, sent } = fakeLog();
     const { context } = contextOf(["a\nb\n", "x".repeat(1_048_577), "\nd\n"]);
-    const running = sendInput(session, { _: [], quiet: true }, context, undefined);
+    const running = sendInput(session, QUIET, context, undefined);
     await expect(running).rejects.toMatchObject({
       exitCode: 2,
       message:
@@ -264,7 +261,7 @@ describe("an input that fails in the middle", () => {
       throw Object.assign(new Error("EIO: i/o error, read"), { code: "EIO" });
     }
     const terminal = { ...context.terminal, input: failing() };
-    const running = sendInput(session, { _: [], quiet: true }, { ...context, terminal }, undefined);
+    const running = sendInput(session, QUIET, { ...context, terminal }, undefined);
     await expect(running).rejects.toMatchObject({
       exitCode: 2,
       message:

@@ -1,7 +1,8 @@
 /** The table of `raft status` and its verdict. All of its states are in the golden sessions of
  *  test/e2e, the sentences below the table in test/explain. */
 
-import { describe, expect, it } from "vitest";
+import { stripVTControlCharacters, styleText } from "node:util";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { checkExitCode, renderStatus } from "../../src/cli/status-table.ts";
 import type { ClusterStatus, StatusRow } from "../../src/client/types.ts";
 import { REPORT } from "../fuzz/frames.ts";
@@ -54,7 +55,7 @@ describe("the table", () => {
 
   it("leaves out on a narrow terminal what can be missed, so that no row wraps", () => {
     const narrow = (columns: number, value = healthy): readonly string[] =>
-      renderStatus(value, hints, undefined, columns).split("\n").slice(0, 4);
+      renderStatus(value, hints, columns).split("\n").slice(0, 4);
     expect(narrow(80)).toEqual([
       "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT    RTT  ADDRESS        HOST",
       " 1  follower     1    42      42    0     12ms  0.3ms  10.0.0.7:7401  lab-07",
@@ -80,8 +81,10 @@ describe("the table", () => {
   });
 
   it("colours only what says the same in words", () => {
-    const painted = renderStatus(healthy, hints, (colour, text) => `<${colour}>${text}</>`);
-    expect(painted.replaceAll(/<[a-z/]*>/g, "")).toBe(rendered(healthy));
-    expect(painted).toContain("<green>leader</>");
+    const plain = rendered(healthy);
+    vi.stubEnv("FORCE_COLOR", "1");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(rendered(healthy)).toContain(styleText("green", "leader"));
+    expect(stripVTControlCharacters(rendered(healthy))).toBe(plain);
   });
 });

@@ -1,7 +1,7 @@
 /** What `raft stop` says of the majority that it leaves. */
 
-import { describe, expect, it } from "vitest";
-import { type Left, leftWithout } from "../../src/cli/stop.ts";
+import { expect, it } from "vitest";
+import { leftWithout } from "../../src/cli/stop.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { row, status } from "./context.ts";
 
@@ -12,36 +12,27 @@ const without1 = status([
   row(3, {}),
 ]);
 
-function left(before: ClusterStatus, id: number): Left {
-  const found = leftWithout(before, [id]);
-  if (found === null) throw new Error("founded");
-  return found;
-}
+const mute = row(3, { mute: "its log is not whole" });
+const withMute = { ...all, rows: [row(1, {}), row(2, { role: "leader" }), mute] };
+const leftAlone = status([row(2, { role: "leader" }), row(3, { role: "unreachable" })]);
+const others = [row(4, { member: "learner" }), row(9, { member: "none", role: "outside" })];
+const withOthers = { ...without1, rows: [...without1.rows, ...others] };
 
-describe("a node that is stopped", () => {
-  it("takes the majority away when too few voters are left, and only then", () => {
-    expect(left(all, 1)).toEqual({ voters: [2, 3], needed: 2, takesMajority: false });
-    expect(left(all, 2)).toEqual({ voters: [1, 3], needed: 2, takesMajority: false });
-    expect(left(without1, 3)).toEqual({ voters: [2], needed: 2, takesMajority: true });
-    expect(left(without1, 2)).toEqual({ voters: [3], needed: 2, takesMajority: true });
-    // It was gone before.
-    expect(left({ ...without1, leader: null }, 3).takesMajority).toBe(false);
-    const leftAlone = status([row(2, { role: "leader" }), row(3, { role: "unreachable" })]);
-    expect(left(leftAlone, 2).takesMajority).toBe(false);
-  });
+it.each<[string, ClusterStatus, number, number[], boolean]>([
+  ["one of three", all, 1, [2, 3], false],
+  ["the leader of three", all, 2, [1, 3], false],
+  ["one of two that are left", without1, 3, [2], true],
+  ["the leader of two that are left", without1, 2, [3], true],
+  ["one of two without a leader", { ...without1, leader: null }, 3, [2], false],
+  ["a leader that was left alone", leftAlone, 2, [], false],
+  ["a learner", withOthers, 4, [2, 3], false],
+  ["a stranger", withOthers, 9, [2, 3], false],
+  ["one beside a voter that cannot vote, and helps the leader", withMute, 1, [2, 3], false],
+  ["the leader, where one that cannot vote elects nobody", withMute, 2, [1], true],
+])("stopping %s leaves these voters", (_who, before, id, votersLeft, takesMajority) => {
+  expect(leftWithout(before, [id])).toEqual({ votersLeft, votersNeeded: 2, takesMajority });
+});
 
-  it("takes nothing away as a learner or as a stranger, nor before founding", () => {
-    const more = [row(4, { member: "learner" }), row(9, { member: "none", role: "outside" })];
-    const before = { ...without1, rows: [...without1.rows, ...more] };
-    expect(left(before, 4)).toEqual({ voters: [2, 3], needed: 2, takesMajority: false });
-    expect(left(before, 9)).toEqual({ voters: [2, 3], needed: 2, takesMajority: false });
-    expect(leftWithout({ ...all, founded: false }, [1])).toBe(null);
-  });
-
-  it("leaves a voter that cannot vote to the leader, and to nobody who has to be elected", () => {
-    const mute = row(3, { mute: "its log is not whole" });
-    const before = { ...all, rows: [row(1, {}), row(2, { role: "leader" }), mute] };
-    expect(left(before, 1)).toEqual({ voters: [2, 3], needed: 2, takesMajority: false });
-    expect(left(before, 2)).toEqual({ voters: [1], needed: 2, takesMajority: true });
-  });
+it("stopping a node takes nothing away before founding", () => {
+  expect(leftWithout({ ...all, founded: false }, [1]).takesMajority).toBe(null);
 });

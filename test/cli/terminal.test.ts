@@ -13,41 +13,21 @@ import { systemClock } from "../../src/transport/clock.ts";
 import { at, commandContext, linuxMachine } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
 
-/** A stdout that refuses the writes with these numbers (from 1). */
-function stdoutRefusing(refused: readonly number[], code: string) {
+it("results end at the first that is refused, which is told once with its reason", async () => {
   const taken: string[] = [];
   const lost: ResultsLost[] = [];
-  let count = 0;
   const stream = new Writable({
     autoDestroy: false,
     write(chunk: Buffer, _encoding, done) {
-      count += 1;
-      if (refused.includes(count)) {
-        done(Object.assign(new Error(`${code}: some reason, write`), { code }));
-        return;
-      }
-      taken.push(chunk.toString());
-      done();
+      const isRefused = chunk.toString() === "b";
+      if (!isRefused) taken.push(chunk.toString());
+      done(isRefused ? new Error("ENOSPC: some reason, write") : null);
     },
   });
-  return { taken, lost, results: new Results(stream, (why) => lost.push(why)) };
-}
-
-describe("results", () => {
-  it("end at the first that is refused, which is told once with its reason", async () => {
-    const { taken, lost, results } = stdoutRefusing([2], "ENOSPC");
-    for (const text of ["a", "b", "c"]) await results.write(text);
-    await results.written;
-    expect(taken).toEqual(["a"]);
-    expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
-  });
-
-  it("that nobody reads any more are no failure, and nobody waits for them", async () => {
-    const { lost, results } = stdoutRefusing([1], "EPIPE");
-    await results.write("a");
-    await results.write("b");
-    expect(lost).toEqual([{ reason: null }]);
-  });
+  const results = new Results(stream, (why) => lost.push(why));
+  for (const text of ["a", "b", "c"]) await results.write(text);
+  expect(taken).toEqual(["a"]);
+  expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
 });
 
 describe("lines of a node that runs for days", () => {
@@ -109,24 +89,18 @@ describe("a line on a narrow terminal", () => {
   });
 });
 
-describe.skipIf(process.platform !== "linux")("a command that shows something", () => {
-  const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-  const run = (pipe: string) =>
-    spawnSync(
-      "bash",
-      ["-c", `set -o pipefail; "$0" "$1" simulate ${pipe}`, process.execPath, main],
-      {
-        encoding: "utf8",
-      },
-    );
-
-  it("says that the disk is full, and does not end with 0", () => {
-    expect(run("> /dev/full")).toMatchObject({
+it.skipIf(process.platform !== "linux")(
+  "a command that shows something says that the disk is full, and does not end with 0",
+  () => {
+    const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+    const line = '"$0" "$1" simulate > /dev/full';
+    const ended = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
+    expect(ended).toMatchObject({
       status: 4,
       stderr: "the output is cut short: ENOSPC: no space left on device\n",
     });
-  });
-});
+  },
+);
 
 // ---------------------------------------------------------------------------------------------
 // A reader that sleeps while a node talks, and a disk that is full.

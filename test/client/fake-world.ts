@@ -7,9 +7,11 @@ import { seededRandom } from "../../src/base/random.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/types.ts";
 import type { ClientWire, ClientWorld, WireListener } from "../../src/client/wire.ts";
-import type { Refusal } from "../../src/client/outcomes.ts";
+import type { Refusal } from "../../src/client/call.ts";
+import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
 import { AppendQueue } from "../../src/node/append-queue.ts";
+import type { Member } from "../../src/raft/types.ts";
 import { encodePayloads, encodeRecord, payloadsOf } from "../../src/storage/record.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
@@ -20,6 +22,7 @@ import {
   encodeResponse,
   type LeaderHint,
   type NodeReport,
+  type PeerReport,
   type ReadRequest,
   type RefusalCode,
   type Request,
@@ -37,7 +40,6 @@ interface FakeNode {
   readonly id: number;
   readonly address: Address;
   alive: boolean;
-  stopped?: boolean;
   /** What the client sends to it arrives, what it sends arrives. */
   hearsClient: boolean;
   heardByClient: boolean;
@@ -46,11 +48,12 @@ interface FakeNode {
   /** What it believes; null: nothing. */
   leader: LeaderHint | null;
   /** Answers in place of the normal ones. */
-  script: ((request: Request, hops: number) => Response | "silence" | undefined) | null;
-  hint: boolean;
+  script: Script | null;
   /** So many committed entries are not known to be committed here. */
   behind: number;
 }
+
+type Script<R = Request> = (request: R, hops: number) => Response | "silence" | undefined;
 
 export class FakeCluster {
   readonly time = new VirtualTime();
@@ -62,13 +65,13 @@ export class FakeCluster {
     readonly hops: number;
     readonly atMs: number;
   }[] = [];
-  #queue = new AppendQueue<(response: Response) => void>(this.host.parts);
+  #queue = new AppendQueue(this.host.parts);
   leader: number | null = null;
+  #hint: LeaderHint | null = null;
   commitMs = 2;
   latencyMs = 1;
   loss = 0;
   doubling = 0;
-  founded = true;
   /** Which large requests have not arrived whole. */
   isSending: (requestId: number) => boolean = () => false;
   #random: () => number;
@@ -80,7 +83,7 @@ export class FakeCluster {
     for (let id = 1; id <= size; id++) {
       this.nodes.set(id, {
         id,
-        address: { host: `10.0.0.${id}`, port: 7400 + id },
+        address: addressOf(id),
         alive: true,
         hearsClient: true,
         heardByClient: true,
@@ -88,7 +91,6 @@ export class FakeCluster {
         clusterId: "5f".repeat(16),
         leader: null,
         script: null,
-        hint: true,
         behind: 0,
       });
     }
@@ -103,13 +105,12 @@ export class FakeCluster {
   /** A new term under `id`; what is not committed beyond `keep` entries is lost. */
   elect(id: number, keep = Infinity): void {
     if (this.leader !== null) this.#queue.leadershipLost();
-    this.#answer();
     this.host.truncate(this.host.commitIndex + 1 + keep);
     this.host.term++;
     this.host.noop();
     this.leader = id;
     const hint: LeaderHint = { id, term: this.host.term, address: this.node(id).address };
-    this.host.hint = hint;
+    this.#hint = hint;
     // A new leader's memory of its own waiters is empty.
     this.#queue = new AppendQueue(this.host.parts);
     for (const node of this.nodes.values()) node.leader = hint;
@@ -126,11 +127,24 @@ export class FakeCluster {
 
   /** Whoever reads before that entry is told that it is gone. */
   trim(first: number): void {
-    for (const node of this.nodes.values())
-      node.script = (request) =>
-        request.type === "read" && request.from < first
-          ? refusal("trimmed", "", { number: first })
-          : undefined;
+    this.answer("read", ({ from }) =>
+      from < first ? refusal("trimmed", "", { number: first }) : undefined,
+    );
+  }
+
+  /** Such requests are answered so from now on, by that node or by all; undefined: as before. */
+  answer<T extends Request["type"]>(
+    type: T,
+    how: Script<Extract<Request, { type: T }>>,
+    id = 0,
+  ): void {
+    for (const node of id === 0 ? this.nodes.values() : [this.node(id)]) {
+      const before = node.script;
+      const isMeant = (request: Request): request is Extract<Request, { type: T }> =>
+        request.type === type;
+      node.script = (request, hops) =>
+        (isMeant(request) ? how(request, hops) : undefined) ?? before?.(request, hops);
+    }
   }
 
   /** Another client's entries, committed at once, in one record. */
@@ -145,9 +159,7 @@ export class FakeCluster {
   /** Node `id` tells the client unasked who leads. */
   tell(id: number): void {
     const node = this.node(id);
-    const connection = this.met.find(
-      ({ remote }) => remote.kind === "node" && remote.identity.id === id,
-    );
+    const connection = this.#connectionTo(id);
     if (connection === undefined) throw new Error(`node ${id} is not met`);
     const body = encodeResponse(this.#leaderOf(node));
     const frame = { type: "response", requestId: 0, body } as const;
@@ -156,7 +168,7 @@ export class FakeCluster {
 
   noLeader(): void {
     this.leader = null;
-    this.host.hint = null;
+    this.#hint = null;
     for (const node of this.nodes.values()) node.leader = null;
   }
 
@@ -170,12 +182,7 @@ export class FakeCluster {
   get world(): ClientWorld {
     const dice = seededRandom(99);
     return {
-      clock: {
-        monotonicMs: () => this.time.nowMs,
-        wallMs: () => this.time.nowMs,
-        after: (ms, run) => this.time.after(ms, run),
-        soon: (run) => void this.time.after(0, run),
-      },
+      clock: this.time.clock,
       dice: (count) => Uint8Array.from({ length: count }, () => Math.floor(dice() * 256)),
       openWire: (_, listener) => {
         this.#listener = listener;
@@ -206,16 +213,16 @@ export class FakeCluster {
       isSending: (_, requestId) => this.isSending(requestId),
       query: () => {
         for (const node of this.nodes.values()) {
-          if (node.alive && node.hint && node.heardByClient)
-            this.time.after(this.latencyMs, () => this.#listener?.onHint(hintOf(node)));
+          if (node.alive && node.heardByClient)
+            this.time.after(this.latencyMs, () => this.#listener?.onHint(this.hintOf(node.id)));
         }
       },
       report: () => ({
         interfaces: ["127.0.0.1"],
         ways: ["multicast"],
         heard: [...this.nodes.values()]
-          .filter((node) => node.hint && node.heardByClient && node.alive)
-          .map(hintOf),
+          .filter((node) => node.heardByClient && node.alive)
+          .map(({ id }) => this.hintOf(id)),
         deaf: [],
         problems: [],
       }),
@@ -223,11 +230,17 @@ export class FakeCluster {
     };
   }
 
+  hintOf(id: number): Hint {
+    return hintOf(id, { clusterId: this.node(id).clusterId });
+  }
+
+  #connectionTo(id: number): Connection | undefined {
+    return this.met.find(({ remote }) => remote.kind === "node" && remote.identity.id === id);
+  }
+
   #meet(node: FakeNode): void {
     if (!node.alive || !node.hearsClient || !node.heardByClient) return;
-    const known = this.met.find(
-      ({ remote }) => remote.kind === "node" && remote.identity.id === node.id,
-    );
+    const known = this.#connectionTo(node.id);
     if (known?.remote.kind === "node" && known.remote.identity.bootId === bootOf(node)) return;
     const hello = helloOf(node);
     const { incarnation, bootId } = hello;
@@ -327,16 +340,13 @@ export class FakeCluster {
   }
 
   #append(request: AppendRequest, answer: (response: Response) => void): void {
-    this.#queue.offer(request, answer, this.time.nowMs);
-    this.#answer();
+    const told = (response: Response): void =>
+      answer(response.type === "refused" ? { ...response, leader: this.#hint } : response);
+    this.#queue.offer(request, told, this.time.nowMs);
     this.#commitSoon();
     const dueMs = this.#queue.nextDeadlineMs();
-    if (dueMs < Infinity) {
-      this.time.after(dueMs - this.time.nowMs, () => {
-        this.#queue.tick(this.time.nowMs);
-        this.#answer();
-      });
-    }
+    if (dueMs < Infinity)
+      this.time.after(dueMs - this.time.nowMs, () => this.#queue.tick(this.time.nowMs));
   }
 
   #commitSoon(): void {
@@ -345,13 +355,9 @@ export class FakeCluster {
       if (this.leader === null || this.host.term !== term) return;
       this.host.commitIndex = Math.max(this.host.commitIndex, lastIndex);
       this.#queue.committed(this.host.commitIndex, this.time.nowMs);
+      this.#queue.release(this.time.nowMs);
       this.host.answerRounds(this.host.commitIndex, this.time.nowMs);
-      this.#answer();
     });
-  }
-
-  #answer(): void {
-    for (const { requester, response } of this.#queue.takeAnswers()) requester(response);
   }
 
   #read(
@@ -411,47 +417,22 @@ export class FakeCluster {
   }
 
   report(node: FakeNode): NodeReport {
-    const members = [...this.nodes.values()].map(({ id }) => ({
-      id,
-      incarnation: incarnationOf(id),
-      role: "voter" as const,
-    }));
-    return {
-      ...REPORT,
-      cluster: "raft",
+    const { term, lastIndex, commitIndex } = this.host;
+    const others = [...this.nodes.values()].filter((other) => other !== node);
+    const members = [...this.nodes.keys()].map((id) => memberOf(id));
+    return reportOf(node.id, {
       clusterId: node.clusterId,
-      id: node.id,
-      incarnation: incarnationOf(node.id),
       bootId: bootOf(node),
-      state: this.founded ? "member" : "waiting",
       role: this.leader === node.id ? "leader" : "follower",
-      term: this.host.term,
       leader: node.leader?.id ?? null,
-      lastIndex: this.host.lastIndex,
-      commitIndex: this.host.commitIndex,
+      ...{ term, lastIndex, commitIndex },
       keep: { index: 3, rule: { bytes: null, ageMs: null } },
-      configuration: this.founded ? { index: 0, members } : null,
+      configuration: { index: 0, members },
       founders: members.map(({ id }) => id),
-      address: node.address,
-      userHost: `ana@lab-0${node.id}`,
-      troubles: [],
-      peers: [...this.nodes.values()]
-        .filter((other) => other !== node)
-        .map((other) => ({
-          id: other.id,
-          incarnation: null,
-          userHost: `ana@lab-0${other.id}`,
-          address: other.address,
-          rttMs: 0.3,
-          lastContactMs: other.alive ? 3 : 60_000,
-          lastHeardWallMs: 1,
-          stopped: other.stopped ?? false,
-          dataDir: null,
-          matchIndex: this.host.commitIndex,
-          term: this.host.term,
-          member: true,
-        })),
-    };
+      peers: others.map(({ id, alive }) =>
+        peerOf(id, { lastContactMs: alive ? 3 : 60_000, matchIndex: commitIndex, term }),
+      ),
+    });
   }
 }
 
@@ -463,7 +444,11 @@ export async function connected(
 ): Promise<{ readonly cluster: FakeCluster; readonly client: RaftClient }> {
   const cluster = new FakeCluster(size, seed);
   if (leader !== null) cluster.elect(leader);
-  return { cluster, client: await RaftClient.connect({ key: KEY }, cluster.world) };
+  return { cluster, client: await connect(cluster) };
+}
+
+export function connect({ world }: FakeCluster): Promise<RaftClient> {
+  return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, world);
 }
 
 /** How a call fails, however long it takes. */
@@ -480,8 +465,58 @@ function bootOf(node: FakeNode): string {
   return (node.id * 1_000 + node.boot).toString(16).padStart(32, "0");
 }
 
-function incarnationOf(id: number): string {
+export function incarnationOf(id: number): string {
   return id.toString(16).padStart(32, "0");
+}
+
+export function memberOf(id: number, role: Member["role"] = "voter"): Member {
+  return { id, incarnation: incarnationOf(id), role };
+}
+
+/** A follower of node 1 that is well, and whom it hears. */
+export function reportOf(id: number, fields: Partial<NodeReport> = {}): NodeReport {
+  return {
+    ...REPORT,
+    cluster: "raft",
+    clusterId: "5f".repeat(16),
+    id,
+    incarnation: incarnationOf(id),
+    bootId: incarnationOf(id + 100),
+    role: "follower",
+    term: 2,
+    leaderSinceMs: null,
+    lastIndex: 57,
+    commitIndex: 57,
+    keep: { index: 0, rule: { bytes: null, ageMs: null } },
+    configuration: { index: 0, members: [1, 2, 3].map((member) => memberOf(member)) },
+    address: addressOf(id),
+    userHost: `ana@lab-0${id}`,
+    troubles: [],
+    peers: [],
+    ...fields,
+  };
+}
+
+export function peerOf(id: number, fields: Partial<PeerReport> = {}): PeerReport {
+  return {
+    id,
+    incarnation: incarnationOf(id),
+    userHost: `ana@lab-0${id}`,
+    address: addressOf(id),
+    rttMs: 0.3,
+    lastContactMs: 12,
+    lastHeardWallMs: 5,
+    stopped: false,
+    dataDir: null,
+    matchIndex: 57,
+    term: 2,
+    member: true,
+    ...fields,
+  };
+}
+
+function addressOf(id: number): Address {
+  return { host: `10.0.0.${id}`, port: 7400 + id };
 }
 
 function helloOf(node: FakeNode): NodeHello {
@@ -494,24 +529,22 @@ function helloOf(node: FakeNode): NodeHello {
   };
 }
 
-export function hintOf(node: FakeNode): Hint {
-  return {
-    beacon: {
-      cluster: "raft",
-      auth: "open",
-      keyTag: keyTagOf(openKey("raft")),
-      clusterId: node.clusterId,
-      wireVersion: WIRE_VERSION,
-      id: node.id,
-      bootId: bootOf(node),
-      userHost: `ana@lab-0${node.id}`,
-      port: node.address.port,
-      state: { type: "member", term: 1, leader: null },
-      bye: false,
-    },
-    address: node.address,
-    heardMs: 0,
-  };
+export function hintOf(id: number, fields: Partial<Beacon> = {}): Hint {
+  const beacon = {
+    cluster: "raft",
+    auth: "open",
+    keyTag: keyTagOf(KEY),
+    clusterId: null,
+    wireVersion: WIRE_VERSION,
+    id,
+    bootId: incarnationOf(id),
+    userHost: `ana@lab-0${id}`,
+    port: addressOf(id).port,
+    state: { type: "member", term: 1, leader: null },
+    bye: false,
+    ...fields,
+  } as const;
+  return { beacon, address: addressOf(id), heardMs: 0 };
 }
 
 export function refusal(

@@ -4,10 +4,13 @@ import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
 import type { ClientWorld } from "../../src/client/wire.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { connected, FakeCluster, hintOf, KEY } from "./fake-world.ts";
+import { connected, FakeCluster, KEY } from "./fake-world.ts";
 
-async function connect(cluster: FakeCluster): Promise<RaftClient> {
-  return RaftClient.connect({ key: KEY }, cluster.world);
+/** Of the last request for an entry. */
+function lastBirth({ requests }: FakeCluster): number | undefined {
+  return requests
+    .flatMap(({ request }) => (request.type === "append" ? [request.bornAt] : []))
+    .at(-1);
 }
 
 /** Node 2 leads after a while, node 3 tells the client, and what it was sending is added then. */
@@ -90,9 +93,8 @@ describe("a client whose leader has died", () => {
 
 describe("a client whose cluster was founded anew under the same name", () => {
   it("believes neither the old one's leader nor how far its log went", async () => {
-    const cluster = new FakeCluster(3);
+    const { cluster, client } = await connected();
     for (let term = 1; term <= 9; term++) cluster.elect(1);
-    const client = await connect(cluster);
     await cluster.time.settled(client.send("before"));
     const { host } = cluster;
     cluster.kill(1);
@@ -108,10 +110,7 @@ describe("a client whose cluster was founded anew under the same name", () => {
     const sent = client.send("after", { requestId: "order 67" });
     const { index } = await cluster.time.settled(sent);
     expect(cluster.committed()).toEqual(["after"]);
-    const born = cluster.requests.flatMap(({ request }) =>
-      request.type === "append" ? [request.bornAt] : [],
-    );
-    expect(born.at(-1)).toBe(index - 1);
+    expect(lastBirth(cluster)).toBe(index - 1);
   });
 });
 
@@ -144,27 +143,25 @@ describe("a client that meets a second cluster of the same name", () => {
           configurationIndex: 0,
         };
       };
-      const own = [1, 2, 3].map((id) => cluster.node(id));
-      for (const node of own)
-        node.script = (request) => (request.type === "append" ? "silence" : undefined);
+      for (const id of [1, 2, 3]) cluster.answer("append", () => "silence", id);
       const sent = client.send("meanwhile", requestId === undefined ? {} : { requestId });
       await cluster.time.run(20);
       other.alive = true;
-      hear(hintOf(other));
+      hear(cluster.hintOf(4));
       await cluster.time.run(3_000);
-      await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({ exitCode: 8 });
+      await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({
+        exitCode: 8,
+        message: expect.stringContaining("(ana@lab-01, 10.0.0.1) and that of node 4 (ana@lab-04"),
+      });
       expect(appends).toBe(0);
       // It ends, and what is under way goes on where it began.
       cluster.kill(4);
       cluster.met = cluster.met.filter(({ remote }) => remote.address !== other.address);
-      for (const node of own) node.script = null;
+      for (const id of [1, 2, 3]) cluster.node(id).script = null;
       await cluster.time.settled(sent);
       const { index } = await cluster.time.settled(client.send("after", { requestId: "order 68" }));
       expect(cluster.committed()).toEqual(["before", "meanwhile", "after"]);
-      const born = cluster.requests.flatMap(({ request }) =>
-        request.type === "append" ? [request.bornAt] : [],
-      );
-      expect(born.at(-1)).toBeLessThan(index);
+      expect(lastBirth(cluster)).toBeLessThan(index);
       await client.close();
     },
   );

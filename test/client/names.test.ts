@@ -1,9 +1,8 @@
 /** Requests under a name of the user's own, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { RaftClient } from "../../src/client/client.ts";
 import { parseRequestId } from "../../src/client/session.ts";
-import { connected, failure, FakeCluster, KEY } from "./fake-world.ts";
+import { connect, connected, failure, FakeCluster } from "./fake-world.ts";
 
 const NAME = { requestId: "order 66" };
 
@@ -11,7 +10,7 @@ describe("a name of the user's own", () => {
   it("is added once, in whichever process", async () => {
     const { cluster, client } = await connected();
     expect(await cluster.time.settled(client.send("x", NAME))).toMatchObject({ duplicate: false });
-    const other = await RaftClient.connect({ key: KEY }, cluster.world);
+    const other = await connect(cluster);
     expect(await cluster.time.settled(other.send("x", NAME))).toMatchObject({
       index: 2,
       duplicate: true,
@@ -26,7 +25,7 @@ describe("a name of the user's own", () => {
     expect(error.exitCode).toBe(5);
     expect(error.requestId).toBe(NAME.requestId);
     cluster.commitMs = 2;
-    const other = await RaftClient.connect({ key: KEY }, cluster.world);
+    const other = await connect(cluster);
     const requestId = error.requestId ?? "";
     await cluster.time.settled(other.send("x", { requestId }));
     expect(cluster.committed()).toEqual(["x"]);
@@ -44,7 +43,7 @@ describe("a name of the user's own", () => {
       const { requestId } = await failure(cluster, client.send("x", first));
       const options = { requestId: requestId ?? "", timeoutMs: 300 };
       cluster.noLeader();
-      const other = await RaftClient.connect({ key: KEY }, cluster.world);
+      const other = await connect(cluster);
       const error = await failure(cluster, other.send("x", options));
       expect([error.exitCode, error.requestId]).toEqual([4, requestId]);
       expect(error.message).toMatch(
@@ -91,7 +90,7 @@ describe("a name of the user's own", () => {
     const cluster = new FakeCluster(3);
     cluster.commitMs = 300;
     cluster.elect(1);
-    const client = await RaftClient.connect({ key: KEY }, cluster.world);
+    const client = await connect(cluster);
     const sent = client.send("x", NAME);
     await cluster.time.run(250);
     const asked = cluster.requests.filter(({ request }) => request.type === "leader").length;

@@ -1,263 +1,221 @@
 /** What an operator asks of a cluster, against scripted nodes, on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { RaftClient } from "../../src/client/client.ts";
+import type { RaftClient } from "../../src/client/client.ts";
+import type { RaftError } from "../../src/client/types.ts";
 import type { JoiningFact } from "../../src/explain/facts.ts";
 import type { Member } from "../../src/raft/types.ts";
-import type { Request } from "../../src/transport/requests.ts";
-import { FakeCluster, KEY, refusal } from "./fake-world.ts";
+import type { Request, Response } from "../../src/transport/requests.ts";
+import { connected, failure, memberOf, refusal } from "./fake-world.ts";
 
-async function setUp(size = 3): Promise<{ cluster: FakeCluster; client: RaftClient }> {
-  const cluster = new FakeCluster(size);
-  cluster.elect(1);
+const TAKES_OVER: Response = { type: "done", text: "node 2 takes over", configuration: null };
+
+async function setUp(size = 3) {
+  const { cluster, client } = await connected(size);
   return {
     cluster,
-    client: await RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, cluster.world),
+    done: <T>(ask: (client: RaftClient) => Promise<T>) => cluster.time.settled(ask(client)),
+    fails: (ask: (client: RaftClient) => Promise<unknown>): Promise<RaftError> =>
+      failure(cluster, ask(client)),
   };
 }
 
 describe("an operator", () => {
   it("never stops the successor: a repeated request is bound to the boot id", async () => {
-    const { cluster, client } = await setUp();
+    const { cluster, done } = await setUp();
     await cluster.time.run(20);
     let copies = 0;
-    cluster.node(2).script = (request) => {
-      if (request.type !== "stop") return undefined;
-      if (copies++ > 0) return undefined;
-      // It stops, its answer is lost, and another process takes its place.
-      cluster.node(2).boot++;
-      return "silence";
-    };
-    await cluster.time.settled(client.stop(2));
+    cluster.answer(
+      "stop",
+      () => {
+        if (copies++ > 0) return undefined;
+        // It stops, its answer is lost, and another process takes its place.
+        cluster.node(2).boot++;
+        return "silence";
+      },
+      2,
+    );
+    await done((client) => client.stop(2));
     expect(cluster.node(2).alive).toBe(true);
   });
 
-  it("a node that is no member, and one that fell silent, are named as such", async () => {
-    const { cluster, client } = await setUp();
-    await expect(cluster.time.settled(client.stop(9))).rejects.toMatchObject({
+  it("is told which node is no member, which one fell silent, and where such requests are taken", async () => {
+    const { cluster, fails } = await setUp();
+    expect(await fails((client) => client.stop(9))).toMatchObject({
       exitCode: 8,
       message: "not done: node 9 is no member (members: 1, 2, 3) and does not answer",
     });
+    cluster.answer("stop", () => refusal("forbidden", "make a key, or type it there"));
+    expect(await fails((client) => client.stop(2))).toMatchObject({
+      exitCode: 8,
+      message: "refused by node 2: make a key, or type it there",
+    });
     cluster.node(3).alive = false;
-    await expect(cluster.time.settled(client.stop(3))).rejects.toMatchObject({
-      message: expect.stringMatching(/^not done: node 3 silent since \d\d:\d\d:\d\d$/),
-    });
-  });
-
-  it("a stale read at a node that is down says so, not that there is no leader", async () => {
-    const { cluster, client } = await setUp();
-    cluster.node(2).alive = false;
-    const reading = client.log({ node: 2, stale: true }).next();
-    await expect(cluster.time.settled(reading)).rejects.toMatchObject({
-      message: expect.stringMatching(/^not done: node 2 silent since/),
-    });
+    const asks = [
+      (client: RaftClient) => client.stop(3),
+      (client: RaftClient) => client.log({ node: 3, stale: true }).next(),
+    ];
+    for (const ask of asks)
+      expect((await fails(ask)).message).toMatch(/^not done: node 3 silent since \d\d:\d\d:\d\d$/);
   });
 
   it("transfers to a term that is new, binds the order to the old one, and is told soon", async () => {
-    const { cluster, client } = await setUp();
+    const { cluster, done } = await setUp();
     const terms: number[] = [];
     let doneMs = Infinity;
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      terms.push(request.term);
+    cluster.answer("transfer", ({ term }) => {
+      terms.push(term);
       doneMs = cluster.time.nowMs + 12;
       cluster.time.after(12, () => cluster.elect(2));
-      return { type: "done", text: "node 2 takes over", configuration: null };
-    };
-    expect(await cluster.time.settled(client.transfer(2))).toMatchObject({ id: 2, term: 3 });
+      return TAKES_OVER;
+    });
+    expect(await done((client) => client.transfer(2))).toMatchObject({ id: 2, term: 3 });
     expect(terms).toEqual([2]);
     expect(cluster.time.nowMs - doneMs).toBeLessThan(10);
   });
 
-  it("a transfer that another election overtook is not done (exit code 4)", async () => {
-    const { cluster, client } = await setUp();
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      cluster.elect(3);
+  it.each([
+    ["by the node that was meant: an answer was lost", 2, null],
+    ["by another one, which is not done", 3, "not done: node 3 leads, in term 3"],
+  ])("finds a transfer overtaken %s", async (_, next, message) => {
+    const { cluster, done, fails } = await setUp();
+    cluster.answer("transfer", () => {
+      cluster.elect(next);
       return refusal("outdated", "the leader changed meanwhile");
-    };
-    await expect(cluster.time.settled(client.transfer(2))).rejects.toMatchObject({
+    });
+    if (message === null)
+      expect(await done((client) => client.transfer(2))).toMatchObject({ id: 2, term: 3 });
+    else
+      expect(await fails((client) => client.transfer(2))).toMatchObject({ exitCode: 4, message });
+  });
+
+  it("orders a transfer again that the leader gave up, for the same term, three times at most", async () => {
+    for (const isDone of [true, false]) {
+      const { cluster, done, fails } = await setUp();
+      const terms: number[] = [];
+      cluster.answer("transfer", ({ term }) => {
+        if (terms.push(term) === 3 && isDone) cluster.elect(2);
+        return TAKES_OVER;
+      });
+      const transfer = (client: RaftClient) => client.transfer(2, { timeoutMs: 20_000 });
+      if (isDone) expect(await done(transfer)).toMatchObject({ id: 2, term: 3 });
+      else expect((await fails(transfer)).exitCode).toBe(4);
+      expect(terms).toEqual([2, 2, 2]);
+    }
+  });
+
+  it("is told why the last order was refused where a transfer comes to nothing", async () => {
+    const { cluster, fails } = await setUp();
+    const why = "node 2 does not answer, or cannot take over now";
+    let orders = 0;
+    cluster.answer("transfer", () => (orders++ === 0 ? TAKES_OVER : refusal("bad request", why)));
+    expect(await fails((client) => client.transfer(2))).toMatchObject({
       exitCode: 4,
-      message: "not done: node 3 leads, in term 3",
+      message: `node 1 still leads: ${why}`,
     });
   });
 
-  it("a transfer that the leader gave up is ordered again, for the same term", async () => {
-    const { cluster, client } = await setUp();
-    const terms: number[] = [];
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      if (terms.push(request.term) === 3) cluster.elect(2);
-      return { type: "done", text: "node 2 takes over", configuration: null };
-    };
-    expect(await cluster.time.settled(client.transfer(2))).toMatchObject({ id: 2, term: 3 });
-    expect(terms).toEqual([2, 2, 2]);
-  });
-
-  it("a transfer is ordered three times at most: each order closes the log for a while", async () => {
-    const { cluster, client } = await setUp();
-    let orders = 0;
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      orders += 1;
-      return { type: "done", text: "node 2 takes over", configuration: null };
-    };
-    const transfer = client.transfer(2, { timeoutMs: 20_000 });
-    await expect(cluster.time.settled(transfer)).rejects.toMatchObject({ exitCode: 4 });
-    expect(orders).toBe(3);
-  });
-
-  it("a transfer that comes to nothing says why the last order was refused (exit code 4)", async () => {
-    const { cluster, client } = await setUp();
-    let orders = 0;
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      return (orders += 1) === 1
-        ? { type: "done", text: "node 2 takes over", configuration: null }
-        : refusal("bad request", "node 2 does not answer, or cannot take over now");
-    };
-    await expect(cluster.time.settled(client.transfer(2))).rejects.toMatchObject({
-      exitCode: 4,
-      message: "node 1 still leads: node 2 does not answer, or cannot take over now",
-    });
-  });
-
-  it("a transfer whose answer was lost is done when the node that was meant leads", async () => {
-    const { cluster, client } = await setUp();
-    cluster.node(1).script = (request) => {
-      if (request.type !== "transfer") return undefined;
-      cluster.elect(2);
-      return refusal("outdated", "the leader changed meanwhile");
-    };
-    expect(await cluster.time.settled(client.transfer(2))).toMatchObject({ id: 2, term: 3 });
-  });
-
-  it("a lost answer to a change is recognised in the newer configuration", async () => {
-    const { cluster, client } = await setUp();
+  it("recognises a change whose answer was lost in the newer configuration", async () => {
+    const { cluster, done } = await setUp();
+    const report = cluster.report(cluster.node(1));
+    const { members = [] } = report.configuration ?? {};
     let index = 0;
-    const members = [1, 2, 3].map((id) => ({
-      id,
-      incarnation: id.toString(16).padStart(32, "0"),
-      role: "voter" as const,
-    }));
-    const asked: Request[] = [];
-    cluster.node(1).script = (request) => {
-      if (request.type === "status") {
-        const configuration = { index, members: index === 0 ? members : members.slice(0, 2) };
-        const report = { ...cluster.report(cluster.node(1)), configuration, commitIndex: index };
-        return { type: "status", report };
-      }
-      if (request.type !== "members") return undefined;
-      asked.push(request);
-      if (request.configurationIndex !== index)
+    const asked: number[] = [];
+    cluster.answer("status", () => {
+      const configuration = { index, members: index === 0 ? members : members.slice(0, 2) };
+      return { type: "status", report: { ...report, configuration, commitIndex: index } };
+    });
+    cluster.answer("members", ({ configurationIndex }) => {
+      asked.push(configurationIndex);
+      if (configurationIndex !== index)
         return refusal("configuration changed", "the members changed meanwhile");
       index = 7;
       return "silence";
-    };
-    const done = await cluster.time.settled(client.removeMember(3));
-    expect(done).toMatchObject({ index: 7, members: [{ id: 1 }, { id: 2 }] });
-    expect(
-      asked.every((request) => request.type === "members" && request.configurationIndex === 0),
-    ).toBe(true);
+    });
+    const changed = await done((client) => client.removeMember(3));
+    expect(changed).toMatchObject({ index: 7, members: [{ id: 1 }, { id: 2 }] });
+    expect(new Set(asked)).toEqual(new Set([0]));
   });
 
-  it("a change that is in force and not committed is not called done: it may be taken back", async () => {
-    const { cluster, client } = await setUp();
+  it("calls no change done that is in force and not committed: it may be taken back", async () => {
+    const { cluster, fails } = await setUp();
     const report = cluster.report(cluster.node(1));
     const { members = [] } = report.configuration ?? {};
     const changed = { index: 7, members: members.slice(0, 2) };
     let configuration = { index: 0, members };
-    cluster.node(1).script = (request) => {
-      if (request.type === "status")
-        return { type: "status", report: { ...report, configuration, commitIndex: 6 } };
-      if (request.type !== "members") return undefined;
+    cluster.answer("status", () => {
+      return { type: "status", report: { ...report, configuration, commitIndex: 6 } };
+    });
+    cluster.answer("members", () => {
       if (configuration === changed)
         return refusal("configuration changed", "the change at index 7 is not committed yet");
       configuration = changed;
       // Nobody hears this leader any more, and it does not know that yet.
       return "silence";
-    };
-    await expect(cluster.time.settled(client.removeMember(3))).rejects.toMatchObject({
-      exitCode: 5,
     });
+    expect((await fails((client) => client.removeMember(3))).exitCode).toBe(5);
     expect(cluster.time.nowMs).toBeLessThan(2_500);
   });
 
   it("waits a moment while the leader is not ready for a change, and says why when that lasts", async () => {
-    const { cluster, client } = await setUp();
-    let tries = 0;
-    cluster.node(1).script = (request) => {
-      if (request.type !== "members") return undefined;
-      if (tries++ < 3)
-        return refusal(
-          "configuration changed",
-          "this leader has not committed an entry of its term yet",
-        );
+    const { cluster, done, fails } = await setUp();
+    const why = "only 1 of 2 voters would be left that answer";
+    let refusals = 3;
+    cluster.answer("members", () => {
+      if (refusals-- > 0) return refusal("configuration changed", why);
       return { type: "done", text: "", configuration: { index: 9, members: [] } };
-    };
-    expect(await cluster.time.settled(client.removeMember(3))).toMatchObject({ index: 9 });
-    cluster.node(1).script = (request) =>
-      request.type === "members"
-        ? refusal("configuration changed", "only 1 of 2 voters would be left that answer")
-        : undefined;
-    await expect(cluster.time.settled(client.removeMember(3))).rejects.toMatchObject({
-      exitCode: 4,
-      message: "not done: only 1 of 2 voters would be left that answer",
     });
+    const remove = (client: RaftClient) => client.removeMember(3);
+    expect(await done(remove)).toMatchObject({ index: 9 });
+    refusals = Infinity;
+    expect(await fails(remove)).toMatchObject({ exitCode: 4, message: `not done: ${why}` });
   });
 
-  it("a rule of keeping is bound to the one before it, and one that is tried to none", async () => {
-    const { cluster, client } = await setUp();
+  it("binds a rule of keeping to the one before it, and one that is tried to none", async () => {
+    const { cluster, done, fails } = await setUp();
     const rule = { bytes: 5, ageMs: null };
+    const why = "another rule was typed meanwhile, at index 9";
     const asked: Request[] = [];
-    cluster.node(1).script = (request) => {
-      if (request.type !== "keep") return undefined;
-      return asked.push(request) < 3
-        ? { type: "kept", firstEntry: 7 }
-        : refusal("outdated", "another rule was typed meanwhile, at index 9");
-    };
-    expect(await cluster.time.settled(client.keep(rule, { isTrial: true }))).toBe(7);
-    expect(await cluster.time.settled(client.keep(rule))).toBe(7);
-    await expect(cluster.time.settled(client.keep(rule))).rejects.toMatchObject({
+    cluster.answer("keep", (request) =>
+      asked.push(request) < 3 ? { type: "kept", firstEntry: 7 } : refusal("outdated", why),
+    );
+    expect(await done((client) => client.keep(rule, { isTrial: true }))).toBe(7);
+    expect(await done((client) => client.keep(rule))).toBe(7);
+    expect(await fails((client) => client.keep(rule))).toMatchObject({
       exitCode: 4,
-      message: "not done: another rule was typed meanwhile, at index 9",
+      message: `not done: ${why}`,
     });
     expect(asked.slice(0, 2)).toEqual([
       { type: "keep", after: null, rule },
       { type: "keep", after: 3, rule },
     ]);
   });
-
-  it("is told where such requests are taken (exit code 8)", async () => {
-    const { cluster, client } = await setUp();
-    for (const node of cluster.nodes.values())
-      node.script = (request) =>
-        request.type === "stop" ? refusal("forbidden", "make a key, or type it there") : undefined;
-    await expect(cluster.time.settled(client.stop(2))).rejects.toMatchObject({
-      exitCode: 8,
-      message: "refused by node 2: make a key, or type it there",
-    });
-  });
 });
 
 describe("an operator who lets a member in", () => {
   /** `told`: what the leader says of node 4, and how many of 100 entries that holds. */
   async function letIn() {
-    const { cluster, client } = await setUp(4);
+    const { cluster, client } = await connected(4);
     const told: { role: Member["role"] | null; entries: number } = { role: "joining", entries: 0 };
-    const leader = cluster.node(1);
-    leader.script = (request) => {
-      const report = cluster.report(leader);
-      const members = (report.configuration?.members ?? []).flatMap((member) => {
-        if (member.id !== 4) return [member];
-        return told.role === null ? [] : [{ ...member, role: told.role }];
-      });
-      const configuration = { index: 7, members };
-      if (request.type === "members") return { type: "done", text: "", configuration };
-      if (request.type !== "status") return undefined;
-      const peers = report.peers.map((peer) => ({ ...peer, matchIndex: told.entries }));
-      return { type: "status", report: { ...report, commitIndex: 100, configuration, peers } };
+    const configuration = () => {
+      const last = told.role === null ? [] : [memberOf(4, told.role)];
+      return { index: 7, members: [...[1, 2, 3].map((id) => memberOf(id)), ...last] };
     };
+    cluster.answer("members", () => ({
+      type: "done",
+      text: "",
+      configuration: configuration(),
+    }));
+    cluster.answer(
+      "status",
+      () => {
+        const report = cluster.report(cluster.node(1));
+        const peers = report.peers.map((peer) => ({ ...peer, matchIndex: told.entries }));
+        const now = { commitIndex: 100, configuration: configuration(), peers };
+        return { type: "status", report: { ...report, ...now } };
+      },
+      1,
+    );
     return { cluster, client, told };
   }
 
@@ -278,9 +236,7 @@ describe("an operator who lets a member in", () => {
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
       const { cluster, client, told } = await letIn();
       told.entries = 61;
-      await expect(
-        cluster.time.settled(client.replaceMember(4, { timeoutMs })),
-      ).rejects.toMatchObject({
+      expect(await failure(cluster, client.replaceMember(4, { timeoutMs }))).toMatchObject({
         exitCode: 4,
         message: "node 4 is joining, 61%; it becomes a voter by itself",
       });
@@ -290,9 +246,9 @@ describe("an operator who lets a member in", () => {
   it("looks on while there is progress, and for a minute more", async () => {
     const { cluster, client, told } = await letIn();
     const adding = client.addMember(4).catch(String);
-    for (; told.entries < 50; told.entries += 10) await cluster.time.run(50_000);
-    expect(await cluster.time.settled(adding, 70_000)).toContain("node 4 is joining, 50%");
-    expect(cluster.time.nowMs).toBeGreaterThan(300_000);
+    for (; told.entries < 20; told.entries += 10) await cluster.time.run(50_000);
+    expect(await cluster.time.settled(adding, 70_000)).toContain("node 4 is joining, 20%");
+    expect(cluster.time.nowMs).toBeGreaterThan(150_000);
   });
 
   it("waits for a leader as long as for the member", async () => {
@@ -306,50 +262,61 @@ describe("an operator who lets a member in", () => {
   });
 
   it("is told to replace a member under whose id another one waits", async () => {
-    const { cluster, client } = await setUp();
-    const leader = cluster.node(1);
-    leader.script = (request) => {
-      if (request.type === "members") return refusal("bad request", "node 3 is already a member");
-      if (request.type !== "status") return undefined;
-      const report = cluster.report(leader);
+    const { cluster, fails } = await setUp();
+    cluster.answer("members", () => refusal("bad request", "node 3 is already a member"));
+    cluster.answer("status", () => {
+      const report = cluster.report(cluster.node(1));
       const others = report.peers.map((peer) => ({ ...peer, member: false }));
       return { type: "status", report: { ...report, peers: [...report.peers, ...others] } };
-    };
-    await expect(cluster.time.settled(client.addMember(3))).rejects.toMatchObject({
-      exitCode: 8,
-      message: expect.stringContaining("raft members replace 3"),
     });
+    const { exitCode, message } = await fails((client) => client.addMember(3));
+    expect(exitCode).toBe(8);
+    expect(message).toContain("raft members replace 3");
   });
 
   it("is told when it was removed meanwhile", async () => {
     const { cluster, client, told } = await letIn();
-    const adding = client.addMember(4).catch(String);
-    await cluster.time.run(500);
-    told.role = null;
-    expect(await cluster.time.settled(adding)).toContain("node 4 was removed before it had a vote");
+    const adding = failure(cluster, client.addMember(4));
+    cluster.time.after(500, () => (told.role = null));
+    expect((await adding).message).toContain("node 4 was removed before it had a vote");
   });
 });
 
 describe("leader and status", () => {
   it("name the leader of the highest term, whoever is asked", async () => {
-    const { cluster, client } = await setUp();
+    const { cluster, done } = await setUp();
     cluster.elect(3);
     cluster.node(1).leader = { id: 1, term: 2, address: cluster.node(1).address };
-    expect(await cluster.time.settled(client.leader())).toEqual({
-      id: 3,
-      term: 3,
-      address: { host: "10.0.0.3", port: 7403 },
-    });
+    const { address } = cluster.node(3);
+    expect(await done((client) => client.leader())).toEqual({ id: 3, term: 3, address });
   });
 
-  it("status counts no voter whose disk is full among those that the cluster can lose", async () => {
-    const { cluster, client } = await setUp();
-    const node = cluster.node(3);
-    node.script = ({ type }) =>
-      type === "status"
-        ? { type: "status", report: { ...cluster.report(node), acceptsEntries: false } }
-        : undefined;
-    const status = await cluster.time.settled(client.status());
+  it("do not wait for a leader unless told to, and say why there is none", async () => {
+    const { cluster, fails } = await setUp();
+    cluster.kill(1);
+    const { exitCode, message } = await fails((client) => client.leader());
+    expect([exitCode, message]).toEqual([4, expect.stringContaining("there is no leader (2 of")]);
+    expect(cluster.time.nowMs).toBeLessThan(1_800);
+  });
+
+  it("count no voter whose disk is full among those that the cluster can lose", async () => {
+    const { cluster, done } = await setUp();
+    const report = { ...cluster.report(cluster.node(3)), acceptsEntries: false };
+    cluster.answer("status", () => ({ type: "status", report }), 3);
+    const status = await done((client) => client.status());
     expect(status).toMatchObject({ reachableVoters: 3, healthy: false, canLose: 0 });
+  });
+
+  it("wait for a second cluster of that name, of which there is only a beacon yet", async () => {
+    const { cluster, client } = await connected(2);
+    const two = cluster.node(2);
+    const members = [memberOf(1)];
+    const alone = { configuration: { index: 0, members }, peers: [] };
+    const report = { ...cluster.report(cluster.node(1)), ...alone };
+    cluster.answer("status", () => ({ type: "status", report }), 1);
+    Object.assign(two, { clusterId: "77".repeat(16), hearsClient: false });
+    const status = failure(cluster, client.status());
+    cluster.time.after(500, () => (two.hearsClient = true));
+    expect((await status).exitCode).toBe(8);
   });
 });

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
 import { Finder, heardClusters } from "../../src/client/finder.ts";
-import { Ledger, type Refusal } from "../../src/client/outcomes.ts";
+import { Call, type Refusal } from "../../src/client/call.ts";
 import { newClientId, parseRequestId, renderRequestId } from "../../src/client/session.ts";
 import type { ClientWire } from "../../src/client/wire.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
@@ -12,7 +12,8 @@ import type { Hint } from "../../src/discovery/discovery.ts";
 import { systemDice } from "../../src/transport/clock.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { keyTagOf, newKey, openKey } from "../../src/transport/key.ts";
-import { refusal } from "./fake-world.ts";
+import type { AppendRequest } from "../../src/transport/requests.ts";
+import { hintOf, refusal } from "./fake-world.ts";
 
 describe("request ids", () => {
   it("a printed one comes back as it was, in any process", () => {
@@ -64,33 +65,20 @@ describe("what may be said of a request", () => {
     ["--if-last names an entry that may still come", 2, [2], last(7), "unknown"],
     ["the session was forgotten while a copy is open", 2, [2], refusal("forgotten"), "unknown"],
   ])("when %s", (_, copies, refused, reason, verdict) => {
-    const ledger = new Ledger();
-    for (let copy = 1; copy <= copies; copy++) ledger.sent(copy, copy);
-    for (const copy of refused) ledger.refused(copy, reason, 8);
-    expect(ledger.verdict).toBe(verdict);
+    const request = { type: "append", ifLast: 8 } as AppendRequest;
+    const call = new (class extends Call {
+      ended(): void {}
+    })(request, "leader", 0);
+    for (let copy = 1; copy <= copies; copy++) call.sent(copy, copy);
+    for (const copy of refused) call.refused(copy, reason);
+    expect(call.verdict).toBe(verdict);
   });
 });
 
 describe("clusters heard", () => {
   const own = openKey("raft");
-  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): Hint => ({
-    address: { host: `10.0.0.${id}`, port: 7400 + id },
-    heardMs: 0,
-    beacon: {
-      cluster: "raft",
-      auth: "open",
-      keyTag: keyTagOf(own),
-      clusterId: null,
-      wireVersion: WIRE_VERSION,
-      id,
-      bootId: "0".repeat(32),
-      userHost: `ana@lab-0${id}`,
-      port: 7400 + id,
-      state,
-      bye: false,
-      ...fields,
-    },
-  });
+  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): Hint =>
+    hintOf(id, { state, ...fields });
 
   it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
     const secret = newKey("raft", systemDice);

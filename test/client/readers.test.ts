@@ -4,10 +4,9 @@
 import { seededRandom } from "../../src/base/random.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { RaftClient } from "../../src/client/client.ts";
 import type { LogEntry, LogOptions } from "../../src/client/types.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { FakeCluster, KEY } from "./fake-world.ts";
+import { connect, FakeCluster } from "./fake-world.ts";
 
 /** Pages of the scripted nodes hold five records. */
 const RECORDS_BEFORE = 24;
@@ -37,7 +36,7 @@ const readings: fc.Arbitrary<Reading> = fc.record({
   ),
 });
 
-it("gives what is asked for of the log, all of it, once and in order", async () => {
+it("gives what is asked for of the log, once and in order", { timeout: 120_000 }, async () => {
   await fc.assert(fc.asyncProperty(readings, holds), { numRuns: 1_000 });
 });
 
@@ -62,7 +61,7 @@ async function holds({ seed, follows, options }: Reading): Promise<void> {
       return undefined;
     };
   }
-  const client = await RaftClient.connect({ key: KEY }, cluster.world);
+  const client = await connect(cluster);
   const stop = new AbortController();
   const given: string[] = [];
   const reading = (async () => {

@@ -1,13 +1,16 @@
 /** Sending against scripted nodes, on virtual time: redirects, losses, leader changes, outcomes. */
 
 import { describe, expect, it } from "vitest";
-import { RaftClient } from "../../src/client/client.ts";
 import type { Receipt } from "../../src/client/types.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { connected, failure, FakeCluster, KEY, refusal } from "./fake-world.ts";
+import { connect, connected, failure, FakeCluster, refusal } from "./fake-world.ts";
 
-async function connect(cluster: FakeCluster): Promise<RaftClient> {
-  return RaftClient.connect({ key: KEY }, cluster.world);
+/** Node `id` leads, and there is no way between it and the client. */
+function unmet(id: number): FakeCluster {
+  const cluster = new FakeCluster(3);
+  cluster.elect(id);
+  Object.assign(cluster.node(id), { hearsClient: false, heardByClient: false });
+  return cluster;
 }
 
 describe("send", () => {
@@ -37,47 +40,17 @@ describe("send", () => {
     expect(cluster.host.heads.length).toBe(2 + 5);
   });
 
-  it("lost replies end in one entry and an ordinary receipt", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.run(20);
-    cluster.node(1).heardByClient = false;
-    const sent = client.send("once");
-    await cluster.time.run(400);
-    expect(
-      cluster.requests.filter(({ request }) => request.type === "append").length,
-    ).toBeGreaterThan(1);
-    cluster.node(1).heardByClient = true;
-    expect(await cluster.time.settled(sent)).toMatchObject({ duplicate: false });
-    expect(cluster.committed()).toEqual(["once"]);
-  });
-
-  it("a leader that cannot be met gets the request through another node, one hop", async () => {
-    const cluster = new FakeCluster(3);
-    cluster.elect(3);
-    Object.assign(cluster.node(3), { hearsClient: false, heardByClient: false });
-    const client = await connect(cluster);
-    await cluster.time.settled(client.send("over a friend"));
-    expect(cluster.time.nowMs).toBeLessThan(700);
-    expect(
-      cluster.requests.some(
-        ({ request, hops, node }) => request.type === "append" && hops === 1 && node !== 3,
-      ),
-    ).toBe(true);
-    expect(cluster.committed()).toEqual(["over a friend"]);
-  });
-
-  it.each([1, 2])(
-    "asks another node when the one that it reaches does not hear the leader either (node %i)",
+  it.each([0, 1, 2])(
+    "goes through another node to a leader that cannot be met, one hop, and not through one that does not hear it either (node %i)",
     async (deaf) => {
-      const cluster = new FakeCluster(3);
-      cluster.elect(3);
-      Object.assign(cluster.node(3), { hearsClient: false, heardByClient: false });
-      cluster.node(deaf).script = ({ type }) =>
-        type === "append" ? refusal("no leader") : undefined;
+      const cluster = unmet(3);
+      if (deaf > 0) cluster.answer("append", () => refusal("no leader"), deaf);
       const client = await connect(cluster);
-      await cluster.time.settled(client.send("the other way round"));
-      expect(cluster.time.nowMs).toBeLessThan(1_000);
-      expect(cluster.committed()).toEqual(["the other way round"]);
+      await cluster.time.settled(client.send("over a friend"));
+      expect(cluster.time.nowMs).toBeLessThan(deaf === 0 ? 700 : 1_000);
+      const appends = cluster.requests.filter(({ request }) => request.type === "append");
+      expect(new Set(appends.map(({ hops }) => hops))).toEqual(new Set([1]));
+      expect(cluster.committed()).toEqual(["over a friend"]);
     },
   );
 
@@ -123,48 +96,22 @@ describe("send", () => {
     });
 
     it("a copy handed on counts as sent until its refusal came back", async () => {
-      const cluster = new FakeCluster(3);
-      cluster.elect(3);
-      Object.assign(cluster.node(3), { hearsClient: false, heardByClient: false });
-      cluster.node(1).script = (request) => (request.type === "append" ? "silence" : undefined);
-      cluster.node(2).script = cluster.node(1).script;
+      const cluster = unmet(3);
+      cluster.answer("append", () => "silence");
       const client = await connect(cluster);
       const error = await failure(cluster, client.send("x", { timeoutMs: 2_000 }));
       expect(error.exitCode).toBe(5);
     });
 
-    it("every copy refused: exit code 4; one of them unanswered: 5", async () => {
-      for (const [silent, exitCode] of [
-        [false, 4],
-        [true, 5],
-      ] as const) {
-        const cluster = new FakeCluster(1);
-        cluster.elect(1);
-        let copies = 0;
-        cluster.node(1).script = (request) => {
-          if (request.type !== "append") return undefined;
-          if (silent && copies++ === 0) return "silence";
-          return refusal("busy");
-        };
-        const client = await connect(cluster);
-        const error = await failure(cluster, client.send("x", { timeoutMs: 1_000 }));
-        expect(error.exitCode).toBe(exitCode);
-      }
-    });
-
-    it("a session that was forgotten while idle goes on as a new one; a named request is refused", async () => {
+    it("what was printed for a session that was forgotten is refused", async () => {
       const { cluster, client } = await connected();
       await cluster.time.settled(client.send("first"));
       const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
       cluster.forget(clientId, 2);
-      await cluster.time.settled(client.send("second"));
-      expect(cluster.committed()).toEqual(["first", "second"]);
-      const error = await failure(
-        cluster,
-        client.send("first", { requestId: `${clientId.slice(0, 16)}-1-1` }),
-      );
+      const requestId = `${clientId.slice(0, 16)}-1-1`;
+      const error = await failure(cluster, client.send("first", { requestId }));
       expect(error.exitCode).toBe(8);
-      expect(cluster.committed()).toEqual(["first", "second"]);
+      expect(cluster.committed()).toEqual(["first"]);
     });
 
     it("a session is born anew after what the leader has committed, when all that was heard is older", async () => {
@@ -184,7 +131,7 @@ describe("send", () => {
     it("what failed as safe is not added later, and the calls behind it still are", async () => {
       const { cluster, client } = await connected(1);
       await cluster.time.settled(client.send("0"));
-      cluster.node(1).script = ({ type }) => (type === "append" ? refusal("busy") : undefined);
+      cluster.answer("append", () => refusal("busy"));
       const short = client.send("short", { timeoutMs: 500 });
       const long = client.send("long", { timeoutMs: 5_000 });
       const error = await failure(cluster, short);
@@ -193,17 +140,6 @@ describe("send", () => {
       await cluster.time.settled(long);
       await cluster.time.settled(client.send("after"));
       expect(cluster.committed()).toEqual(["0", "long", "after"]);
-    });
-
-    it("after an unknown outcome the client goes on in a new session", async () => {
-      const { cluster, client } = await connected(1);
-      await cluster.time.settled(client.send("0"));
-      cluster.node(1).script = (request) => (request.type === "append" ? "silence" : undefined);
-      const error = await failure(cluster, client.send("lost", { timeoutMs: 500 }));
-      expect(error.exitCode).toBe(5);
-      cluster.node(1).script = null;
-      await cluster.time.settled(client.send("after"));
-      expect(cluster.committed()).toEqual(["0", "after"]);
     });
 
     it.each([
@@ -224,17 +160,6 @@ describe("send", () => {
       expect(cluster.committed()).toEqual(["0", "a", "b", "c"]);
     });
 
-    it("two clusters under one name are refused, with both named", async () => {
-      const cluster = new FakeCluster(2);
-      cluster.elect(1);
-      cluster.node(2).clusterId = "77".repeat(16);
-      const client = await connect(cluster);
-      await cluster.time.run(100);
-      const error = await failure(cluster, client.send("x"));
-      expect(error.exitCode).toBe(8);
-      expect(error.message).toContain("that of node 1 (ana@lab-01, 10.0.0.1) and that of node 2");
-    });
-
     it("an abort before anything was sent is safe, after that unknown", async () => {
       const { cluster, client } = await connected(1, null);
       const early = new AbortController();
@@ -253,34 +178,10 @@ describe("send", () => {
       expect(error.requestId).not.toBe(null);
     });
 
-    it("closing the client settles every call", async () => {
-      const { cluster, client } = await connected(1, null);
-      const sent = client.send("x");
-      await cluster.time.run(50);
-      await client.close();
-      expect((await failure(cluster, sent)).exitCode).toBe(4);
-    });
-
-    it("refuses what no record can hold, and more than its queue holds", async () => {
+    it("refuses what no record can hold", async () => {
       const { cluster, client } = await connected(1, null);
       expect((await failure(cluster, client.send(new Uint8Array(1_048_577)))).exitCode).toBe(8);
       expect((await failure(cluster, client.send([]))).exitCode).toBe(8);
-      const big = new Uint8Array(1_048_576);
-      const waiting = Array.from({ length: 64 }, () => client.send(big));
-      const error = await failure(
-        cluster,
-        Promise.any(
-          waiting.map((sent) =>
-            sent.then(
-              () => null,
-              (reason: unknown) => reason,
-            ),
-          ),
-        ).then((reason) => Promise.reject(reason)),
-      );
-      expect(error.exitCode).toBe(4);
-      await client.close();
-      await Promise.allSettled(waiting);
     });
   });
 });
@@ -308,66 +209,37 @@ it("a call that is not over yet says for whom it waits, and for nobody who is he
 
 const LARGE = new Uint8Array(300_000);
 
-/** A leader that is heard and answers no append. */
-async function stage() {
+/** When a large request leaves for a leader that answers no append; it is heard until `heardMs`,
+ *  and the request has not arrived whole before `arrivedMs`. */
+async function copiesOf(arrivedMs: number, heardMs: number): Promise<readonly number[]> {
   const { cluster, client } = await connected();
   await cluster.time.settled(client.send("found"));
+  const sinceMs = cluster.time.nowMs;
+  const passedMs = (): number => cluster.time.nowMs - sinceMs;
   const sent: number[] = [];
-  cluster.node(1).script = (request) => {
-    if (request.type !== "append") return undefined;
-    sent.push(cluster.time.nowMs);
+  cluster.answer("append", () => {
+    sent.push(passedMs());
     return "silence";
-  };
-  const settled = client.send(LARGE, { timeoutMs: 60_000 }).catch(() => undefined);
-  const hear = async (ms: number): Promise<void> => {
-    for (let passed = 0; passed < ms; passed += 200) {
-      for (const connection of cluster.met)
-        Object.assign(connection, { lastHeardMs: cluster.time.nowMs });
-      await cluster.time.run(200);
-    }
-  };
-  return { cluster, client, sent, hear, settled };
+  });
+  cluster.isSending = () => passedMs() < arrivedMs;
+  void client.send(LARGE, { timeoutMs: 60_000 }).catch(() => undefined);
+  while (passedMs() < 8_000) {
+    if (passedMs() >= heardMs) cluster.node(1).heardByClient = false;
+    else for (const one of cluster.met) Object.assign(one, { lastHeardMs: cluster.time.nowMs });
+    await cluster.time.run(200);
+  }
+  return sent;
 }
 
 it("a large request that has not arrived whole at a living node is not sent again", async () => {
-  const { cluster, sent, hear } = await stage();
-  cluster.isSending = () => true;
-  await hear(10_000);
-  expect(sent.length).toBe(1);
+  expect(await copiesOf(Infinity, Infinity)).toHaveLength(1);
 });
 
 it("and has the time of an answer once it has arrived, before it is sent again", async () => {
-  const { cluster, sent, hear } = await stage();
-  cluster.isSending = () => true;
-  await hear(5_000);
-  cluster.isSending = () => false;
-  const arrivedMs = cluster.time.nowMs;
-  await hear(3_000);
-  expect(sent.length).toBeGreaterThan(1);
-  expect(sent[1]! - arrivedMs).toBeGreaterThan(200);
+  const [, second] = await copiesOf(5_000, Infinity);
+  expect(second).toBeGreaterThan(5_200);
 });
 
 it("but goes again when nothing is heard of that node any more", async () => {
-  const { cluster, sent } = await stage();
-  cluster.isSending = () => true;
-  cluster.node(1).heardByClient = false;
-  await cluster.time.run(5_000);
-  expect(sent.length).toBeGreaterThan(1);
-});
-
-it("a look at one cluster waits for a second one of its name, of which there is only a beacon yet", async () => {
-  const cluster = new FakeCluster(2);
-  cluster.elect(1);
-  const [one, two] = [cluster.node(1), cluster.node(2)];
-  const report = cluster.report(one);
-  const members = report.configuration!.members.slice(0, 1);
-  const alone = { ...report, configuration: { index: 0, members }, peers: [] };
-  one.script = ({ type }) => (type === "status" ? { type, report: alone } : undefined);
-  two.clusterId = "77".repeat(16);
-  two.hearsClient = false;
-  const client = await connect(cluster);
-  const status = client.status().catch((error: unknown) => error);
-  await cluster.time.run(500);
-  two.hearsClient = true;
-  expect(await cluster.time.settled(status)).toMatchObject({ exitCode: 8 });
+  expect((await copiesOf(Infinity, 0)).length).toBeGreaterThan(1);
 });

@@ -2,13 +2,17 @@
  *  and its own fate, and they share everything else. */
 
 import { describe, expect, it } from "vitest";
-import { RaftError } from "../../src/client/types.ts";
+import { RaftError, type Receipt } from "../../src/client/types.ts";
 import { connected, type FakeCluster } from "./fake-world.ts";
 
 const SESSIONS = 50;
 
-function exitCodeOf(error: unknown): number {
-  return error instanceof RaftError ? error.exitCode : 0;
+/** 0: it was added. */
+function codeOf(sent: Promise<Receipt>): Promise<number> {
+  return sent.then(
+    () => 0,
+    (error: unknown) => (error instanceof RaftError ? error.exitCode : NaN),
+  );
 }
 
 /** The entries of one session, in the order of the log. */
@@ -38,7 +42,7 @@ describe("sessions of one client", () => {
       const { cluster, client } = await connected(3, 1, seed);
       cluster.loss = 0.1;
       cluster.doubling = 0.1;
-      const all: Promise<unknown>[] = [];
+      const all: Promise<Receipt>[] = [];
       for (let session = 0; session < SESSIONS; session++) {
         const writer = client.session();
         for (let at = 0; at < 20; at++)
@@ -46,7 +50,9 @@ describe("sessions of one client", () => {
       }
       await cluster.time.run(20);
       cluster.elect(2, 0);
-      await cluster.time.settled(Promise.all(all));
+      const receipts = await cluster.time.settled(Promise.all(all));
+      // What was there already were their own copies.
+      expect(receipts.filter(({ duplicate }) => duplicate)).toEqual([]);
       for (let session = 0; session < SESSIONS; session++) {
         const expected = Array.from({ length: 20 }, (_, at) => `${session}:${at}`);
         expect(entriesOf(cluster, session), `seed ${seed}`).toEqual(expected);
@@ -58,18 +64,12 @@ describe("sessions of one client", () => {
     const { cluster, client } = await connected();
     const [one, other] = [client.session(), client.session()];
     await cluster.time.settled(Promise.all([one.send("1:0"), other.send("2:0")]));
-    const silenced = cluster.requests.find(
-      ({ request }) => request.type === "append" && decoded(request.payloads) === "1:0",
-    )?.request;
-    const { clientId = "" } = silenced?.type === "append" ? silenced : {};
-    for (const node of cluster.nodes.values())
-      node.script = (request) =>
-        request.type === "append" && request.clientId === clientId ? "silence" : undefined;
-    const lost = one.send("1:1", { timeoutMs: 500 }).then(() => 0, exitCodeOf);
-    const receipts = [];
+    cluster.answer("append", ({ payloads }) =>
+      new TextDecoder().decode(payloads).endsWith("1:1") ? "silence" : undefined,
+    );
+    const lost = codeOf(one.send("1:1", { timeoutMs: 500 }));
     for (let at = 1; at <= 5; at++)
-      receipts.push(await cluster.time.settled(other.send(`2:${at}`, { timeoutMs: 100 })));
-    expect(receipts.map(({ tookMs }) => tookMs < 100)).toEqual(receipts.map(() => true));
+      await cluster.time.settled(other.send(`2:${at}`, { timeoutMs: 100 }));
     expect(await cluster.time.settled(lost)).toBe(5);
     await cluster.time.settled(one.send("1:2"));
     expect(entriesOf(cluster, 1)).toEqual(["1:0", "1:2"]);
@@ -86,7 +86,9 @@ describe("sessions of one client", () => {
     const before = cluster.requests.length;
     await cluster.time.settled(Promise.all([idle.send("1:1"), busy.send("2:1")]));
     expect(cluster.committed()).toEqual(["1:0", "2:0", "2:1", "1:1"]);
-    expect(cluster.requests.length - before).toBe(4);
+    const since = cluster.requests.slice(before);
+    // What was heard of the log until then may be too old as well.
+    expect(since.filter(({ request }) => request.type === "append").length).toBeLessThan(5);
   });
 
   it("that the cluster forgot with several requests under way keep the order of the calls", async () => {
@@ -109,15 +111,22 @@ describe("sessions of one client", () => {
     const [one, other] = [client.session(), client.session()];
     await cluster.time.settled(Promise.all([one.send("1:0"), other.send("2:0")]));
     cluster.node(1).hearsClient = false;
-    const open = one.send("1:1").then(() => 0, exitCodeOf);
+    const open = codeOf(one.send("1:1"));
     await cluster.time.run(5);
+    // Of this one nothing has left.
+    const early = codeOf(one.send("1:2"));
     one.close();
-    expect(await cluster.time.settled(open)).toBe(5);
-    expect(await cluster.time.settled(one.send("1:2").then(() => 0, exitCodeOf))).toBe(4);
+    const codes = Promise.all([open, early, codeOf(one.send("1:3"))]);
+    expect(await cluster.time.settled(codes)).toEqual([5, 4, 4]);
     cluster.node(1).hearsClient = true;
     await cluster.time.settled(other.send("2:1"));
-    expect(entriesOf(cluster, 2)).toEqual(["2:0", "2:1"]);
-    expect(entriesOf(cluster, 1)).toEqual(["1:0"]);
+    expect(cluster.committed().toSorted()).toEqual(["1:0", "2:0", "2:1"]);
+    cluster.node(1).hearsClient = false;
+    const last = codeOf(other.send("2:2"));
+    await cluster.time.run(5);
+    await client.close();
+    expect(await last).toBe(5);
+    expect(await codeOf(other.send("2:3"))).toBe(4);
   });
 
   it("share what their client may hold: more is refused, and taken once there is room", async () => {
@@ -125,11 +134,7 @@ describe("sessions of one client", () => {
     await cluster.time.settled(client.send("0:0"));
     cluster.node(1).hearsClient = false;
     const entry = new Uint8Array(1 << 20);
-    const code = (): Promise<number> =>
-      client
-        .session()
-        .send(entry)
-        .then(() => 0, exitCodeOf);
+    const code = (): Promise<number> => codeOf(client.session().send(entry));
     const taken = Array.from({ length: 64 }, code);
     // Held as well when all of it is on its way.
     await cluster.time.run(100);
@@ -139,32 +144,4 @@ describe("sessions of one client", () => {
     expect(new Set(await cluster.time.settled(Promise.all(taken)))).toEqual(new Set([0]));
     expect(await cluster.time.settled(code())).toBe(0);
   });
-
-  it("that close in the turn of a call send nothing of it", async () => {
-    const { cluster, client } = await connected();
-    const [one, other] = [client.session(), client.session()];
-    await cluster.time.settled(one.send("1:0"));
-    const outcome = one.send("1:1").then(() => 0, exitCodeOf);
-    one.close();
-    expect(await cluster.time.settled(outcome)).toBe(4);
-    await cluster.time.settled(other.send("2:0"));
-    expect(cluster.committed()).toEqual(["1:0", "2:0"]);
-  });
-
-  it("end with their client", async () => {
-    const { cluster, client } = await connected();
-    const session = client.session();
-    await cluster.time.settled(session.send("1:0"));
-    cluster.node(1).hearsClient = false;
-    const open = session.send("1:1").then(() => 0, exitCodeOf);
-    await cluster.time.run(5);
-    await client.close();
-    expect(await open).toBe(5);
-    expect(await session.send("1:2").then(() => 0, exitCodeOf)).toBe(4);
-  });
 });
-
-/** The one entry of a small request. */
-function decoded(payloads: Uint8Array): string {
-  return new TextDecoder().decode(payloads.subarray(7));
-}

@@ -33,11 +33,10 @@ it("who is silent, since when, and whether he is suspended on this machine", () 
   ]);
 });
 
-it("a stranger by what he is: let in never, or once, or under the id of a member", () => {
+it("a stranger by what he is: not let in, or under the id of a member", () => {
   const of = (...rows: readonly StatusRow[]): unknown => statusFacts(status(rows));
   const members = [1, 2, 3];
   expect(of(...voters, stranger(4))).toEqual([{ type: "outside", id: 4, members }]);
-  expect(of(...voters, stranger(4, { term: 2 }))).toEqual([{ type: "removed", id: 4, members }]);
   expect(of(...voters, stranger(2))).toEqual([{ type: "second node", peer: nameOf(stranger(2)) }]);
   // One advice, not two: nobody is told to start the member.
   expect(of(row(1, {}), away(2), row(3, {}), stranger(2))).toEqual([
@@ -62,13 +61,13 @@ it("whose data is gone, where too few are left, and who holds most of the rest",
   expect(statusFacts(all)).toEqual([{ type: "copied", id: 2, lost: [1, 2] }]);
 });
 
-it("who does not vote, is cut off, has no room, or shares his disk", () => {
+it("who does not vote, is cut off, or has no room", () => {
   const ill = { mute: "entries were damaged here" };
   const disk = { freeBytes: 1e6, diskBytes: 250e9, logBytes: 16e6, fullInMs: null, scrubbedMs: 5 };
   const rows = [
-    row(1, { cutOff: [2, 3], networkDisk: true }),
+    row(1, { cutOff: [2, 3] }),
     row(2, { role: "leader", diskFull: true, disk }),
-    row(3, { ...ill, networkDisk: true }),
+    row(3, ill),
   ];
   expect(statusFacts(status(rows))).toEqual([
     { type: "cut off", id: 1, leader: 2, heardBy: [3] },
@@ -81,7 +80,6 @@ it("who does not vote, is cut off, has no room, or shares his disk", () => {
       diskBytes: 250e9,
       keepBytes: null,
     },
-    { type: "network disks", ids: [1, 3] },
   ]);
 });
 

@@ -1,64 +1,23 @@
 /** How the reports of nodes become one table. */
 
 import { describe, expect, it } from "vitest";
-import { isComplete, joiningFact, mergeStatus, statusFacts } from "../../src/client/status.ts";
+import {
+  type Heard,
+  isComplete,
+  joiningFact,
+  mergeStatus,
+  statusFacts,
+} from "../../src/client/status.ts";
+import type { ClusterStatus } from "../../src/client/types.ts";
 import type { NodeReport, PeerReport } from "../../src/transport/requests.ts";
-import { REPORT } from "../fuzz/frames.ts";
-import { KEY } from "./fake-world.ts";
+import { incarnationOf, KEY, memberOf, peerOf as peer, reportOf as report } from "./fake-world.ts";
 
-const incarnation = (id: number): string => id.toString(16).padStart(32, "0");
-const MEMBERS = {
-  index: 0,
-  members: [1, 2, 3].map((id) => ({ id, incarnation: incarnation(id), role: "voter" as const })),
-};
+const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 
-function report(id: number, fields: Partial<NodeReport> = {}): NodeReport {
-  return {
-    ...REPORT,
-    cluster: "raft",
-    clusterId: "5f".repeat(16),
-    id,
-    incarnation: incarnation(id),
-    bootId: incarnation(id + 100),
-    role: "follower",
-    term: 2,
-    leader: 1,
-    leaderSinceMs: null,
-    lastIndex: 57,
-    commitIndex: 57,
-    keep: { index: 0, rule: { bytes: null, ageMs: null } },
-    configuration: MEMBERS,
-    address: { host: `10.0.0.${id}`, port: 7400 + id },
-    userHost: `ana@lab-0${id}`,
-    troubles: [],
-    peers: [],
-    ...fields,
-  };
-}
-
-function peer(id: number, fields: Partial<PeerReport> = {}): PeerReport {
-  return {
-    id,
-    incarnation: incarnation(id),
-    userHost: `ana@lab-0${id}`,
-    address: { host: `10.0.0.${id}`, port: 7400 + id },
-    rttMs: 0.3,
-    lastContactMs: 12,
-    lastHeardWallMs: 5,
-    stopped: false,
-    dataDir: null,
-    matchIndex: 57,
-    term: 2,
-    member: true,
-    ...fields,
-  };
-}
-
-const merge = (...reports: NodeReport[]) =>
-  mergeStatus(
-    reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs: 50 })),
-    KEY,
-  );
+const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly Heard[] =>
+  reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs }));
+const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(heardOf(reports), KEY);
+const isAll = (...reports: NodeReport[]): boolean => isComplete(heardOf(reports));
 const short = (...reports: NodeReport[]) =>
   merge(...reports).rows.map(
     ({ id, member, role, lastIndex, lag }) => `${id} ${member} ${role} ${lastIndex} ${lag}`,
@@ -76,8 +35,7 @@ it("a member that said goodbye is shown as stopped, with its place, and not wait
   const seen = { ...leader, peers: [gone, peer(3)] };
   const row = merge(seen, report(3)).rows.find(({ id }) => id === 2);
   expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
-  const heard = [seen, report(3)].map((one) => ({ report: one, rttMs: 1, heartbeatMs: 50 }));
-  expect(isComplete(heard)).toBe(true);
+  expect(isAll(seen, report(3))).toBe(true);
 });
 
 it("a member that is silent was there when anybody heard it last, not only the leader", () => {
@@ -99,7 +57,7 @@ it.each([
   "with a heartbeat of %d ms a voter that the leader knows by %j is there: %s",
   (heartbeatMs, known, there) => {
     const seen = { ...leader, peers: [peer(2, known), peer(3)] };
-    const heard = [seen, report(3)].map((one) => ({ report: one, rttMs: 1, heartbeatMs }));
+    const heard = heardOf([seen, report(3)], heartbeatMs);
     const row = mergeStatus(heard, KEY).rows.find(({ id }) => id === 2);
     expect(row).toMatchObject({ role: "unreachable", there });
     // Whoever is there will answer, so it is worth waiting for.
@@ -119,13 +77,12 @@ it.each([
   expect(status.rows[2]?.cutOff).toContain(2);
   // A new leader has yet to hear from everybody, and a slow one seldom does.
   expect(merge({ ...seen, leaderSinceMs: 500 }, report(2), cut).healthy).toBe(true);
-  const slow = [seen, report(2), cut].map((one) => ({ report: one, rttMs: 1, heartbeatMs: 500 }));
-  expect(mergeStatus(slow, KEY).healthy).toBe(true);
+  expect(mergeStatus(heardOf([seen, report(2), cut], 500), KEY).healthy).toBe(true);
 });
 
 it("a cluster that was founded anew is well once it can lose a voter, if the one before could", () => {
   const isWell = (voters: number, parentVoters: number): boolean => {
-    const configuration = { index: 0, members: MEMBERS.members.slice(0, voters) };
+    const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
     const [one, ...others] = [1, 2, 3].slice(0, voters);
     const peers = others.map((id) => peer(id));
     const leads = { role: "leader", leaderSinceMs: 500, peers } as const;
@@ -137,9 +94,9 @@ it("a cluster that was founded anew is well once it can lose a voter, if the one
 });
 
 describe("another process under a member's id", () => {
-  const stranger = peer(2, { incarnation: incarnation(9), member: false, lastContactMs: 6_000 });
+  const stranger = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
   const seenByLeader = { ...leader, peers: [...leader.peers, stranger] };
-  const wiped = report(2, { incarnation: incarnation(9), state: "outside", configuration: null });
+  const wiped = report(2, { incarnation: incarnationOf(9), state: "outside", configuration: null });
 
   it("has a row of its own, and says nothing about the member", () => {
     const status = merge(seenByLeader, report(3), wiped);
@@ -164,11 +121,9 @@ describe("another process under a member's id", () => {
   });
 
   it("is waited for", () => {
-    const heard = (...reports: NodeReport[]) =>
-      reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs: 50 }));
-    expect(isComplete(heard(leader, report(3)))).toBe(true);
-    expect(isComplete(heard(seenByLeader, report(3)))).toBe(false);
-    expect(isComplete(heard(seenByLeader, report(3), wiped))).toBe(true);
+    expect(isAll(leader, report(3))).toBe(true);
+    expect(isAll(seenByLeader, report(3))).toBe(false);
+    expect(isAll(seenByLeader, report(3), wiped)).toBe(true);
   });
 });
 
@@ -189,10 +144,8 @@ describe("before founding", () => {
   });
 
   it("a founder is waited for that says little, as all do until then", () => {
-    const complete = (lastContactMs: number): boolean => {
-      const one = report(1, { ...waits, peers: [peer(2, { lastContactMs })] });
-      return isComplete([{ report: one, rttMs: 1, heartbeatMs: 50 }]);
-    };
+    const complete = (lastContactMs: number): boolean =>
+      isAll(report(1, { ...waits, peers: [peer(2, { lastContactMs })] }));
     expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
   });
 
@@ -210,7 +163,7 @@ describe("before founding", () => {
 
 it("voters that came back without their data are lost when the others are no majority", () => {
   const renewed = (id: number): NodeReport =>
-    report(id, { incarnation: incarnation(70 + id), state: "waiting", configuration: null });
+    report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
   const alone = report(3, { leader: null, role: "pre-candidate" });
   expect(merge(alone, renewed(1), renewed(2)).lost).toEqual([1, 2]);
   expect(merge(alone, renewed(1)).lost).toEqual([]);
@@ -219,7 +172,7 @@ it("voters that came back without their data are lost when the others are no maj
 
 it("a node that was removed stands outside, whatever it takes itself for", () => {
   const removed = report(4, { role: "pre-candidate", leader: null });
-  expect(short(leader, report(3), removed).at(-1)).toBe("4 none outside 57 0");
+  expect(short(leader, report(3), removed).at(-1)).toBe("4 none outside 57 null");
 });
 
 describe("status", () => {
@@ -230,13 +183,7 @@ describe("status", () => {
   });
 
   it("the newest committed configuration counts, not one that is only appended", () => {
-    const grown = {
-      index: 60,
-      members: [
-        ...MEMBERS.members,
-        { id: 4, incarnation: incarnation(4), role: "learner" as const },
-      ],
-    };
+    const grown = { index: 60, members: [...MEMBERS, memberOf(4, "learner")] };
     expect(merge({ ...leader, configuration: grown }, report(3)).rows).toHaveLength(3);
     expect(
       merge({ ...leader, configuration: grown, commitIndex: 60 }, report(3)).rows.map(
@@ -253,6 +200,7 @@ describe("status", () => {
         ...leader.peers,
         peer(9, { member: false }),
         peer(8, { member: false, lastContactMs: 90_000 }),
+        peer(7, { member: false, stopped: true }),
       ],
     };
     expect(short(seen, report(3), outside).slice(3)).toEqual([
@@ -267,8 +215,7 @@ describe("status", () => {
   });
 
   it("a joining member is a voter that is missing, and on its way as its leader knows it", () => {
-    const joining = { id: 4, incarnation: incarnation(4), role: "joining" as const };
-    const configuration = { index: 9, members: [...MEMBERS.members, joining] };
+    const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
     const told = (entries: number, silentMs: readonly number[] = []): NodeReport => {
       const peers = [2, 3, 4].map((id, at) =>
         peer(id, { lastContactMs: silentMs[at] ?? 12, matchIndex: entries }),
@@ -292,12 +239,10 @@ describe("status", () => {
   });
 
   it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {
-    const learner = { id: 4, incarnation: incarnation(4), role: "learner" as const };
-    const configuration = { index: 9, members: [...MEMBERS.members, learner] };
+    const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
     const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
       const seen = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
-      const heard = { rttMs: null, heartbeatMs: 50 };
-      return isComplete([seen, report(3), ...more].map((one) => ({ report: one, ...heard })));
+      return isAll(seen, report(3), ...more);
     };
     expect(complete({ matchIndex: 0, lastContactMs: 4_000 })).toBe(false);
     expect(complete({ matchIndex: null, lastContactMs: 4_000 })).toBe(false);
@@ -307,12 +252,10 @@ describe("status", () => {
   });
 
   it("waits for nobody that the leader has not heard lately", () => {
-    const heard = (...reports: NodeReport[]) =>
-      isComplete(reports.map((one) => ({ report: one, rttMs: null, heartbeatMs: 50 })));
-    expect(heard()).toBe(false);
-    expect(heard(leader)).toBe(false);
-    expect(heard(leader, report(3))).toBe(true);
-    expect(heard(report(3))).toBe(false);
-    expect(heard(report(1), report(2), report(3))).toBe(true);
+    expect(isAll()).toBe(false);
+    expect(isAll(leader)).toBe(false);
+    expect(isAll(leader, report(3))).toBe(true);
+    expect(isAll(report(3))).toBe(false);
+    expect(isAll(report(1), report(2), report(3))).toBe(true);
   });
 });

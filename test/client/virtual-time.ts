@@ -1,20 +1,24 @@
 /** Time that passes only when a test lets it. */
 
+import { Schedule } from "../../src/sim/schedule.ts";
+import type { Clock } from "../../src/transport/clock.ts";
+
 /** What is left of a delay after rounding would never pass: the same instant would come for
  *  ever. */
 const LEAST_MS = 0.001;
 
-export class VirtualTime {
-  nowMs = 0;
-  #timers: { readonly atMs: number; readonly order: number; readonly run: () => void }[] = [];
-  #order = 0;
+export class VirtualTime extends Schedule {
+  readonly clock: Clock = {
+    monotonicMs: () => this.nowMs,
+    wallMs: () => this.nowMs,
+    after: (delayMs, run) => this.after(delayMs, run),
+    soon: (run) => void this.after(0, run),
+  };
 
   after(delayMs: number, run: () => void): () => void {
-    const waitMs = delayMs <= 0 ? 0 : Math.max(delayMs, LEAST_MS);
-    const timer = { atMs: this.nowMs + waitMs, order: this.#order++, run };
-    this.#timers.push(timer);
+    const event = this.at(this.nowMs + (delayMs <= 0 ? 0 : Math.max(delayMs, LEAST_MS)), run);
     return () => {
-      this.#timers = this.#timers.filter((other) => other !== timer);
+      event.run = null;
     };
   }
 
@@ -22,13 +26,8 @@ export class VirtualTime {
   async run(ms: number, done: () => boolean = () => false): Promise<void> {
     const endMs = this.nowMs + ms;
     await settle();
-    while (!done()) {
-      this.#timers.sort((a, b) => a.atMs - b.atMs || a.order - b.order);
-      const next = this.#timers[0];
-      if (next === undefined || next.atMs > endMs) break;
-      this.#timers.shift();
-      this.nowMs = Math.max(this.nowMs, next.atMs);
-      next.run();
+    while (!done() && this.nextMs() <= endMs) {
+      this.step();
       await settle();
     }
     if (!done()) this.nowMs = Math.max(this.nowMs, endMs);

@@ -1,9 +1,17 @@
 /** Beacons, and discoveries on a discovery port of their own, for tests with real sockets on
  *  loopback. */
 
+import { createCipheriv, createHash } from "node:crypto";
 import { createSocket } from "node:dgram";
+import { pack, type Wire } from "../../src/base/schema.ts";
 import { systemClock } from "../../src/transport/clock.ts";
-import { Discovery, type DiscoveryOptions, type Hint } from "../../src/discovery/discovery.ts";
+import {
+  Discovery,
+  type DiscoveryOptions,
+  type DiscoveryWorld,
+  type Hint,
+  systemDiscoveryWorld,
+} from "../../src/discovery/discovery.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 
@@ -28,6 +36,20 @@ export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
   };
 }
 
+/** Bytes as a stranger who has read the source can make them. */
+export function forged(fields: readonly Wire[] | Uint8Array, kind: number): Uint8Array {
+  const header = Buffer.alloc(16);
+  header.set([0x72, 0x42, 2, kind]);
+  const cipher = createCipheriv(
+    "aes-256-gcm",
+    createHash("sha256").update("raft discovery 1").digest(),
+    header.subarray(4),
+  );
+  cipher.setAAD(header);
+  const body = cipher.update(fields instanceof Uint8Array ? fields : pack(fields));
+  return Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]);
+}
+
 /** A UDP port that nobody has now. */
 export function freePort(): Promise<number> {
   const socket = createSocket("udp4");
@@ -48,38 +70,22 @@ export interface Voice {
 /** A node (with a beacon) or a client (null). */
 export async function openVoice(
   multicastPort: number,
-  beacon: (() => Beacon) | null,
-  parts: Partial<DiscoveryOptions> = {},
+  beacon: Beacon | null,
+  parts: Partial<DiscoveryOptions & DiscoveryWorld> = {},
 ): Promise<Voice> {
   const hints: Hint[] = [];
-  const discovery = await Discovery.open({
+  const options = {
     host: "127.0.0.1",
     peers: [],
     remembered: [],
-    beacon,
-    bootId: beacon?.().bootId ?? null,
-    onHint: (hint) => hints.push(hint),
+    beacon: beacon && (() => beacon),
+    onHint: (hint: Hint) => hints.push(hint),
     onAddress: () => {},
     multicastPort,
-    now: () => systemClock.monotonicMs(),
-    after: (delayMs, run) => systemClock.after(delayMs, run),
+    now: systemClock.monotonicMs,
+    after: systemClock.after,
     ...parts,
-  });
+  };
+  const discovery = await Discovery.open(options, { ...systemDiscoveryWorld, ...parts });
   return { discovery, hints };
-}
-
-/** Waits until `holds`, at most `deadlineMs`; false when it never did. `again` runs before every
- *  look. */
-export async function eventually(
-  holds: () => boolean,
-  again: () => void = () => {},
-  deadlineMs = 5_000,
-): Promise<boolean> {
-  const endMs = performance.now() + deadlineMs;
-  for (;;) {
-    if (holds()) return true;
-    if (performance.now() > endMs) return false;
-    again();
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }

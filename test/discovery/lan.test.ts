@@ -3,40 +3,34 @@
 import { createSocket, Socket } from "node:dgram";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
-import {
-  type Beacon,
-  decodeDiscovery,
-  encodeBeacon,
-  encodeQuery,
-} from "../../src/discovery/beacon.ts";
-import {
-  Discovery,
-  type DiscoveryOptions,
-  systemDiscoveryWorld,
-} from "../../src/discovery/discovery.ts";
+import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import { REJOIN_MS, SCAN_MS, broadcastOf } from "../../src/discovery/multicast-socket.ts";
-import {
-  type Voice,
-  beaconOf,
-  bootId,
-  eventually,
-  freePort,
-  openVoice,
-} from "./discovery-world.ts";
+import { type Voice, beaconOf, bootId, freePort, openVoice } from "./discovery-world.ts";
 
 const open: Voice[] = [];
 afterEach(async () => {
   await Promise.all(open.splice(0).map(({ discovery }) => discovery.close()));
 });
 
-async function voice(
-  port: number,
-  beacon: Beacon | null,
-  parts: Partial<DiscoveryOptions> = {},
-): Promise<Voice> {
-  const opened = await openVoice(port, beacon === null ? null : () => beacon, parts);
+async function voice(...how: Parameters<typeof openVoice>): Promise<Voice> {
+  const opened = await openVoice(...how);
   open.push(opened);
   return opened;
+}
+
+/** Asks until it holds. */
+async function asking({ discovery }: Voice, holds: () => boolean): Promise<void> {
+  const asked = (): boolean => {
+    discovery.query();
+    return holds();
+  };
+  await expect.poll(asked, { timeout: 5_000, interval: 20 }).toBe(true);
+}
+
+/** By which a node says who it is. */
+function questionOf(id: number): Uint8Array {
+  const query = { voice: bootId(99), interface: "10.0.0.9", way: "unicast" } as const;
+  return encodeQuery({ ...query, beacon: beaconOf(id) });
 }
 
 const idsHeard = ({ hints }: Voice): number[] =>
@@ -47,18 +41,7 @@ describe("on one machine", () => {
     const port = await freePort();
     const one = await voice(port, beaconOf(1));
     const two = await voice(port, beaconOf(2));
-    expect(
-      await eventually(
-        () => idsHeard(two).includes(1),
-        () => one.discovery.query(),
-      ),
-    ).toBe(true);
-    expect(
-      await eventually(
-        () => idsHeard(one).includes(2),
-        () => one.discovery.query(),
-      ),
-    ).toBe(true);
+    await asking(one, () => idsHeard(two).includes(1) && idsHeard(one).includes(2));
     expect(idsHeard(one)).toEqual([2]);
   });
 });
@@ -70,12 +53,8 @@ describe("without multicast", () => {
       const socket = createSocket("udp4");
       socket.on("message", (datagram) => {
         const decoded = decodeDiscovery(datagram);
-        if (
-          typeof decoded !== "string" &&
-          decoded.type === "query" &&
-          decoded.query.way === "unicast"
-        )
-          asked.push(port);
+        if (typeof decoded === "string" || decoded.type !== "query") return;
+        if (decoded.query.way === "unicast") asked.push(port);
       });
       await new Promise<void>((bound) => socket.bind(port, "127.0.0.1", bound));
       return { socket, port };
@@ -83,12 +62,7 @@ describe("without multicast", () => {
     const sockets = await Promise.all(opening);
     const [data, discovery] = sockets;
     const elsewhere = await voice(discovery!.port, null, { peers: [`2=127.0.0.1:${data!.port}`] });
-    expect(
-      await eventually(
-        () => new Set(asked).size === 2,
-        () => elsewhere.discovery.query(),
-      ),
-    ).toBe(true);
+    await asking(elsewhere, () => new Set(asked).size === 2);
     expect(elsewhere.discovery.report().ways).toEqual(["multicast", "peers"]);
     for (const { socket } of sockets) socket.close();
   });
@@ -96,13 +70,7 @@ describe("without multicast", () => {
   it("a question at a data socket is answered from there, and the asker becomes a hint", async () => {
     const node = await voice(await freePort(), beaconOf(2));
     const from = { host: "10.0.0.7", port: 40_000 };
-    const question = encodeQuery({
-      voice: bootId(99),
-      interface: "0.0.0.0",
-      way: "unicast",
-      beacon: beaconOf(1),
-    });
-    const answer = node.discovery.receive(question, from);
+    const answer = node.discovery.receive(questionOf(1), from);
     expect(answer === null ? null : decodeDiscovery(answer)).toEqual({
       type: "beacon",
       beacon: beaconOf(2),
@@ -123,41 +91,30 @@ describe("without multicast", () => {
 
   it("a node is looked for where its beacon came from, whatever that says", async () => {
     const client = await voice(await freePort(), null);
-    const beacon = beaconOf(2);
-    const question = { voice: bootId(99), interface: "10.0.0.9", way: "unicast", beacon } as const;
-    client.discovery.receive(encodeQuery(question), { host: "10.0.0.8", port: 1 });
+    client.discovery.receive(questionOf(2), { host: "10.0.0.8", port: 1 });
     expect(client.hints.map(({ address }) => address)).toEqual([{ host: "10.0.0.8", port: 7_402 }]);
   });
 });
 
 describe("addresses to greet", () => {
   const remembered = [{ host: "10.0.0.9", port: 7_450 }];
+  const atOnce = (delayMs: number, run: () => void) => {
+    if (delayMs === 0) run();
+    return () => {};
+  };
 
   it("are the typed and the remembered ones, and names' as soon as they are known", async () => {
     let nowMs = 0;
     const told: Address[] = [];
     const answers = new Map<string, (host: string | null) => void>();
-    const discovery = await Discovery.open(
-      {
-        host: "127.0.0.1",
-        peers: ["3=10.0.0.9:7450", "lab-08:7401", "lab-08:7402", "nowhere", "10.0.0.7", "a b"],
-        remembered,
-        beacon: null,
-        bootId: null,
-        onHint: () => {},
-        onAddress: (address) => told.push(address),
-        multicastPort: await freePort(),
-        now: () => nowMs,
-        after: (delayMs, run) => {
-          if (delayMs === 0) run();
-          return () => {};
-        },
-      },
-      {
-        ...systemDiscoveryWorld,
-        resolve: (name) => new Promise((answer) => answers.set(name, answer)),
-      },
-    );
+    const { discovery } = await voice(await freePort(), null, {
+      peers: ["3=10.0.0.9:7450", "lab-08:7401", "lab-08:7402", "nowhere", "10.0.0.7", "a b"],
+      remembered,
+      onAddress: (address) => told.push(address),
+      now: () => nowMs,
+      after: atOnce,
+      resolve: (name) => new Promise((answer) => answers.set(name, answer)),
+    });
     const answer = async (name: string, host: string | null): Promise<void> => {
       answers.get(name)?.(host);
       await Promise.resolve();
@@ -186,36 +143,20 @@ describe("addresses to greet", () => {
     await answer("lab-08", "10.0.0.18");
     discovery.query();
     expect(told.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
-    await discovery.close();
   });
 
   it("are looked up a few at a time where many names were typed", async () => {
     const asked: string[] = [];
     let answer = (): void => {};
-    const discovery = await Discovery.open(
-      {
-        host: "127.0.0.1",
-        peers: Array.from({ length: 20 }, (_, at) => `lab-${at}`),
-        remembered: [],
-        beacon: null,
-        bootId: null,
-        onHint: () => {},
-        onAddress: () => {},
-        multicastPort: await freePort(),
-        now: () => 0,
-        after: (delayMs, run) => {
-          if (delayMs === 0) run();
-          return () => {};
-        },
+    const { discovery } = await voice(await freePort(), null, {
+      peers: Array.from({ length: 20 }, (_, at) => `lab-${at}`),
+      now: () => 0,
+      after: atOnce,
+      resolve(name) {
+        asked.push(name);
+        return new Promise((resolve) => (answer = () => resolve(null)));
       },
-      {
-        ...systemDiscoveryWorld,
-        resolve(name) {
-          asked.push(name);
-          return new Promise((resolve) => (answer = () => resolve(null)));
-        },
-      },
-    );
+    });
     discovery.query();
     discovery.query();
     expect(asked).toHaveLength(8);
@@ -223,7 +164,6 @@ describe("addresses to greet", () => {
     await Promise.resolve();
     discovery.query();
     expect(asked.slice(8)).toEqual(["lab-8"]);
-    await discovery.close();
   });
 });
 
@@ -244,11 +184,7 @@ describe("over time", () => {
       nowMs += REJOIN_MS;
       scan();
       client.hints.length = 0;
-      const heard = await eventually(
-        () => idsHeard(client).includes(1),
-        () => client.discovery.query(),
-      );
-      expect([round, heard]).toEqual([round, true]);
+      await asking(client, () => idsHeard(client).includes(1));
     }
     expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
   });
@@ -256,12 +192,7 @@ describe("over time", () => {
   it("of a flood only so much is opened", async () => {
     let nowMs = 0;
     const node = await voice(await freePort(), beaconOf(1), { now: () => nowMs });
-    const question = encodeQuery({
-      voice: bootId(99),
-      interface: "0.0.0.0",
-      way: "unicast",
-      beacon: beaconOf(2),
-    });
+    const question = questionOf(2);
     const from = { host: "10.0.0.7", port: 1 };
     for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
     expect(node.hints).toHaveLength(4_000);

@@ -19,50 +19,47 @@ async function expectAll(made: World, advice: RegExp, ...flags: string[]): Promi
   for (const text of said) expect(text).toMatch(advice);
 }
 
-function newKey(made: World, name: string): Promise<string> {
-  return made.must(["key", "new", "--cluster", made.cluster, "--key-file", keyIn(made, name)]);
-}
-
-function keyIn(made: World, name: string): string {
-  return join(made.directory, name);
+/** The flag for a new key of that name. */
+async function newKey(made: World, name: string): Promise<string[]> {
+  const flag = ["--key-file", join(made.directory, name)];
+  await made.must(["key", "new", "--cluster", made.cluster, ...flag]);
+  return flag;
 }
 
 it("nothing runs, and nothing is here", () =>
   expectAll(world(), /next +start one: \S+ up --id 1 /));
 
 it("a cluster of this machine has stopped", async () => {
-  const { world: made, nodes } = await cluster(3);
-  await Promise.all(nodes.map((node) => node.kill()));
-  await expectAll(made, /start two of them, each in a terminal: \S+ up --id 1 .* up --id 2 /);
+  const made = await cluster(3);
+  await Promise.all(made.nodes.map((node) => node.kill()));
+  await expectAll(made, /start them, each in a terminal: \S+ up --id 1 .* up --id 2 .* up --id 3 /);
 });
 
 it("its node is suspended", async () => {
-  const { world: made, nodes } = await cluster(1);
-  nodes[0]?.signal("SIGSTOP");
+  const made = await cluster(1);
+  await made.node(1).pause();
   await expectAll(made, /node 1 of \S+ is suspended \(Ctrl-Z\), pid \d+: type fg in its terminal/);
 });
 
 it("keys differ, or are missing", async () => {
   const made = world();
-  for (const name of ["one", "two"]) await newKey(made, name);
-  const node = made.up(1, "--size", "1", "--key-file", keyIn(made, "one"));
-  await node.waitForLine(/ready:/);
+  await made.founded(1, ...(await newKey(made, "one")));
   const differs = /is heard, but its key differs: copy the same raft\.key to both/;
-  await expectAll(made, differs, "--key-file", keyIn(made, "two"));
+  await expectAll(made, differs, ...(await newKey(made, "two")));
   await expectAll(made, /has a key, and here is none: copy its raft\.key beside this raft/);
 });
 
 it("two clusters have one name, and a key of its own parts them", async () => {
   const made = world();
-  await newKey(made, "own");
-  const key = ["--key-file", keyIn(made, "own")];
-  const other = made.up(2, "--voters", "2", ...key);
-  await Promise.all([other, made.up(1, "--size", "1")].map((node) => node.waitForLine(/ready:/)));
-  await other.stop();
+  const key = await newKey(made, "own");
+  made.up(1, "--size", "1");
+  made.up(2, "--voters", "2", ...key);
+  await made.ready();
+  await made.node(2).stop();
   const without = made.up(2);
   await without.waitForLine(/two clusters are named .*, or give it a key of its own, .* key new/);
   await without.stop();
-  await made.up(2, ...key).waitForLine(/ready:/);
+  await made.up(2, ...key).ready();
   for (const flags of [[], key]) await made.must(["send", "x", ...flags]);
 });
 
@@ -81,8 +78,8 @@ it("founders disagree", async () => {
 });
 
 it("the majority is gone", async () => {
-  const { world: made, nodes } = await cluster(3);
-  for (const node of nodes.slice(1)) await node.kill();
+  const made = await cluster(3);
+  for (const id of [2, 3]) await made.node(id).kill();
   await until("it is noticed", async () => (await made.run(["leader"])).code === 4);
   await expectAll(made, /( {2}node \d silent since \S+: on .* up --id \d.*\n){2}/);
 });

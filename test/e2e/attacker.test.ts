@@ -3,7 +3,6 @@
  *  told. */
 import { createSocket, type Socket } from "node:dgram";
 import { expect, it, onTestFinished } from "vitest";
-import { DISCOVERY_PORT } from "../../src/base/hosts.ts";
 import {
   type Beacon,
   decodeDiscovery,
@@ -11,14 +10,12 @@ import {
   encodeQuery,
 } from "../../src/discovery/beacon.ts";
 import { GROUP } from "../../src/discovery/multicast-socket.ts";
+import type { RaftClient } from "../../src/index.ts";
 import { kinds } from "../../src/transport/datagram.ts";
 import { randomId, systemDice } from "../../src/transport/clock.ts";
 import { median } from "../quantile.ts";
-import { cluster, sleep, until, type World } from "./harness.ts";
-import { clientOf, leaderOf, statusOf } from "./observe.ts";
+import { cluster, Flow, sleep, until, type World } from "./harness.ts";
 
-/** So patient that a busy machine alone does not change the leader. */
-const PATIENT = ["--election", "2s"];
 /** A machine that is busy otherwise may spoil one of them. */
 const ROUNDS = 3;
 const ATTACK_MS = 3_000;
@@ -54,9 +51,9 @@ class Ear {
   }
 
   /** Hears what is asked of everybody. */
-  static async ofEverybody(): Promise<Ear> {
+  static async ofEverybody(port: number): Promise<Ear> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
-    await new Promise<void>((resolve) => socket.bind(DISCOVERY_PORT, () => resolve()));
+    await new Promise<void>((resolve) => socket.bind(port, () => resolve()));
     socket.addMembership(GROUP, "127.0.0.1");
     return new Ear(socket);
   }
@@ -120,94 +117,91 @@ class Relay {
   }
 }
 
-/** The ports of the leader and of the others. */
-async function portsOf(world: World): Promise<[leader: number, ...others: number[]]> {
-  const { nodes, leader } = await statusOf(world);
-  const portOf = ({ address }: { address: string }) => Number(address.split(":")[1]);
-  const others = nodes.filter(({ id }) => id !== leader).map(portOf);
-  return [portOf(nodes.find(({ id }) => id === leader)!), ...others];
+/** Three nodes, so patient that a busy machine alone does not change the leader; the ports of the
+ *  leader and of the others. */
+async function victims(): Promise<{
+  made: World;
+  client: RaftClient;
+  ports: readonly [leader: number, follower: number, ...others: number[]];
+}> {
+  const made = await cluster(3, "--election", "2s");
+  const client = await made.client();
+  const { rows, leader } = await client.status();
+  const inOrder = rows.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
+  const [first = 0, second = 0, ...others] = inOrder.map(({ address }) => address?.port ?? 0);
+  return { made, client, ports: [first, second, ...others] };
 }
 
 it("a relay that comes between two nodes hands on their handshake, and never their data", async () => {
-  const { world } = await cluster(3, { flags: PATIENT });
-  const before = await leaderOf(world);
-  const [leader, follower = 0] = await portsOf(world);
-  const client = await clientOf(world);
+  const { made, client, ports } = await victims();
+  const before = await made.leader();
   const data: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const relay = await Relay.between(follower, leader);
+    const relay = await Relay.between(ports[1], ports[0]);
     await until("they meet through it", () => relay.of(kinds.accept).length > 0);
     for (let entry = 0; entry < 50; entry++) await client.send(`entry ${entry}`);
     data.push(relay.of(kinds.data).length);
   }
   expect(median(data), data.join(" ")).toBe(0);
-  expect(await leaderOf(world)).toEqual(before);
+  expect(await made.leader()).toEqual(before);
 });
 
 it("nobody is sent more than was said in his name, whatever that was", async () => {
-  const { world } = await cluster(3, { flags: PATIENT });
-  const ports = await portsOf(world);
-  const relay = await Relay.between(ports[1] ?? 0, ports[0]);
+  const { ports } = await victims();
+  const relay = await Relay.between(ports[1], ports[0]);
   await until("they meet through it", () => relay.of(kinds.accept).length > 0);
   const beacon = await beaconAt(ports[0]);
-  const victims: Ear[] = [];
+  const framed: Ear[] = [];
   for (const port of ports) {
     for (const datagram of [null, ...relay.heard]) {
-      const victim = await Ear.open();
-      if (datagram === null) victim.lure(beacon, port);
-      else victim.say(datagram, port);
-      victims.push(victim);
+      const ear = await Ear.open();
+      if (datagram === null) ear.lure(beacon, port);
+      else ear.say(datagram, port);
+      framed.push(ear);
     }
   }
   // Whatever a node sends again comes within this time.
   await sleep(ATTACK_MS);
-  const counts = victims.map(({ said, heard }) => ({ said, heard }));
+  const counts = framed.map(({ said, heard }) => ({ said, heard }));
   expect(counts.filter(({ heard }) => heard > 0).length).toBeGreaterThanOrEqual(ports.length);
   expect(counts.filter(({ said, heard }) => heard > said)).toEqual([]);
 });
 
 it("a flood of copies, forged seals, beacons and noise changes no leader and stops no entry", async () => {
-  const { world, nodes } = await cluster(3, { flags: PATIENT });
-  const before = await leaderOf(world);
-  const [leader, follower = 0] = await portsOf(world);
+  const { made, client, ports } = await victims();
+  const before = await made.leader();
+  const [leader, follower] = ports;
   const beacon = await beaconAt(follower);
   // The handshake stays unfinished, so that its cookie is good for each of the changed copies.
   const relay = await Relay.between(follower, leader, (kind) => kind !== kinds.open);
   await until("an OPEN", () => relay.of(kinds.open).length > 0);
   const [ask, open] = [relay.of(kinds.ask)[0]!, relay.of(kinds.open)[0]!];
-  const client = await clientOf(world);
-  let [sent, flooded] = [0, 0];
+  const flow = new Flow(client);
+  let flooded = 0;
   const sinceMs = performance.now();
-  const passedMs = (): number => performance.now() - sinceMs;
-  const work = async (): Promise<void> => {
-    while (passedMs() < ATTACK_MS) await client.send(`entry ${sent++}`);
-  };
-  const flood = async (): Promise<void> => {
-    while (passedMs() < ATTACK_MS) {
-      const due = Math.min(passedMs() * FLOOD_PER_MS, flooded + FLOOD_AT_ONCE);
-      for (; flooded < due; flooded++) {
-        const place = open.length - 1 - (flooded % 100);
-        const forged = open.with(place, open[place]! ^ 1);
-        const noise = systemDice(flooded % 200);
-        relay.far.say([ask, forged, forged.with(3, kinds.data), noise][flooded % 4]!, leader);
-      }
-      relay.near.lure(beacon, leader);
-      await sleep(1);
+  for (let passedMs = 0; passedMs < ATTACK_MS; passedMs = performance.now() - sinceMs) {
+    const due = Math.min(passedMs * FLOOD_PER_MS, flooded + FLOOD_AT_ONCE);
+    for (; flooded < due; flooded++) {
+      const place = open.length - 1 - (flooded % 100);
+      const forged = open.with(place, open[place]! ^ 1);
+      const noise = systemDice(flooded % 200);
+      relay.far.say([ask, forged, forged.with(3, kinds.data), noise][flooded % 4]!, leader);
     }
-  };
-  await Promise.all([work(), flood()]);
-  const said = nodes.flatMap(({ lines }) => lines).join("\n");
-  expect(await leaderOf(world), `${flooded} datagrams\n${said}`).toEqual(before);
-  expect(sent).toBeGreaterThan(0);
-  const log = await world.must(["log", "--raw"]);
-  expect(log).toBe(Array.from({ length: sent }, (_, at) => `entry ${at}\n`).join(""));
+    relay.near.lure(beacon, leader);
+    await sleep(1);
+  }
+  await flow.stop();
+  expect(await made.leader(), `${flooded} datagrams\n${made.printed()}`).toEqual(before);
+  const sent = [...flow.acknowledged.keys()];
+  expect(sent).not.toEqual([]);
+  expect(await made.must(["log", "--raw"])).toBe(sent.map((entry) => `${entry}\n`).join(""));
 });
 
 it("whoever answers all questions with leaders and goodbyes of his own keeps no client from the leader", async () => {
-  const { world } = await cluster(3, { flags: PATIENT });
-  const before = await leaderOf(world);
-  const beacons = await Promise.all((await portsOf(world)).map(beaconAt));
-  const liar = await Ear.ofEverybody();
+  const { made, ports } = await victims();
+  const before = await made.leader();
+  const beacons = await Promise.all(ports.map(beaconAt));
+  const liar = await Ear.ofEverybody(made.multicastPort);
   let questions = 0;
   liar.onHeard = (datagram, port) => {
     const decoded = decodeDiscovery(datagram);
@@ -220,9 +214,9 @@ it("whoever answers all questions with leaders and goodbyes of his own keeps no 
       liar.say(encodeBeacon({ ...beacons[at % 3]!, ...lie }), port);
     }
   };
-  const client = await clientOf(world);
+  const client = await made.client();
   await client.send("entry");
   expect(questions).toBeGreaterThan(0);
-  expect(await client.leader()).toMatchObject({ id: before.id, term: before.term });
-  expect(await world.must(["log", "--raw"])).toBe("entry\n");
+  expect(await client.leader()).toMatchObject(before);
+  expect(await made.must(["log", "--raw"])).toBe("entry\n");
 });

@@ -3,62 +3,44 @@
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster } from "./harness.ts";
-import { clientOf, equalLogs, parseLog } from "./observe.ts";
+import { cluster, equalLogs, Flow, parseLog, refused, until } from "./harness.ts";
 
 const LARGE = "x".repeat(300_000);
 
 it("is the whole log, grows by what is new, and is read, checked and refused by name", async () => {
-  const { world: made, nodes } = await cluster(3);
-  const client = await clientOf(made);
+  const made = await cluster(3);
+  const client = await made.client();
   const directory = join(made.directory, "backup");
-  const stop = new AbortController();
-  const flow = (async () => {
-    for (let at = 0; !stop.signal.aborted; at++)
-      await client.send(at % 10 === 0 ? `${at} ${LARGE}` : `entry ${at};`);
-  })();
-  for await (const { index } of client.follow()) if (index > 50) break;
+  const flow = new Flow(client, (at) => (at % 10 === 0 ? `${at} ${LARGE}` : `entry ${at};`));
+  await until("some are there", () => flow.acknowledged.size > 50);
   const first = await made.must(["backup", directory]);
   const [, there = "0"] = /^entries 1 to (\d+), \S+ MB from node \d in \S+\n$/.exec(first) ?? [];
   expect(Number(there), first).toBeGreaterThanOrEqual(50);
-  stop.abort();
-  await flow;
+  await flow.stop();
   const { index } = await client.send("the last");
   const before = readdirSync(directory).map((name) => readFileSync(join(directory, name)));
-  expect(await made.must(["backup", directory])).toMatch(
-    new RegExp(
-      `^added ${Number(there) + 1} to ${index}, .* There are entries 1 to ${index} now\n$`,
-    ),
-  );
+  const added = `^added ${Number(there) + 1} to ${index}, .* There are entries 1 to ${index} now\n$`;
+  expect(await made.must(["backup", directory])).toMatch(new RegExp(added));
   const names = readdirSync(directory).toSorted();
   expect(names).toEqual(["0000000001.log", "0000000002.log"]);
-  expect(readFileSync(join(directory, names[0] ?? "")).equals(before[0] ?? Buffer.of())).toBe(true);
+  const [rotten = "", last = ""] = names.map((name) => join(directory, name));
+  expect(readFileSync(rotten).equals(before[0] ?? Buffer.of())).toBe(true);
   expect(await made.must(["backup", "-q", directory])).toBe("");
 
   const whole = await made.must(["log", "--raw"]);
-  const offline = ["log", "--offline", directory];
-  expect(await made.must([...offline, "--raw"])).toBe(whole);
+  const offline = ["log", "--offline", directory, "--raw"];
+  expect(await made.must(offline)).toBe(whole);
   expect(await made.must(["verify", directory])).toMatch(/^a backup, .*\n[^]*\nsound\n$/);
-
-  const data = join(made.directory, "state", "raft", made.cluster, "2");
-  const held = ["log", "--offline", data];
-  expect(await made.run(held)).toMatchObject({
-    code: 8,
-    stderr: expect.stringMatching(/ runs here/),
-  });
-  expect(await made.run(["backup", made.directory])).toMatchObject({
-    code: 8,
-    stderr: expect.stringMatching(/holds something else: /),
-  });
-  await equalLogs(made, [1, 2, 3], index);
-  await Promise.all(nodes.map((node) => node.stop()));
+  const held = ["log", "--offline", made.dataOf(2)];
+  await refused(made, held, 8, / runs here/);
+  await refused(made, ["backup", made.directory], 8, /holds something else: /);
+  await equalLogs(made, index);
+  await Promise.all(made.nodes.map((node) => node.stop()));
   expect(await made.must([...held, "--raw"])).toBe(whole);
-  expect(parseLog(await made.must([...held, "-n", "1", "--json"]))).toMatchObject([
-    { index, entry: "the last" },
-  ]);
+  const end = parseLog(await made.must([...held, "-n", "1", "--json"]));
+  expect(end).toMatchObject([{ index, entry: "the last" }]);
 
   // One bit: what stands in front of it is shown, then its place.
-  const rotten = join(directory, names[0] ?? "");
   const bytes = readFileSync(rotten);
   const at = bytes.indexOf("entry 25;");
   bytes[at] = (bytes[at] ?? 0) ^ 1;
@@ -66,48 +48,43 @@ it("is the whole log, grows by what is new, and is read, checked and refused by 
   const place = /0000000001\.log at byte \d+: entries (\d+) to (\d+) are damaged/;
   const verified = await made.run(["verify", directory]);
   expect(verified.code).toBe(7);
-  const [, from, to] = place.exec(verified.stdout) ?? [];
-  const cut = await made.run([...offline, "--raw"]);
+  const [, , to] = place.exec(verified.stdout) ?? [];
+  const cut = await made.run(offline);
   expect(cut).toMatchObject({ code: 7, stderr: expect.stringMatching(place) });
   expect(cut.stdout).toMatch(/\nentry 24;\n$/);
   expect(whole.startsWith(cut.stdout)).toBe(true);
-  const behind = await made.must([...offline, "--raw", "--from", String(Number(to) + 1)]);
-  expect(whole.endsWith(behind), `${from} to ${to}`).toBe(true);
+  const behind = [...offline, "--from", String(Number(to) + 1)];
+  const rest = await made.must(behind);
+  expect(whole.endsWith(rest)).toBe(true);
 
-  const last = join(directory, names[1] ?? "");
   truncateSync(last, readFileSync(last).length - 10);
   expect((await made.run(["verify", directory])).stdout).toMatch(/0000000002\.log at byte \d+: /);
-  expect(await made.run([...offline, "--raw", "--from", String(Number(to) + 1)])).toMatchObject({
-    code: 7,
-    stdout: behind,
-    stderr: expect.stringMatching(/0000000002\.log at byte \d+: the file was cut/),
-  });
+  const stderr = expect.stringMatching(/0000000002\.log at byte \d+: the file was cut/);
+  expect(await made.run(behind)).toMatchObject({ code: 7, stdout: rest, stderr });
 });
 
 it("founds a new cluster that goes on far behind the old one, and lets others in", async () => {
-  const { world: made, nodes } = await cluster(1);
+  const made = await cluster(1);
   await made.must(["send", "one", "two"]);
   const directory = join(made.directory, "backup");
   await made.must(["backup", directory]);
   const restore = ["restore", directory, "--id", "2"];
-  expect(await made.run(restore)).toMatchObject({
-    code: 8,
-    stderr: expect.stringMatching(/its clients would find two/),
-  });
-  await nodes[0]?.stop();
+  await refused(made, restore, 8, /its clients would find two/);
+  await made.node(1).stop();
+  // Other files lie there.
+  await refused(made, [...restore, "--data-dir", made.directory], 8, /is not empty/);
   expect(await made.must(restore)).toMatch(/^node 2 has the entries up to \d+, as new cluster /);
-  expect(await made.run(restore)).toMatchObject({
-    code: 8,
-    stderr: expect.stringMatching(/not empty/),
-  });
-  await made.up(2).waitForLine(/\bready:/, 30_000);
-  expect(JSON.parse(await made.must(["send", "three", "--json"]))).toMatchObject({
-    index: 1_000_000_002,
-  });
-  await made.up(3).waitForLine(/members add 3/, 30_000);
+  await refused(
+    made,
+    restore,
+    8,
+    /is not empty: move it away first, or name another with --data-dir/,
+  );
+  await made.up(2).ready();
+  expect(await made.must(["send", "three"])).toMatch(/^1000000002 /);
+  await made.up(3).waitForLine(/members add 3/);
   await made.must(["members", "add", "3", "--timeout", "20s"]);
-  const whole = "one\ntwo\nthree\n";
-  expect(await made.must(["log", "--raw"])).toBe(whole);
-  expect(await made.must(["log", "--raw", "--node", "3"])).toBe(whole);
+  for (const words of [[], ["--node", "3"]])
+    expect(await made.must(["log", "--raw", ...words])).toBe("one\ntwo\nthree\n");
   expect(await made.must(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
 });

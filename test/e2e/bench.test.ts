@@ -1,61 +1,58 @@
 /** The benchmark, once and small, so that it cannot rot. */
+import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
-import { describe, expect, it } from "vitest";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
-import type { Outcome, Report } from "../bench/report.ts";
-import { startBench } from "./harness.ts";
+import type { Report } from "../bench/report.ts";
+import { temporaryFolder } from "../folder.ts";
+import { Running, until } from "./harness.ts";
 
+const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const reason = noProcReason();
 if (reason !== null) console.warn(`skipped: npm run bench (${reason})`);
 
-/** Runs to its end; the report. */
-async function report(...flags: string[]): Promise<Report & { directory: string }> {
-  const { running, directory } = startBench([...flags, "--runs", "1", "--json"]);
-  const { code } = await running.exited;
-  expect(code, running.lines.join("\n")).toBe(0);
-  return { ...(JSON.parse(running.stdoutLines.join("\n")) as Report), directory };
+/** One run of a scenario, its data below `directory`; no node of it outlives the test. */
+function start(...flags: string[]): { running: Running; directory: string } {
+  const directory = temporaryFolder("bench");
+  const command = [script, "closed-64", "--runs", "1", "--dir", directory, ...flags];
+  const running = new Running(spawn(process.execPath, command, { stdio: "pipe" }));
+  onTestFinished(async () => void (await running.stop("SIGTERM", 30_000)));
+  return { running, directory };
 }
 
-function valueOf({ figures }: Outcome, name: string): number {
-  return figures.find((one) => one.name === name)?.values[0] ?? NaN;
-}
-
-/** Processes that were told of something below `directory`. */
+/** Nodes and commands that were told of something below `directory`. */
 function processesOf(directory: string): readonly string[] {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .map((pid) => commandLine(pid))
-    .filter((line) => line.includes(directory));
-}
-
-function commandLine(pid: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
-  } catch {
-    return "";
-  }
+  const lines = readdirSync("/proc").map((pid) => {
+    try {
+      return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
+    } catch {
+      return "";
+    }
+  });
+  return lines.filter((line) => line.includes(directory));
 }
 
 describe.skipIf(reason !== null)("npm run bench", () => {
-  it("measures clusters and verifies what it wrote", async () => {
-    const { setting, outcomes, directory } = await report("closed-64", "--seconds", "0.3");
+  it("measures a cluster and verifies what it wrote", async () => {
+    const { running, directory } = start("--seconds", "0.3", "--json");
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const { setting, runs } = JSON.parse(running.stdoutLines.join("\n")) as Report;
     expect(setting.executable).toMatch(/^[0-9a-f]{12}$/);
-    expect(outcomes.map(({ scenario }) => scenario)).toEqual(["closed-64"]);
-    for (const outcome of outcomes) {
-      expect(outcome.runs).toBe(1);
-      expect(outcome.verified).toBeGreaterThan(10);
-      const value = (name: string) => valueOf(outcome, name);
-      expect(value("entries")).toBeGreaterThan(10);
-      expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
-      expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
-    }
+    const [run] = runs;
+    expect(run).toMatchObject({ scenario: "closed-64", round: 0 });
+    expect(run?.verified).toBeGreaterThan(10);
+    const value = (name: string) => run?.figures.find((one) => one.name === name)?.value ?? NaN;
+    expect(value("entries")).toBeGreaterThan(10);
+    expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
+    expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
     expect(readdirSync(directory)).toEqual([]);
   });
 
   it("leaves nothing behind on Ctrl-C: no node, no client, no directory", async () => {
-    const { running, directory } = startBench(["closed-64", "--runs", "1", "--seconds", "600"]);
+    const { running, directory } = start("--seconds", "600");
     const nodes = () => processesOf(directory).filter((line) => line.includes(" up ")).length;
-    await expect.poll(nodes, { timeout: 60_000 }).toBe(3);
+    await until("three nodes run", () => nodes() === 3, 60_000);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
     expect(processesOf(directory)).toEqual([]);
     expect(readdirSync(directory)).toEqual([]);

@@ -6,7 +6,6 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signedForMac } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
-import { touchedPaths } from "../../build/touched-files.ts";
 import { temporaryFolder } from "../folder.ts";
 
 const build = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
@@ -14,59 +13,43 @@ const hasStrace = Bun.which("strace") !== null;
 if (!hasStrace) console.warn("skipped: watching what the executable opens (there is no strace)");
 
 /** Builds a program of one file in a temporary folder. */
-function buildProgram(program: string) {
+function builder() {
   const directory = temporaryFolder("build");
   const [entry, out] = [join(directory, "main.ts"), join(directory, "raft")];
-  writeFileSync(entry, program);
-  const make = () => {
-    const command = [process.execPath, build, "--entry", entry, "--out", out];
+  const command = [process.execPath, build, "--entry", entry, "--out", out];
+  return (program: string) => {
+    writeFileSync(entry, program);
     const run = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
     return { code: run.exitCode, said: `${run.stdout}${run.stderr}`, isThere: existsSync(out) };
   };
-  return { make, change: (text: string) => writeFileSync(entry, text) };
 }
+
+/** What somebody may have lying where the executable is started. */
+const baits = [".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"];
 
 describe("the build", () => {
   it("compiles the commit in, and does nothing when nothing has changed", () => {
-    const { make, change } = buildProgram("console.log('raft', RAFT_COMMIT);");
-    const first = make();
+    const make = builder();
+    const program = "console.log('raft', RAFT_COMMIT);";
+    const first = make(program);
     expect(first.said).toMatch(/it runs: raft \w+/);
     expect(first).toMatchObject({ code: 0, isThere: true });
-    expect(make().said).toMatch(/is up to date/);
-    change("console.log('another');");
-    expect(make().said).toMatch(/it runs: another/);
+    expect(make(program).said).toMatch(/is up to date/);
+    expect(make("console.log('another');").said).toMatch(/it runs: another/);
   });
 
-  it("refuses a program that ends with an error, and leaves nothing behind", () => {
-    const { make } = buildProgram("console.log('raft'); process.exit(3);");
-    const made = make();
+  it.each([
+    ["ends with an error", "console.log('raft'); process.exit(3);", /does not run.*exit 3/],
+    ["cannot be bundled", "import { x } from './not-there.ts'; console.log(x);", /not-there/],
+    ...(hasStrace ? baits : []).map((name) => [
+      `looks at ${name} where it is started`,
+      `import { existsSync } from "node:fs"; console.log(existsSync("${name}") ? "yes" : "no");`,
+      new RegExp(`must not trust.*${name}`),
+    ]),
+  ] as [string, string, RegExp][])("refuses a program that %s", (_, program, why) => {
+    const made = builder()(program);
     expect(made).toMatchObject({ code: 1, isThere: false });
-    expect(made.said).toMatch(/does not run.*exit 3/);
-  });
-
-  it("refuses a program that cannot be bundled", () => {
-    const { make } = buildProgram("import { x } from './not-there.ts'; console.log(x);");
-    const made = make();
-    expect(made).toMatchObject({ code: 1, isThere: false });
-    expect(made.said).toMatch(/not-there/);
-  });
-
-  it.skipIf(!hasStrace).each([".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"])(
-    "refuses a program that looks at %s where it is started",
-    (name) => {
-      const { make } = buildProgram(`
-        import { existsSync } from "node:fs";
-        console.log(existsSync("${name}") ? "taken" : "not there");`);
-      const made = make();
-      expect(made).toMatchObject({ code: 1, isThere: false });
-      expect(made.said).toContain("must not trust");
-      expect(made.said).toContain(name);
-    },
-  );
-
-  it("reads every path in a trace", () => {
-    const trace = '1 openat(AT_FDCWD, "/a b", O_RDONLY) = 3\n2 rename("/c", "d") = 0\n';
-    expect(touchedPaths(trace)).toEqual(["/a b", "/c", "d"]);
+    expect(made.said).toMatch(why);
   });
 });
 

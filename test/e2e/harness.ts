@@ -1,19 +1,17 @@
-/** Runs the compiled executable for the end-to-end tests: worlds and clusters that end with the
- *  test that made them, failed or not. */
-import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+/** What end-to-end tests share: worlds and clusters that end with the test that made them, failed
+ *  or not; what must hold of a refusal and of logs; entries that flow meanwhile; terminals. */
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { onTestFinished } from "vitest";
-import { Running, World, type WorldOptions } from "./world.ts";
-
-const BENCH = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
-/** How long the bench has to end its nodes and to remove their data. */
-const BENCH_STOP_MS = 30_000;
+import { expect, onTestFinished } from "vitest";
+import type { RaftClient } from "../../src/index.ts";
+import { temporaryFolder } from "../folder.ts";
+import { executable, type RunOptions, until, World, type WorldOptions } from "./world.ts";
 
 export { executable, Running, runName, sleep, until, World } from "./world.ts";
-export type { Result, RunOptions, WorldOptions } from "./world.ts";
+export type { RunOptions } from "./world.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** A world that ends with the current test. */
 export function world(options: WorldOptions = {}): World {
@@ -23,37 +21,133 @@ export function world(options: WorldOptions = {}): World {
 }
 
 /** A world with nodes 1..n running in it, founded and ready; it ends with the current test. */
-export async function cluster(
-  n: number,
-  options: WorldOptions & { flags?: string[] } = {},
-): Promise<{ world: World; nodes: Running[] }> {
-  const made = world(options);
-  return { world: made, nodes: await made.founded(n, ...(options.flags ?? [])) };
+export async function cluster(n: number, ...flags: string[]): Promise<World> {
+  const made = world();
+  await made.founded(n, ...flags);
+  return made;
 }
 
-/** The node or machine `id` of all, which begin with 1. */
-export function withId<T>(all: readonly T[], id: number): T {
-  const found = all[id - 1];
-  if (found === undefined) throw new Error(`there is no ${id}`);
-  return found;
+/** A command fails as a person can act on: with that code and sentence, nothing on stdout, and no
+ *  trace of our code. Returns what it said. */
+export async function refused(
+  made: World,
+  words: readonly string[],
+  code: number,
+  sentence: RegExp | string,
+  options: RunOptions = {},
+): Promise<string> {
+  const result = await made.run(words, options);
+  expect(result.stderr).toMatch(sentence);
+  expect(result).toMatchObject({ code, stdout: "", timedOut: false });
+  expect(result.stderr).not.toMatch(/a bug in raft|\n\s+at |undefined|\[object|NaN/);
+  return result.stderr;
 }
 
-/** `npm run bench` with these flags, its data below `directory`. It ends in order with the current
- *  test, so that none of its nodes goes on. */
-export function startBench(
-  flags: readonly string[],
-  env: Record<string, string> = {},
-): { running: Running; directory: string } {
-  const directory = mkdtempSync(join(tmpdir(), "raft-bench-test-"));
-  const running = new Running(
-    spawn(process.execPath, [BENCH, ...flags, "--dir", directory], {
-      env: { ...process.env, ...env },
-      stdio: "pipe",
-    }),
+/** One line of `raft log --json`. */
+export interface LoggedEntry {
+  readonly index: number;
+  readonly term: number;
+  readonly timeMs: number;
+  readonly entry?: string;
+  readonly base64?: string;
+  readonly kind?: string;
+}
+
+export function parseLog(text: string): LoggedEntry[] {
+  const lines = text.split("\n").filter((line) => line !== "");
+  return lines.map((line) => JSON.parse(line) as LoggedEntry);
+}
+
+/** All nodes hold the same log up to `index`, no-ops and configurations too: that log. */
+export async function equalLogs(made: World, index: number): Promise<LoggedEntry[]> {
+  const command = ["log", "--stale", "--all", "--json", "--to", String(index), "--node"];
+  const texts = await Promise.all(
+    made.ids.map((id) =>
+      until(`node ${id} has entry ${index}`, async () => {
+        const { stdout } = await made.run([...command, String(id)]);
+        return stdout.includes(`{"index":${index},`) && stdout;
+      }),
+    ),
   );
-  onTestFinished(async () => {
-    await running.stop("SIGTERM", BENCH_STOP_MS);
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  expect(new Set(texts).size, "different logs").toBe(1);
+  const log = parseLog(texts[0] ?? "");
+  expect(log.map((entry) => entry.index)).toEqual(log.map((_, at) => at + 1));
+  return log;
+}
+
+/** Every acknowledged entry is in the log of each node, once, at its index. */
+export async function expectKept(
+  made: World,
+  acknowledged: ReadonlyMap<string, number>,
+): Promise<void> {
+  const log = await equalLogs(made, Math.max(1, ...acknowledged.values()));
+  const logged = log.filter(({ entry }) => entry !== undefined && acknowledged.has(entry));
+  const byIndex = [...acknowledged].toSorted(([, a], [, b]) => a - b);
+  expect(logged.map(({ entry, index }) => [entry, index])).toEqual(byIndex);
+}
+
+/** Sends one entry after the other until it is stopped. */
+export class Flow {
+  /** Entries with their indexes. */
+  readonly acknowledged = new Map<string, number>();
+  readonly #running: Promise<void>;
+  #isOver = false;
+
+  constructor(client: RaftClient, entryOf = (number: number) => `entry ${number}`) {
+    const run = async (): Promise<void> => {
+      for (let number = 0; !this.#isOver; number++) {
+        const entry = entryOf(number);
+        const { index } = await client.send(entry, { timeoutMs: 30_000 });
+        this.acknowledged.set(entry, index);
+      }
+    };
+    this.#running = run();
+  }
+
+  async stop(): Promise<void> {
+    this.#isOver = true;
+    await this.#running;
+  }
+}
+
+/** A command in a terminal of its own, which ends with the test; `text`: what it shows so far. */
+export function onTerminal(made: World, words: readonly string[], columns = 80) {
+  const decoder = new TextDecoder();
+  let text = "";
+  const child = Bun.spawn([executable, ...words], {
+    argv0: "./raft",
+    cwd: made.directory,
+    env: made.env,
+    terminal: {
+      cols: columns,
+      rows: 24,
+      data: (_terminal, chunk) => void (text += decoder.decode(chunk, { stream: true })),
+    },
   });
-  return { running, directory };
+  onTestFinished(async () => {
+    child.kill("SIGKILL");
+    await child.exited;
+  });
+  return { child, type: (keys: string) => child.terminal?.write(keys), text: () => text };
+}
+
+/** The executable of these sources with some of them changed: file, what stands there, and what
+ *  shall. It goes with the current test. */
+export function changedBuild(
+  ...changes: (readonly [file: string, from: RegExp, to: string])[]
+): string {
+  const directory = temporaryFolder("changed");
+  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
+  cpSync(join(root, "package.json"), join(directory, "package.json"));
+  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+  for (const [file, from, to] of changes) {
+    const text = readFileSync(join(directory, file), "utf8");
+    expect(text).toMatch(from);
+    writeFileSync(join(directory, file), text.replace(from, to));
+  }
+  const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
+  const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
+  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
+  expect(`${stdout}${stderr}`).toContain("it runs: raft ");
+  return out;
 }

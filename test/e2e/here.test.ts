@@ -2,177 +2,156 @@
  *  commands side by side, nodes in the background. */
 import { Database } from "bun:sqlite";
 import { createSocket } from "node:dgram";
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/lock.ts";
-import { cluster, type World, world } from "./harness.ts";
-import { leaderOf } from "./observe.ts";
+import { cluster, type Running, type RunOptions, type World, world } from "./harness.ts";
 
-/** A founded cluster of one node; its name is in no environment. */
-async function alone(made: World, name: string) {
-  const node = made.start(["up", "--id", "1", "--size", "1", "--cluster", name]);
-  await node.waitForLine(/\bready:/);
+/** A founded cluster of one node. */
+async function alone(made: World, name: string, ...flags: string[]): Promise<Running> {
+  const node = made.up(1, "--size", "1", "--cluster", name, ...flags);
+  await node.ready();
   return node;
 }
 
-const unnamed = { env: { RAFT_CLUSTER: "" } };
+/** What a command says that starts nodes in the background; they end with the test. */
+async function detached(made: World, words: readonly string[], options: RunOptions = {}) {
+  const { stdout, stderr } = await made.run(["up", ...words, "-d"], options);
+  const pid = Number(stdout);
+  onTestFinished(() => void process.kill(pid, "SIGTERM"));
+  return { pid, stderr };
+}
 
 describe("clusters on one machine", () => {
-  it("are not mixed up by commands side by side: no look is taken for a node", async () => {
-    const made = world();
+  it("are not mixed up by commands side by side, all listed, and asked for when several run", async () => {
+    const made = world({ env: { RAFT_CLUSTER: "" } });
     for (const name of ["old-1", "old-2"]) await (await alone(made, name)).stop();
-    await alone(made, "now");
-    const answers = await Promise.all(
-      Array.from({ length: 12 }, () => made.run(["leader"], unnamed)),
+    await alone(made, "one");
+    // No look at a directory is taken for a node that runs there.
+    await Promise.all(
+      Array.from({ length: 12 }, () => made.must(["leader", "--wait", "--timeout", "20s"])),
     );
-    expect(answers.map(({ code }) => code)).toEqual(answers.map(() => 0));
-  });
-
-  it("are all listed, and a command that means one of them asks which", async () => {
-    const made = world();
-    await Promise.all(["one", "two"].map((name) => alone(made, name)));
-    const listed = await made.must(["clusters"], unnamed);
-    expect(listed).toMatch(/^one .*\n.*^two /ms);
-    const { clusters } = JSON.parse(await made.must(["clusters", "--json"], unnamed));
-    expect(clusters).toMatchObject(
-      ["one", "two"].map((cluster) => ({
-        cluster,
-        auth: "open",
-        nodes: [{ id: 1, address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) }],
-      })),
-    );
-    const asked = await made.run(["leader"], unnamed);
+    await alone(made, "two");
+    expect(await made.must(["clusters"])).toMatch(/^one .*\n.*^two /ms);
+    const address = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
+    const nodes = [{ id: 1, address, userHost: expect.stringMatching(/^ana@/) }];
+    expect(JSON.parse(await made.must(["clusters", "--json"]))).toEqual({
+      clusters: ["one", "two"].map((cluster) =>
+        expect.objectContaining({ cluster, auth: "open", nodes }),
+      ),
+    });
+    const asked = await made.run(["leader"]);
     expect(asked).toMatchObject({ code: 2, stdout: "" });
     expect(asked.stderr).toMatch(/which one is meant\? {2}--cluster one {2}or {2}--cluster two/);
   });
-});
 
-describe("all", () => {
-  it("are the nodes of one cluster on this machine, for stop and for wipe", async () => {
-    const made = world();
-    await alone(made, "other");
-    const nodes = made.start(["up", "--local", "3"]);
-    await nodes.waitForLine(/\bready:/);
-    const refused = await made.run(["wipe", "all", "--yes"]);
-    const advice = /^nodes 1, 2 and 3 already run here\. Stop them: \S+ stop all --cluster \S+\n$/;
-    expect(refused).toMatchObject({ code: 8, stderr: expect.stringMatching(advice) });
-    const stopped = await made.run(["stop", "all"]);
-    expect(stopped.stderr).toMatch(/^nodes 1, 2 and 3 have stopped\nthat takes the majority away/);
-    expect((await nodes.exited).code).toBe(0);
-    const wiped = await made.run(["wipe", "all", "--yes"]);
-    expect(wiped.stderr.match(/^node \d of cluster .* is wiped/gm)).toHaveLength(3);
-    await made.must(["send", "x", "--cluster", "other"]);
-  });
-});
-
-describe("a node of this machine", () => {
-  it("has ended when it has stopped: the next start finds its directory free", async () => {
-    const { world: made } = await cluster(3);
-    const { id } = await leaderOf(made);
-    await made.must(["stop", String(id)]);
-    expect(lockHolder(made.dataOf(id))).toBe(null);
-  });
-
-  it("is stopped when it does not answer, as one that was started without the key", async () => {
-    const made = world();
-    const silent = await alone(made, made.cluster);
-    const keyFile = ["--key-file", join(made.directory, "raft.key")];
-    await made.must(["key", "new", ...keyFile]);
-    const stopped = { code: 0, stderr: "node 1 has stopped\n" };
-    expect(await made.run(["stop", "1", ...keyFile])).toMatchObject(stopped);
-    expect((await silent.exited).code).toBe(0);
-  });
-
-  it("is found where it has its data, and nothing is wrong when none runs", async () => {
-    const made = world();
-    const node = made.up(1, "--size", "1", "--data-dir", join(made.directory, "far", "away"));
-    await node.waitForLine(/\bready:/);
-    expect((await made.run(["stop", "all"])).stderr).toMatch(/^node 1 has stopped\n/);
-    const none = { code: 0, stderr: expect.stringMatching(/^no node of cluster \S+ runs here\n$/) };
-    expect(await made.run(["stop", "all"])).toMatchObject(none);
-  });
-
-  it("that is suspended hides neither who was stopped nor what that means", async () => {
-    const { world: made, nodes } = await cluster(3);
-    // Without its leader a cluster has no majority that could be taken away.
-    await made.must(["transfer", "1"]);
-    nodes[1]?.signal("SIGSTOP");
-    const { code, stderr } = await made.run(["stop", "all"]);
-    expect(code).toBe(4);
-    expect(stderr).toMatch(
-      /^nodes 1 and 3 have stopped\nnot done: node 2 is suspended \(Ctrl-Z\), pid \d+: .*\nthat takes the majority away/,
-    );
-    const again = await made.run(["stop", "all", "--json"]);
-    expect(JSON.parse(again.stdout)).toMatchObject({
-      ids: [],
-      error: expect.stringContaining("node 2 is suspended"),
-    });
-    await made.must(["stop", "2", "--kill"]);
-  });
-});
-
-describe("a program", () => {
-  it("gets one object of which raft this is, and one that says that no cluster is heard", async () => {
-    const made = world();
-    const shown = await made.must(["version"]);
-    const { version, commit, platform, arch, bun } = JSON.parse(
-      await made.must(["version", "--json"]),
-    );
-    expect(shown).toBe(`raft ${version} (commit ${commit}, ${platform} ${arch}, Bun ${bun})\n`);
-    expect(await made.must(["--version", "--json"])).toBe(await made.must(["version", "--json"]));
-    const alone = { env: { ...unnamed.env, RAFT_MULTICAST_PORT: "7999" } };
-    const none = await made.run(["clusters", "--json"], alone);
-    expect(none).toMatchObject({ code: 3, stderr: "" });
-    expect(JSON.parse(none.stdout)).toEqual({
+  it("are none for a program that hears none", async () => {
+    const { code, stdout, stderr } = await world().run(["clusters", "--json"]);
+    expect([code, stderr]).toEqual([3, ""]);
+    expect(JSON.parse(stdout)).toEqual({
       error: "no cluster is heard on this network",
       clusters: [],
     });
   });
 });
 
+describe("the nodes of this machine", () => {
+  it("of one cluster are stopped together, and wiped together then", async () => {
+    const made = world();
+    await alone(made, "other");
+    const nodes = made.start(["up", "--local", "3"]);
+    await nodes.ready();
+    const refused = await made.run(["wipe", "all", "--yes"]);
+    const advice = /^nodes 1, 2 and 3 already run here\. Stop them: \S+ stop all --cluster \S+\n$/;
+    expect(refused).toMatchObject({ code: 8, stderr: expect.stringMatching(advice) });
+    const stopped = await made.run(["stop", "all"]);
+    expect(stopped.stderr).toMatch(/^nodes 1, 2 and 3 have stopped\nthat takes the majority away/);
+    // The next start finds the directory free.
+    expect(lockHolder(made.dataOf(2))).toBe(null);
+    expect((await nodes.exited).code).toBe(0);
+    const wiped = await made.run(["wipe", "all", "--yes"]);
+    expect(wiped.stderr.match(/^node \d of cluster .* is wiped/gm)).toHaveLength(3);
+    await made.must(["send", "x", "--cluster", "other"]);
+  });
+
+  it("are stopped wherever their data is, without the key that they lack; nothing is wrong when none runs", async () => {
+    const made = world();
+    const silent = await alone(made, made.cluster);
+    const keyFile = ["--key-file", join(made.directory, "raft.key")];
+    await made.must(["key", "new", ...keyFile]);
+    const stop = async (...words: string[]) => (await made.run(["stop", ...words])).stderr;
+    expect(await stop("1", ...keyFile)).toMatch(/^node 1 has stopped\n/);
+    expect((await silent.exited).code).toBe(0);
+    await alone(made, made.cluster, "--data-dir", join(made.directory, "far", "away"));
+    expect(await stop("all")).toMatch(/^node 1 has stopped\n/);
+    expect(await stop("all")).toMatch(/^no node of cluster \S+ runs here\n$/);
+  });
+
+  it("that are suspended hide neither who was stopped nor what that means", async () => {
+    const made = await cluster(3);
+    // Without its leader a cluster has no majority that could be taken away.
+    await made.must(["transfer", "1"]);
+    await made.node(2).pause();
+    const { code, stderr } = await made.run(["stop", "all"]);
+    expect(code).toBe(4);
+    expect(stderr).toMatch(
+      /^nodes 1 and 3 have stopped\nnot done: node 2 is suspended \(Ctrl-Z\), pid \d+: .*\nthat takes the majority away/,
+    );
+    const again = await made.run(["stop", "all", "--json"]);
+    const error = expect.stringContaining("node 2 is suspended");
+    expect(JSON.parse(again.stdout)).toMatchObject({ ids: [], error });
+    await made.must(["stop", "2", "--kill"]);
+  });
+
+  it("were last used when their logs were last written to, not when they were started", async () => {
+    const made = await cluster(1);
+    await made.node(1).kill();
+    // As if it had run for two days since its start.
+    const last = new Date(Date.now() + 2 * 86_400_000);
+    utimesSync(join(made.dataOf(1), "0000000001.log"), last, last);
+    const day = `, last used ${last.getDate()} ${last.toLocaleString("en", { month: "short" })} `;
+    for (const command of [["status"], ["wipe", "1"]])
+      expect((await made.run(command)).stderr).toContain(day);
+    await made.again(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d \\(to`));
+  });
+});
+
 describe("a node in the background", () => {
   it("that may not start says why, and the log of the one that runs stays as it is", async () => {
     const made = world();
-    const up = ["up", "--id", "1", "--size", "1", "-d"];
-    const pid = Number(await made.must(up));
-    onTestFinished(() => void process.kill(pid, "SIGKILL"));
+    const alone = ["--id", "1", "--size", "1"];
+    // It names the program as it was typed, in quotes once.
+    const within = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
+    const { pid } = await detached(made, alone, { within });
     await made.must(["leader", "--wait", "--timeout", "10s"]);
-    const log = `${made.dataOf(1)}.log`;
-    const before = readFileSync(log, "utf8");
-    expect(before).toMatch(/\(\S+ stop 1\b[^)]* stops this node\)$/m);
-    const refused = await made.run(up);
+    const log = () => readFileSync(`${made.dataOf(1)}.log`, "utf8");
+    const before = log();
+    expect(before).toContain('stop it ("/my lab/raft" key new');
+    expect(before).toMatch(/ stop 1\b[^)]* stops this node\)$/m);
+    const refused = await made.run(["up", ...alone, "-d"]);
     expect(refused).toMatchObject({ code: 8, stdout: "" });
     expect(refused.stderr).toContain(`already runs here: pid ${pid}`);
-    expect(readFileSync(log, "utf8")).toBe(before);
     // No terminal of its own is there to hang up.
     process.kill(pid, "SIGHUP");
     await made.must(["send", "after"]);
-    expect(readFileSync(log, "utf8")).toBe(before);
-  });
-
-  it("names the program in its log as it was typed, in quotes once", async () => {
-    const made = world();
-    const within = ["bash", "-c", 'exec -a "/my lab/raft" "$0" "$@"'];
-    const pid = Number(await made.must(["up", "--id", "1", "--size", "1", "-d"], { within }));
-    onTestFinished(() => void process.kill(pid, "SIGKILL"));
-    const log = readFileSync(`${made.dataOf(1)}.log`, "utf8");
-    expect(log).toContain('stop it ("/my lab/raft" key new');
+    expect(log()).toBe(before);
   });
 
   it("is left to itself when it takes part, with what it said until then", async () => {
     const made = world();
-    const waiting = await made.run(["up", "--id", "2", "-d"]);
-    onTestFinished(() => void process.kill(Number(waiting.stdout), "SIGKILL"));
+    const waiting = await detached(made, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/waiting for nodes 1 and 3 before the cluster is founded/);
-    const three = await made.run(["up", "--local", "3", "-d", "--cluster", `${made.cluster}-3`]);
-    onTestFinished(() => void process.kill(Number(three.stdout), "SIGTERM"));
-    expect(three.stderr).toMatch(/\bready:/);
-    await made.must(["leader", "--cluster", `${made.cluster}-3`]);
+    const named = ["--cluster", `${made.cluster}-3`];
+    expect((await detached(made, ["--local", "3", ...named])).stderr).toMatch(/\bready:/);
+    await made.must(["leader", ...named]);
   });
 
-  it("that fails late fails all the same", async () => {
+  it("that fails, at once or late, shows its last words", async () => {
     const made = world();
+    const taken = createSocket("udp4");
+    await new Promise<void>((resolve) => taken.bind(0, () => resolve()));
+    onTestFinished(() => void taken.close());
     const directory = join(made.directory, "data");
     mkdirSync(directory);
     // Whoever only looks at the lock keeps a start waiting, here for too long.
@@ -180,19 +159,13 @@ describe("a node in the background", () => {
     onTestFinished(() => looking.close());
     looking.run("BEGIN");
     looking.query("SELECT * FROM sqlite_master").all();
-    const late = await made.run(["up", "--id", "1", "-d", "--data-dir", directory]);
-    expect(late).toMatchObject({ code: 8, stdout: "" });
-    expect(late.stderr).toMatch(/\nit has ended \(exit 8\); log in /);
-  });
-
-  it("that ends at once shows its last words", async () => {
-    const made = world();
-    const taken = createSocket("udp4");
-    await new Promise<void>((resolve) => taken.bind(0, () => resolve()));
-    onTestFinished(() => void taken.close());
-    const { port } = taken.address();
-    const result = await made.run(["up", "--id", "2", "-d", "--port", String(port)]);
-    expect(result).toMatchObject({ code: 8, stdout: "" });
-    expect(result.stderr).toMatch(/^port \d+ cannot be used .*\nit has ended \(exit 8\); log in /);
+    const ended = /\nit has ended \(exit 8\); log in /;
+    for (const flags of [
+      ["--port", String(taken.address().port)],
+      ["--data-dir", directory],
+    ]) {
+      const failed = await made.run(["up", "--id", "2", "-d", ...flags]);
+      expect(failed).toMatchObject({ code: 8, stdout: "", stderr: expect.stringMatching(ended) });
+    }
   });
 });

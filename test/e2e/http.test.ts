@@ -6,29 +6,25 @@ import { existsSync, readFileSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { openHttpPuts } from "../bench/against/http-puts.ts";
-import { runPuts } from "../bench/against/put-loop.ts";
-import type { OpenPuts } from "../bench/against/wire.ts";
+import { HttpClient } from "../bench/against/http-client.ts";
 import { freePorts } from "../bench/free-ports.ts";
+import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
-import { Running, until, World, world } from "./harness.ts";
-import { leaderOf, statusOf } from "./observe.ts";
+import { refused, Running, until, World, world } from "./harness.ts";
 
-const READY_MS = 60_000;
 const GO = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 let made: World;
 let port = 0;
-let node: Running;
 let log = "";
 beforeAll(async () => {
   made = new World();
   [port = 0] = await freePorts(1);
   log = `http://127.0.0.1:${port}/log`;
-  const nodes = [1, 2, 3].map((id) => made.up(id, ...(id === 1 ? ["--http", String(port)] : [])));
-  for (const each of nodes) await each.waitForLine(/\bready:/, READY_MS);
-  node = nodes[0]!;
+  made.up(1, "--http", String(port));
+  for (const id of [2, 3]) made.up(id);
+  await made.ready();
 });
 afterAll(() => made.end());
 
@@ -62,7 +58,7 @@ describe("the programs in `raft help http`", () => {
       const [first = "", ...rest] = run(programOf(heading));
       const running = new Running(spawn(first, rest, { cwd: made.directory, stdio: "pipe" }));
       onTestFinished(() => running.kill());
-      await running.waitForLine(/entry['"]: ?['"](hello from|two)/, READY_MS);
+      await running.waitForLine(/entry['"]: ?['"](hello from|two)/, 60_000);
       await post(`for ${heading}`);
       await running.waitForLine(new RegExp(`for ${heading}`));
     });
@@ -88,28 +84,31 @@ describe("a program", () => {
     const gateway = made.start(["http", String(other)]);
     await gateway.waitForLine(/the log of cluster .* is at http/);
     const base = `http://127.0.0.1:${other}`;
-    const cluster = (await (await fetch(`${base}/cluster`)).json()) as object;
-    expect(cluster).toMatchObject({ voters: 3, healthy: true, cluster: made.cluster });
-    expect(await (await fetch(`${base}/leader`)).json()).toEqual(await leaderOf(made));
+    const told = async (path: string) => (await (await fetch(base + path)).json()) as object;
+    const cluster = { voters: 3, healthy: true, cluster: made.cluster };
+    expect(await told("/cluster")).toMatchObject(cluster);
+    expect(await told("/leader")).toMatchObject(await made.leader());
     expect((await fetch(`${base}/readyz`)).status).toBe(200);
     expect((await fetch(`${base}/status`)).status).toBe(404);
+    await refused(made, ["http", String(other)], 8, /another program has that port/);
     expect(await gateway.stop("SIGINT")).toBe(130);
   });
 
   it("sends as the benchmark does: many entries a request, or one on each connection", async () => {
-    const work = { outstanding: 20, clientsEach: 1, warmUpMs: 50, measuredMs: 100, size: 20 };
-    const marks = { begin: () => {}, end: () => {} };
-    const open: OpenPuts = (answers) => openHttpPuts({ side: "http", to: "raft", port }, answers);
-    for (const connections of [1, 20]) {
-      const { numbers } = await runPuts(open, { ...work, connections, first: 0 }, marks);
-      expect(numbers.count).toBeGreaterThan(20);
+    for (const connections of [0, 19]) {
+      const others = Array.from({ length: connections }, () => new HttpClient("raft", port));
+      const clients = [new HttpClient("raft", port), ...others] as const;
+      const load = new LibraryLoad(clients, 20);
+      await load.run(20, 0.1, 0.05);
+      expect(await load.verify()).toBeGreaterThanOrEqual(20);
+      for (const client of clients) client.close();
     }
   });
 
   it("finds states for monitors", async () => {
     const at = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
     const status = (await (await at("/status")).json()) as Record<string, unknown>;
-    const { term } = await statusOf(made);
+    const { term } = await made.leader();
     expect(status).toMatchObject({ id: 1, term, voted_for: expect.anything() });
     expect(status["state"]).toMatch(/^(Leader|Follower|Candidate)$/);
     for (const path of ["/livez", "/readyz"]) expect((await at(path)).status).toBe(200);
@@ -189,7 +188,8 @@ describe("whoever is slow, broken or hostile", () => {
   it.skipIf(!hasProc)("takes no memory for what it does not read", async () => {
     const { index } = await post("begin");
     for (let at = 0; at < 10; at++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
-    const before = processUse(node.pid).rssBytes;
+    const { pid } = made.node(1);
+    const before = processUse(pid).rssBytes;
     const slow = Array.from({ length: 50 }, () => raw(`GET /log?follow=1&from=${index} ${GET}`));
     for (const each of slow) each.pause();
     const reader = raw(`GET /log?follow=1&from=${index} ${GET}`);
@@ -197,7 +197,7 @@ describe("whoever is slow, broken or hostile", () => {
     await post("the end");
     await answerOf(reader, /"the end"/);
     // Together they were to have 500 MB.
-    expect((processUse(node.pid).rssBytes - before) / 1e6).toBeLessThan(200);
+    expect((processUse(pid).rssBytes - before) / 1e6).toBeLessThan(200);
   });
 });
 
@@ -213,14 +213,13 @@ it("no node ends because its port is taken, or all descriptors by connections", 
   const within = prlimit === null ? [] : [prlimit, "--nofile=1000"];
   const running = own.start(["up", "--id", "1", "--size", "1", "--http", `${taken}`], { within });
   await running.waitForLine(/cannot be used \(EADDRINUSE, another program has that port\)/);
-  await running.waitForLine(/\bready:/, READY_MS);
+  await running.ready();
   await new Promise<void>((resolve) => other.close(() => resolve()));
-  await running.waitForLine(/answers now/);
+  await running.waitForLine(/the log is at http/);
   const answer = await fetch(`http://127.0.0.1:${taken}/log`, { method: "POST", body: "hello" });
   expect(answer.status).toBe(200);
   const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
-  if (prlimit !== null)
-    await until("all are ended", () => silent.every(({ closed }) => closed), READY_MS / 6);
+  if (prlimit !== null) await until("all are ended", () => silent.every(({ closed }) => closed));
   await own.must(["send", "goes on"]);
   expect(await running.stop()).toBe(0);
 });

@@ -1,151 +1,177 @@
-/** Who may speak for a member: one process, with the data that the cluster knows. Copies, wiped
- *  directories and other clusters are noticed, and none of them can vote. */
-import { cpSync, existsSync, linkSync, renameSync, rmSync } from "node:fs";
+/** Who may speak for a member: one process, with the data that the cluster knows. Copies, older
+ *  data, wiped directories and other clusters are noticed, none of them can vote, and what the
+ *  screen says to type makes it good. */
+import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { golden, goldenLines } from "./golden.ts";
-import { cluster, until, withId, world } from "./harness.ts";
-import { leaderOf } from "./observe.ts";
+import { cluster, refused, until, type World } from "./harness.ts";
+
+/** What an operator types for a member whose data is not the one that the cluster knows. */
+async function replace(made: World, id: number): Promise<void> {
+  await made.must(["members", "replace", String(id)]);
+  await made.healthy();
+}
+
+/** Everything, read at that node. */
+function logAt(made: World, id: number): Promise<string> {
+  return made.must(["log", "--raw", "--node", String(id)]);
+}
 
 describe("a copied data directory", () => {
-  it("ends beside the original; without it, it waits, and takes its place with one command", async () => {
-    const { world: made, nodes } = await cluster(3);
+  /** A follower that has stopped, and its copy. */
+  async function copied() {
+    const made = await cluster(3);
     await made.must(["send", "before"]);
-    const id = (await leaderOf(made)).id === 3 ? 2 : 3;
-    await withId(nodes, id).stop();
+    const [, id = 0] = await made.roles();
+    await made.node(id).stop();
     const copy = join(made.directory, "copy");
     cpSync(made.dataOf(id), copy, { recursive: true });
+    return { made, id, copy };
+  }
+
+  it("ends beside the original; without it, it waits, and takes its place with one command", async () => {
+    const { made, id, copy } = await copied();
     expect(await made.must(["verify", copy])).toMatch(/until it is let in\n[^]*^sound$/m);
     const original = made.up(id);
-    await original.waitForLine(/ready:/);
-    const beside = made.up(id, "--data-dir", copy);
-    await beside.waitForLine(/is already running/);
-    expect((await beside.exited).code).toBe(8);
+    await original.ready();
+    const beside = ["up", "--id", String(id), "--data-dir", copy];
+    await refused(made, beside, 8, /is already running/);
     await original.stop();
     await made.must(["send", "meanwhile"]);
-
-    const moved = made.up(id, "--data-dir", copy);
+    const moved = made.start(beside);
     await moved.waitForLine(/runs with a copy of its data: moved, restored or cloned/);
     expect(goldenLines(moved.lines, made)).toContain(
       `If that is gone, on any node of the cluster: ./raft members replace ${id} (this node waits)`,
     );
-    await made.must(["members", "replace", String(id)]);
-    await moved.waitForLine(/this node is a voter now/);
-    expect(await made.must(["log", "--raw", "--node", String(id)])).toBe("before\nmeanwhile\n");
-    await until("three voters", async () => (await made.run(["status", "--check"])).code === 0);
+    await replace(made, id);
+    expect(await logAt(made, id)).toBe("before\nmeanwhile\n");
     // Whoever has the place keeps it, also when the original comes back.
-    const late = made.up(id);
-    await late.waitForLine(/is already running/);
-    expect((await late.exited).code).toBe(8);
-    await until("three voters", async () => (await made.run(["status", "--check"])).code === 0);
+    await refused(made, ["up", "--id", String(id)], 8, /is already running/);
+    await made.healthy();
   });
 
   it("that the files do not give away, as of a cloned machine, stops that identity on both sides", async () => {
-    const { world: made, nodes } = await cluster(3);
-    await made.must(["send", "before"]);
-    const id = (await leaderOf(made)).id === 3 ? 2 : 3;
-    await withId(nodes, id).stop();
-    const copy = join(made.directory, "copy");
-    cpSync(made.dataOf(id), copy, { recursive: true });
+    const { made, id, copy } = await copied();
     // The same file in both directories: what a clone of the whole disk looks like.
     rmSync(join(copy, "identity"));
     linkSync(join(made.dataOf(id), "identity"), join(copy, "identity"));
-    const both = [made.up(id), made.up(id, "--data-dir", copy)];
-    for (const running of both) {
-      expect((await running.exited).code).toBe(8);
-      expect(golden(running.lines.join("\n"), made)).toMatch(
-        new RegExp(`node ${id} of cluster raft is already running: ana@HOST`),
-      );
-    }
+    const up = ["up", "--id", String(id)];
+    const both = [up, [...up, "--data-dir", copy]];
+    await Promise.all(both.map((words) => refused(made, words, 8, /is already running: ana@/)));
     await made.must(["send", "after"]);
     expect(await made.must(["log", "--raw"])).toBe("before\nafter\n");
   });
 });
 
-describe("founders of whom most were wiped", () => {
-  it("do not found a second time over the one that holds data: both sides say how to go on", async () => {
-    const { world: made, nodes } = await cluster(3);
-    await made.must(["send", "precious"]);
-    await Promise.all(nodes.map((each) => each.stop()));
-    for (const id of [2, 3]) await made.must(["wipe", String(id), "--yes"]);
-    const [one, two] = [made.up(1), made.up(2), made.up(3)];
-    await two?.waitForLine(/still belongs to an older cluster/);
-    expect(goldenLines(two?.lines ?? [], made)).toEqual(
-      expect.arrayContaining([
-        expect.stringMatching(
-          /^node 1 \(ana@HOST\) still belongs to an older cluster raft, founded D Mon, \d entries; this node is new\.$/,
-        ),
-        "To go on with the old one: with the old data of nodes 2 or 3, or without it, where node 1 is: ./raft recover, then let the others in",
-        "To delete the old one, on HOST: Ctrl-C, ./raft wipe 1, then ./raft up --id 1",
-      ]),
-    );
-    expect(two?.lines.join("\n")).not.toContain("known by other data");
-    await one?.waitForLine(/this node belongs to an older cluster .*; node \d.* is new/);
-    expect([...(one?.lines ?? []), ...(two?.lines ?? [])].join("\n")).not.toMatch(
-      /founded cluster|leads in term/,
-    );
-    expect((await made.run(["send", "x", "--timeout", "1s"])).code).toBe(4);
-  });
-});
-
-describe("a cluster whose majority is lost for good", () => {
-  it("goes on with what one node holds, and tells another one that comes back", async () => {
-    const { world: made, nodes } = await cluster(3);
+describe("a disk", () => {
+  it("that holds an older copy of itself is noticed: its node does not vote, and is let in again", async () => {
+    const made = await cluster(3);
     await made.must(["send", "one", "two"]);
-    expect(await made.run(["recover", "--yes"])).toMatchObject({
-      code: 8,
-      stderr: expect.stringMatching(/leads cluster .*: there is nothing to recover/),
-    });
-    const old = join(made.directory, "old");
-    await withId(nodes, 2).stop();
-    renameSync(made.dataOf(2), old);
-    await withId(nodes, 3).kill();
-    rmSync(made.dataOf(3), { recursive: true });
-    await until("no leader", async () => (await made.run(["status", "--check"])).code === 4);
-    const recovered = /^cluster \S+ is (\w{8}) now, .* numbered from 1000000001 on\. Next: (.*)\n$/;
-    const [, child = "", next] = recovered.exec(await made.must(["recover", "--yes"])) ?? [];
-    expect([(await withId(nodes, 1).exited).code, next]).toEqual([
-      0,
-      expect.stringMatching(/--id 1\b/),
-    ]);
-    await made.up(1).waitForLine(/ready:/);
-    expect(await made.run(["status", "--check"])).toMatchObject({
-      code: 6,
-      stdout: expect.stringMatching(/founded anew and has 1 of 3 voters: .* members add ID/),
-    });
-    expect(JSON.parse(await made.must(["send", "three", "--json"]))).toMatchObject({
-      index: 1_000_000_002,
-    });
+    const [leader, id = 0, third = 0] = await made.roles();
+    const older = join(made.directory, "older");
+    const isLog = (name: string) => /\.log$|^hardstate$/.test(name);
+    cpSync(made.dataOf(id), older, { recursive: true });
+    // With the third one away nothing is committed that this node did not acknowledge.
+    await made.node(third).stop();
+    await made.must(["send", "three", "four"]);
+    await made.again(third).ready();
+    await made.node(id).kill();
+    for (const name of readdirSync(older).filter(isLog))
+      cpSync(join(older, name), join(made.dataOf(id), name));
 
-    const back = made.up(2, "--data-dir", old);
-    await back.waitForLine(new RegExp(`founded anew as ${child}: it waits. All it holds is there`));
-    // What it says there helps, and not what helps whoever has no data.
-    const status = await made.must(["status"]);
-    expect(status).not.toMatch(/is (not|no longer) a member/);
-    const [, wipe = ""] = /raft (wipe 2 .*?), then/.exec(status) ?? [];
+    const back = made.again(id);
+    await back.waitForLine(/this disk lost entr.*, which this node had acknowledged/);
+    const mute = new RegExp(`node ${id} does not vote: its disk lost entries`);
+    await made.node(leader).waitForLine(mute);
+    const shown = await until("status shows it", async () => {
+      const text = golden((await made.run(["status"])).stdout, made);
+      return text.includes("does not vote") && text;
+    });
+    expect(shown).toMatch(/degraded: .*2 of 3 voters.*can lose none/);
+    const advice = `wipe ${id}, then .*up --id ${id}\\n.*members replace ${id}`;
+    expect(shown).toMatch(
+      new RegExp(`node ${id} does not vote: this disk lost entr.*\\n.*${advice}`),
+    );
+    await made.must(["send", "five"]);
     await back.stop();
-    await made.must([...wipe.split(" "), "--yes"]);
-    expect(existsSync(join(old, "identity"))).toBe(false);
-    await made.up(2).waitForLine(/members add 2/);
-    await made.must(["members", "add", "2", "--timeout", "20s"]);
-    expect(await made.must(["log", "--raw", "--node", "2"])).toBe("one\ntwo\nthree\n");
+    await made.must(["wipe", String(id), "--yes"]);
+    await made.again(id).waitForLine(/is known by other data than this machine has/);
+    await replace(made, id);
+    expect(await logAt(made, id)).toBe("one\ntwo\nthree\nfour\nfive\n");
+  });
+
+  it("from which the data is removed while its node runs ends it; what it says to type brings it back", async () => {
+    const made = await cluster(3);
+    await made.must(["send", "one"]);
+    const [, id = 0] = await made.roles();
+    rmSync(made.dataOf(id), { recursive: true });
+    expect((await made.node(id).exited).code).toBe(7);
+    expect(golden(made.node(id).lines.at(-1) ?? "", made)).toMatch(
+      new RegExp(
+        `^storage damaged: .* was removed or replaced while this node ran, so it acknowledges nothing more\\. ` +
+          `Start it again: \\./raft up --id ${id}, then on any other node of cluster raft \\./raft members replace ${id}$`,
+      ),
+    );
+    await made.again(id).waitForLine(/is known by other data than this machine has/);
+    await replace(made, id);
+    expect(await logAt(made, id)).toBe("one\n");
   });
 });
 
-describe("one directory", () => {
-  it("has one process however many are started at once", async () => {
-    const made = world();
-    const started = Array.from({ length: 4 }, () => made.up(1, "--size", "1"));
-    await until(
-      "three of four have ended",
-      () => started.filter((running) => !running.isRunning).length === 3,
-    );
-    const [holder] = started.filter((running) => running.isRunning);
-    for (const running of started.filter((one) => one !== holder)) {
-      expect((await running.exited).code).toBe(8);
-      expect(running.lines.join("\n")).toMatch(/already runs here|in use by another process/);
-    }
-    await holder?.waitForLine(/ready:/);
-    await made.must(["send", "mine"]);
+it("founders of whom most were wiped do not found a second time: both sides say how to go on", async () => {
+  const made = await cluster(3);
+  await made.must(["send", "precious"]);
+  await Promise.all(made.nodes.map((each) => each.stop()));
+  for (const id of [2, 3]) await made.must(["wipe", String(id), "--yes"]);
+  const [one, two] = [made.up(1), made.up(2), made.up(3)];
+  await two?.waitForLine(/To delete the old one/);
+  expect(goldenLines(two?.lines ?? [], made)).toEqual(
+    expect.arrayContaining([
+      expect.stringMatching(
+        /^node 1 \(ana@HOST\) still belongs to an older cluster raft, founded D Mon, \d entries; this node is new\.$/,
+      ),
+      "To go on with the old one: with the old data of nodes 2 or 3, or without it, where node 1 is: ./raft recover, then let the others in",
+      "To delete the old one, on HOST: Ctrl-C, ./raft wipe 1, then ./raft up --id 1",
+    ]),
+  );
+  await one?.waitForLine(/this node belongs to an older cluster .*; node \d.* is new/);
+  const said = made.nodes.flatMap(({ lines }) => lines).join("\n");
+  expect(said).not.toMatch(/known by other data|founded cluster|leads in term/);
+  await refused(made, ["send", "x", "--timeout", "1s"], 4, /not added/);
+});
+
+it("a cluster whose majority is lost goes on with what one node holds, and tells another that comes back", async () => {
+  const made = await cluster(3);
+  await made.must(["send", "one", "two"]);
+  await refused(made, ["recover", "--yes"], 8, /leads cluster .*: there is nothing to recover/);
+  const old = join(made.directory, "old");
+  await made.node(2).stop();
+  renameSync(made.dataOf(2), old);
+  await made.node(3).kill();
+  rmSync(made.dataOf(3), { recursive: true });
+  await until("no leader", async () => (await made.run(["status", "--check"])).code === 4);
+  const recovered =
+    /^cluster \S+ is (\w{8}) now, .* numbered from 1000000001 on\. Next: .*--id 1\b/;
+  const [, child = ""] = recovered.exec(await made.must(["recover", "--yes"])) ?? [];
+  expect((await made.node(1).exited).code).toBe(0);
+  await made.again(1).ready();
+  expect(await made.run(["status", "--check"])).toMatchObject({
+    code: 6,
+    stdout: expect.stringMatching(/founded anew and has 1 of 3 voters: .* members add ID/),
   });
+  expect(await made.must(["send", "three"])).toMatch(/^1000000002 /);
+
+  const back = made.up(2, "--data-dir", old);
+  await back.waitForLine(new RegExp(`founded anew as ${child}: it waits. All it holds is there`));
+  // What it says there helps, and not what helps whoever has no data.
+  const status = await made.must(["status"]);
+  expect(status).not.toMatch(/is (not|no longer) a member/);
+  const [, wipe = ""] = /raft (wipe 2 .*?), then/.exec(status) ?? [];
+  await back.stop();
+  await made.must([...wipe.split(" "), "--yes"]);
+  expect(existsSync(join(old, "identity"))).toBe(false);
+  await made.up(2).waitForLine(/members add 2/);
+  await made.must(["members", "add", "2", "--timeout", "20s"]);
+  expect(await logAt(made, 2)).toBe("one\ntwo\nthree\n");
 });

@@ -1,5 +1,4 @@
 /** Programs read what `--json` prints by what `--help` says of it. */
-
 import { expect, it } from "vitest";
 import { COMMAND_NAMES, loadCommand } from "../../src/cli/command.ts";
 import { cluster } from "./harness.ts";
@@ -15,7 +14,7 @@ const TYPED: Readonly<Record<string, readonly string[]>> = {
   clusters: [],
   version: [],
   simulate: [],
-  bench: ["--seconds", "1"],
+  bench: ["--seconds", "0.3"],
   once: [],
   stop: ["1"],
 };
@@ -24,28 +23,26 @@ const TYPED: Readonly<Record<string, readonly string[]>> = {
 const LIKE_ONCE = ["lock", "each"];
 
 it("every field that --json prints stands in --help, and no other", async () => {
-  const { world } = await cluster(1);
+  const made = await cluster(1);
   const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
   const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
   expect([...Object.keys(TYPED), ...LIKE_ONCE].toSorted()).toEqual(withJson.toSorted());
-  await world.must(["once", "a job", "--", "true"]);
+  await made.must(["once", "a job", "--", "true"]);
   // A refusal tells what a program needs to try again.
-  await world.must(["send", "first"]);
-  const refused = await world.run(["send", "--if-last", "0", "--json", "late"]);
+  await made.must(["send", "first"]);
+  const refused = await made.run(["send", "--if-last", "0", "--json", "late"]);
   expect(refused.code).toBe(8);
   const { lastIndex } = JSON.parse(refused.stdout) as { lastIndex: number };
-  await world.must(["send", "--if-last", String(lastIndex), "in time"]);
+  await made.must(["send", "--if-last", String(lastIndex), "in time"]);
   for (const [name, words] of Object.entries(TYPED)) {
-    const [line = ""] = (await world.must([name, "--json", ...words])).split("\n");
-    const help = (await world.must([name, "--help"])).replace(/\s+/g, " ");
+    const [line = ""] = (await made.must([name, "--json", ...words])).split("\n");
+    const help = (await made.must([name, "--help"])).replace(/\s+/g, " ");
     const [, said = ""] = / With --json (.*?)(;| Environment| Exit codes)/.exec(help) ?? [];
     expect(`${name} ${said}`).toBe(`${name} ${shapeOf(JSON.parse(line))}`);
   }
 });
 
-// ---------------------------------------------------------------------------------------------
-// The fields of an object as `--help` lists them: `{id, nodes: [{id, role}]}`.
-
+/** The fields of an object as `--help` lists them: `{id, nodes: [{id, role}]}`. */
 function shapeOf(value: unknown): string {
   if (Array.isArray(value)) return `[${value.length === 0 ? "" : shapeOf(value[0])}]`;
   if (typeof value !== "object" || value === null) return "";

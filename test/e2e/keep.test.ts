@@ -2,57 +2,42 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, until } from "./harness.ts";
-import { clientOf, parseLog, statusOf } from "./observe.ts";
+import { cluster, parseLog, refused, until } from "./harness.ts";
 
 /** Segments of a short log have 4 MiB. */
 const ENTRY = "x".repeat(900_000);
-const ENTRIES = 20;
 
 it("lets the oldest entries go, everywhere and for good, and nobody skips them", async () => {
-  const { world: made, nodes } = await cluster(3);
-  const client = await clientOf(made, { timeoutMs: 20_000 });
+  const made = await cluster(3);
+  const client = await made.client({ timeoutMs: 20_000 });
   const sent: number[] = [];
-  while (sent.length < ENTRIES) sent.push((await client.send(ENTRY)).index);
-  const everything = /^everything is kept: entries \d+ to \d+, 18 MB on each node, the oldest of /;
-  expect(await made.must(["keep"])).toMatch(everything);
-
-  const asked = await made.run(["keep", "5MB"]);
-  const question =
-    /^entries 1 to \d+ would go .*\n\S+ keep: nobody can be asked here: \S+ keep --yes/;
-  expect([asked.code, asked.stderr]).toEqual([2, expect.stringMatching(question)]);
-  expect(await made.must(["keep", "5MB", "--yes"])).toMatch(
-    /^the log is kept up to 5 MB: entries /,
-  );
+  while (sent.length < 20) sent.push((await client.send(ENTRY)).index);
+  const everything =
+    /^everything is kept: entries (\d+) to \d+, 18 MB on each node, the oldest of /;
+  const [, oldest] = everything.exec(await made.must(["keep"])) ?? [];
+  const question = await refused(made, ["keep", "5MB"], 2, `entries ${oldest} to `);
+  expect(question).toMatch(/ would go .*\n\S+ keep: nobody can be asked here: \S+ keep --yes/);
+  const done = /^the log is kept up to 5 MB: entries /;
+  expect(await made.must(["keep", "5MB", "--yes"])).toMatch(done);
   const firstOf = async (): Promise<number | null> => {
-    const firsts = new Set((await statusOf(made)).nodes.map(({ firstIndex }) => firstIndex));
+    const firsts = new Set((await client.status()).rows.map(({ firstIndex }) => firstIndex));
     const [first = null] = firsts;
     return firsts.size === 1 && (first ?? 0) > 1 ? first : null;
   };
   const first = await until("each node has let them go", firstOf);
-  const directory = join(made.directory, "state", "raft", made.cluster, "1");
   const sizes = (): number[] =>
-    readdirSync(directory).map((name) => statSync(join(directory, name)).size);
+    readdirSync(made.dataOf(1)).map((name) => statSync(join(made.dataOf(1), name)).size);
   await until("there is room again", () => sizes().reduce((sum, size) => sum + size) < 18e6);
 
   const shown = parseLog(await made.must(["log", "--json"]));
   expect(shown.map(({ index }) => index)).toEqual(sent.filter((index) => index >= first));
-  const old = await made.run(["log", "--from", "2"]);
   const told = `entries before ${first} were let go, and 2 was asked for: `;
-  expect([old.code, old.stderr]).toEqual([8, expect.stringContaining(told)]);
-  const late = await made.run(["keep", "--from", "4711", "--yes"]);
-  expect([late.code, late.stderr]).toEqual([
-    8,
-    expect.stringMatching(/there is no entry 4711 yet/),
-  ]);
+  await refused(made, ["log", "--from", "2"], 8, told);
+  await refused(made, ["keep", "--from", "4711", "--yes"], 8, /there is no entry 4711 yet/);
 
-  await nodes[0]?.kill();
-  await made.up(1).waitForLine(/\bready:/, 30_000);
+  await made.node(1).kill();
+  await made.again(1).ready();
   expect(await until("node 1 is back", firstOf)).toBe(first);
-  await Promise.all([nodes[1]?.kill(), nodes[2]?.kill()]);
-  const alone = await made.run(["keep", "all"]);
-  expect([alone.code, alone.stderr]).toEqual([
-    4,
-    expect.stringMatching(/^not done: .*(no leader|silent)/),
-  ]);
+  await Promise.all([2, 3].map((id) => made.node(id).kill()));
+  await refused(made, ["keep", "all"], 4, /^not done: .*(no leader|silent)/);
 });

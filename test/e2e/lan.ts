@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { type Result, type Running, type RunOptions, runName, World } from "./harness.ts";
+import { atTheEnd, leaderIn, runName, World } from "./world.ts";
 
 const STATEFUL = `table inet stateful {
   chain input {
@@ -15,63 +15,59 @@ const STATEFUL = `table inet stateful {
   }
 }`;
 
+let lans = 0;
+/** Namespaces that there are now: none outlives this process. */
+const namespaces = new Set<string>();
+const removeAll = () => namespaces.forEach(remove);
+
 /** Why these tests cannot run here, or null. */
 export const noLanReason = whyNoLan();
 if (noLanReason !== null) console.warn(`skipped: networks of several machines (${noLanReason})`);
-
-let lans = 0;
-/** Namespaces that there are now. */
-const made = new Set<string>();
-let watching = false;
 
 function whyNoLan(): string | null {
   if (process.platform !== "linux") return "network namespaces are Linux's";
   if (process.getuid?.() !== 0) return "only root makes network namespaces";
   for (const tool of ["ip", "nft"]) if (Bun.which(tool) === null) return `there is no ${tool}`;
-  const name = `raft-try-${runName}`;
-  const tried = spawnSync("ip", ["netns", "add", name], { encoding: "utf8" });
-  if (tried.status !== 0) return tried.stderr.trim();
-  const link = spawnSync(
-    "ip",
-    ["-n", name, "link", "add", "veth0", "type", "veth", "peer", "name", "veth1"],
-    { encoding: "utf8" },
-  );
-  const rules = spawnSync("ip", ["netns", "exec", name, "nft", "-f", "-"], {
-    encoding: "utf8",
-    input: STATEFUL,
-  });
-  spawnSync("ip", ["netns", "delete", name]);
-  return link.status !== 0 ? link.stderr.trim() : rules.status !== 0 ? rules.stderr.trim() : null;
+  const tried = `raft-try-${runName}`;
+  try {
+    add(tried);
+    ip(tried, "link add veth0 type veth peer name veth1");
+    setRules(tried, STATEFUL);
+    return null;
+  } catch (error) {
+    return (error as Error).message.trim();
+  } finally {
+    remove(tried);
+  }
 }
 
-/** One machine of a `Lan`: a namespace, and a world (home directory, processes) in it. */
-export class Machine {
+/** One machine of a network: a world in a namespace of its own. Its node has the machine's
+ *  number. */
+export class Machine extends World {
+  readonly id: number;
   readonly address: string;
-  readonly world: World;
   readonly #namespace: string;
   readonly #bridge: string;
 
-  constructor(namespace: string, bridge: string, address: string, world: World) {
+  constructor(lan: string, id: number) {
+    const namespace = `${lan}-${id}`;
+    super({
+      cluster: lan,
+      env: { RAFT_LOOPBACK: "", RAFT_MULTICAST_PORT: "" },
+      within: ["ip", "netns", "exec", namespace],
+    });
+    this.id = id;
+    this.address = `10.77.0.${id}`;
     this.#namespace = namespace;
-    this.#bridge = bridge;
-    this.address = address;
-    this.world = world;
+    this.#bridge = `${lan}-0`;
+    add(namespace);
+    ip(namespace, "link set lo up");
+    cable(this.#bridge, namespace, 0, this.address);
   }
 
-  up(id: number, ...flags: string[]): Running {
-    return this.start(["up", "--id", String(id), ...flags]);
-  }
-
-  start(args: string[]): Running {
-    return this.world.start(args, { within: this.#within });
-  }
-
-  run(args: string[], options: RunOptions = {}): Promise<Result> {
-    return this.world.run(args, { ...options, within: this.#within });
-  }
-
-  must(args: string[], options: RunOptions = {}): Promise<string> {
-    return this.world.must(args, { ...options, within: this.#within });
+  override async end(): Promise<void> {
+    await super.end();
+    remove(this.#namespace);
   }
 
   /** Drops everything that comes in unasked, as a laptop's firewall does. */
@@ -125,12 +121,15 @@ export class Machine {
       }`);
   }
 
-  /** Knows these names, and asks a name server that never answers for all others; to be called
-   *  before anything runs here, and again when names change. */
+  /** Knows these names, and for each other one asks a name server that never answers, for four
+   *  seconds; to be called before anything runs here, and again when names change. */
   know(addresses: Readonly<Record<string, string>>): void {
     const folder = namesOf(this.#namespace);
     mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, "resolv.conf"), "nameserver 127.0.0.1\n");
+    writeFileSync(
+      join(folder, "resolv.conf"),
+      "nameserver 127.0.0.1\noptions timeout:4 attempts:1\n",
+    );
     const lines = Object.entries(addresses).map(([name, address]) => `${address} ${name}\n`);
     writeFileSync(join(folder, "hosts"), lines.join(""));
     this.#rules(`table inet silent {
@@ -140,15 +139,13 @@ export class Machine {
 
   /** Takes its address away, as an expired lease does, or gives it back. */
   lease(isValid: boolean): void {
-    const how = isValid ? "add" : "del";
-    must("ip", ["-n", this.#namespace, "addr", how, `${this.address}/24`, "dev", "eth0"]);
+    ip(this.#namespace, `addr ${isValid ? "add" : "del"} ${this.address}/24 dev eth0`);
   }
 
   /** Gives it another address instead of the one that it had first, as a new lease does. */
   renumber(address: string): void {
     this.lease(false);
-    const dev = ["brd", "+", "dev", "eth0"];
-    must("ip", ["-n", this.#namespace, "addr", "add", `${address}/24`, ...dev]);
+    ip(this.#namespace, `addr add ${address}/24 brd + dev eth0`);
   }
 
   /** Has one more cable to the same network. */
@@ -171,23 +168,19 @@ export class Machine {
 
   /** Takes the cable out, or puts it back. */
   plug(isIn: boolean): void {
-    must("ip", ["-n", this.#namespace, "link", "set", "eth0", isIn ? "up" : "down"]);
+    ip(this.#namespace, `link set eth0 ${isIn ? "up" : "down"}`);
   }
 
   /** Has a bridge to its own containers, older than its network card, as a container engine makes
    *  it. */
   bridge(name: string, address: string): void {
-    must("ip", ["-n", this.#namespace, "link", "add", name, "index", "2", "type", "bridge"]);
-    must("ip", ["-n", this.#namespace, "addr", "add", address, "brd", "+", "dev", name]);
-    must("ip", ["-n", this.#namespace, "link", "set", name, "up"]);
-  }
-
-  get #within(): readonly string[] {
-    return ["ip", "netns", "exec", this.#namespace];
+    ip(this.#namespace, `link add ${name} index 2 type bridge`);
+    ip(this.#namespace, `addr add ${address} brd + dev ${name}`);
+    ip(this.#namespace, `link set ${name} up`);
   }
 
   #rules(rules: string): void {
-    must("ip", ["netns", "exec", this.#namespace, "nft", "-f", "-"], rules);
+    setRules(this.#namespace, rules);
   }
 }
 
@@ -197,27 +190,22 @@ export interface Lan {
   readonly end: () => Promise<void>;
 }
 
-/** Machines 10.77.0.1 to 10.77.0.`count` on one bridge, running one cluster; they end with the
- *  current test. */
-export function lan(count: number): Machine[] {
-  const { machines, end } = buildLan(count);
-  onTestFinished(end);
-  return [...machines];
-}
-
-/** The same outside of a test. */
+/** Machines 10.77.0.1 to 10.77.0.`count` on one bridge. */
 export function buildLan(count: number): Lan {
+  atTheEnd(removeAll);
   const name = `raft${runName}${(++lans).toString(36)}`;
-  watchForTheEnd();
   const bridge = `${name}-0`;
-  const namespaces = [bridge];
   const machines: Machine[] = [];
   const end = async (): Promise<void> => {
-    await Promise.all(machines.map((machine) => machine.world.end()));
-    for (const namespace of namespaces) remove(namespace);
+    await Promise.all(machines.map((machine) => machine.end()));
+    remove(bridge);
   };
   try {
-    connect(name, namespaces, machines, count);
+    add(bridge);
+    // Snooping would need a querier on the bridge to keep groups alive.
+    ip(bridge, "link add br0 type bridge mcast_snooping 0 forward_delay 0");
+    ip(bridge, "link set br0 up");
+    while (machines.length < count) machines.push(new Machine(name, machines.length + 1));
   } catch (error) {
     void end();
     throw error;
@@ -225,29 +213,36 @@ export function buildLan(count: number): Lan {
   return { machines, end };
 }
 
-/** No namespace outlives this process, whether it ends by itself or by a signal. */
-function watchForTheEnd(): void {
-  if (watching) return;
-  watching = true;
-  const removeAll = () => {
-    for (const namespace of made) remove(namespace);
-  };
-  process.on("exit", removeAll);
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-    process.once(signal, () => {
-      removeAll();
-      process.kill(process.pid, signal);
-    });
-  }
+/** Machines that end with the current test; one that runs beside others names itself. */
+export function lan(count: number, whenFinished = onTestFinished): Machine[] {
+  const { machines, end } = buildLan(count);
+  whenFinished(end);
+  return [...machines];
+}
+
+/** Starts a node on each of these machines and waits until all are ready. Who leads, and the
+ *  others. */
+export async function found(
+  machines: readonly Machine[],
+  ...flags: string[]
+): Promise<{ leader: Machine; others: [Machine, ...Machine[]] }> {
+  const size = machines.length === 3 ? [] : ["--size", String(machines.length)];
+  for (const machine of machines) machine.up(machine.id, ...size, ...flags);
+  await Promise.all(machines.map((machine) => machine.ready()));
+  const { id } = await leaderIn(machines);
+  const [leader, ...others] = machines.toSorted(
+    (a, b) => Number(b.id === id) - Number(a.id === id),
+  );
+  return { leader, others } as { leader: Machine; others: [Machine, ...Machine[]] };
 }
 
 function add(namespace: string): void {
   must("ip", ["netns", "add", namespace]);
-  made.add(namespace);
+  namespaces.add(namespace);
 }
 
 function remove(namespace: string): void {
-  if (!made.delete(namespace)) return;
+  if (!namespaces.delete(namespace)) return;
   spawnSync("ip", ["netns", "delete", namespace]);
   rmSync(namesOf(namespace), { recursive: true, force: true });
 }
@@ -257,47 +252,24 @@ function namesOf(namespace: string): string {
   return `/etc/netns/${namespace}`;
 }
 
-function connect(name: string, namespaces: string[], machines: Machine[], count: number): void {
-  const [bridge = name] = namespaces;
-  add(bridge);
-  // Snooping would need a querier on the bridge to keep groups alive.
-  must("ip", [
-    "-n",
-    bridge,
-    "link",
-    "add",
-    "br0",
-    "type",
-    "bridge",
-    "mcast_snooping",
-    "0",
-    "forward_delay",
-    "0",
-  ]);
-  must("ip", ["-n", bridge, "link", "set", "br0", "up"]);
-  for (let at = 1; at <= count; at++) {
-    const namespace = `${name}-${at}`;
-    const address = `10.77.0.${at}`;
-    namespaces.push(namespace);
-    add(namespace);
-    must("ip", ["-n", namespace, "link", "set", "lo", "up"]);
-    cable(bridge, namespace, 0, address);
-    const world = new World({ cluster: name, env: { RAFT_LOOPBACK: "", RAFT_MULTICAST_PORT: "" } });
-    machines.push(new Machine(namespace, bridge, address, world));
-  }
-}
-
 /** From `eth0` or `eth1` of a namespace to the bridge. */
 function cable(bridge: string, namespace: string, number: 0 | 1, address: string): void {
   const name = `eth${number}`;
   const port = `p${address.split(".").at(-1)}`;
-  const end = ["type", "veth", "peer", "name", port, "netns", bridge];
-  // Leaves room for a bridge that is older.
-  const index = String(9 + number);
-  must("ip", ["-n", namespace, "link", "add", name, "index", index, ...end]);
-  must("ip", ["-n", bridge, "link", "set", port, "master", "br0", "up"]);
-  must("ip", ["-n", namespace, "addr", "add", `${address}/24`, "brd", "+", "dev", name]);
-  must("ip", ["-n", namespace, "link", "set", name, "up"]);
+  // Its index leaves room for a bridge that is older.
+  ip(namespace, `link add ${name} index ${9 + number} type veth peer name ${port} netns ${bridge}`);
+  ip(bridge, `link set ${port} master br0 up`);
+  ip(namespace, `addr add ${address}/24 brd + dev ${name}`);
+  ip(namespace, `link set ${name} up`);
+}
+
+function setRules(namespace: string, rules: string): void {
+  must("ip", ["netns", "exec", namespace, "nft", "-f", "-"], rules);
+}
+
+/** A command of iproute2 in that namespace. */
+function ip(namespace: string, command: string): void {
+  must("ip", ["-n", namespace, ...command.split(" ")]);
 }
 
 function must(command: string, words: readonly string[], input = ""): void {

@@ -3,9 +3,9 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { cluster, executable, type Running, sleep, until, World } from "./harness.ts";
+import { cluster, executable, onTerminal, refused, type Running, sleep } from "./harness.ts";
+import { parseLog, until, World } from "./harness.ts";
 import { chainOf, linesOf, signalAll, startWriter, tokensOf, WRITER } from "./lock-writer.ts";
-import { leaderOf } from "./observe.ts";
 
 /** One node: on a busy machine three would elect now and then, and that is another test. */
 let made: World;
@@ -54,18 +54,17 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   ])("that %s: another one begins after 5 s, and never beside it", goesOn);
 
   it("goes on while another node is elected, and ends its command when none is left", async () => {
-    const { world: three, nodes } = await cluster(3);
+    const three = await cluster(3);
     const running = startWriter(three, "steady");
     const written = (): number[] => tokensOf(three, "steady");
     await until("it writes", () => written()[0]);
-    const { id } = await leaderOf(three);
-    await nodes[id - 1]?.kill();
+    await three.node((await three.leader()).id).kill();
     // Before that it would have been ended if nobody had confirmed the lock since.
     await sleep(4_500);
     const lines = written().length;
     await until("it still writes", () => written().length > lines);
     expect(new Set(written()).size).toBe(1);
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(three.nodes.map((node) => node.kill()));
     await running.waitForLine(/^no majority confirms steady for 2.5s: ending sh, it has 1.5s$/);
     await running.waitForLine(/^steady is lost and sh has ended$/);
   });
@@ -96,10 +95,14 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
     expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
     expect(await lock("a", "--", "./nothing")).toBe(127);
+    expect(await lock("a", "--", made.directory)).toBe(126);
+    expect(await lock("", "--", "true")).toBe(2);
+    // It would wait for itself.
+    expect(await lock("a", "--", executable, "lock", "a", "--", "true")).toBe(125);
     const holder = made.start(["lock", "a", "--", "sleep", "100"]);
     await holder.waitForLine(/is yours/);
     expect(await lock("a", "--no-wait", "--", "true")).toBe(124);
-    expect(await made.must(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\ds +\d+ +\d/ms);
+    expect(await made.must(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
     await holder.kill();
   });
 
@@ -114,32 +117,23 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("gives the command the terminal: it can ask for a password, and has Ctrl-C once", async () => {
-    let text = "";
     const script =
       'trap "echo interrupted" INT; read -r word </dev/tty; echo "heard $word"; read -r x';
-    const child = Bun.spawn([executable, "lock", "tty", "--", "sh", "-c", script], {
-      cwd: made.directory,
-      env: made.env,
-      terminal: { cols: 80, rows: 24, data: (_, chunk) => void (text += chunk.toString()) },
-    });
-    await until("it runs", () => text.includes("sh runs"));
+    const { child, text, type } = onTerminal(made, ["lock", "tty", "--", "sh", "-c", script]);
+    await until("it runs", () => text().includes("sh runs"));
     await sleep(300);
-    child.terminal?.write("secret\n");
-    await until("it has heard", () => text.includes("heard secret"));
-    child.terminal?.write("\u0003");
-    await until("it was interrupted", () => text.includes("interrupted"));
+    type("secret\n");
+    await until("it has heard", () => text().includes("heard secret"));
+    type("\u0003");
+    await until("it was interrupted", () => text().includes("interrupted"));
     await child.exited;
-    expect(text.match(/interrupted/g)).toHaveLength(1);
+    expect(text().match(/interrupted/g)).toHaveLength(1);
   });
-});
 
-describe.skipIf(process.platform === "win32")("what raft lock protects", () => {
-  it("is closed to whoever had the lock before", async () => {
-    const inside = ["lock", "vip", "--", executable, "send"];
-    await made.must([...inside, "mine"]);
+  it("protects a log from whoever had the lock before", async () => {
+    await made.must(["lock", "vip", "--", executable, "send", "mine"]);
     const env = { RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "1" };
-    const { code, stderr } = await made.run(["send", "late"], { env });
-    expect([code, stderr]).toEqual([8, expect.stringMatching(/not added: vip belongs to nobody/)]);
+    await refused(made, ["send", "late"], 8, /not added: vip belongs to nobody/, { env });
     expect(await made.must(["log", "--raw", "-n", "1"])).toBe("mine\n");
   });
 });
@@ -153,6 +147,8 @@ function exampleOf(text: string, first: string): string {
 describe.skipIf(Bun.which("python3") === null)("the programs of raft help lock", () => {
   it("do what they are for", async () => {
     const manual = await made.must(["help", "lock"]);
+    // A crontab looks for commands in /usr/bin and /bin only.
+    expect(manual).not.toMatch(/\* {2}raft /);
     const bin = join(made.directory, "bin");
     mkdirSync(bin);
     symlinkSync(executable, join(bin, "raft"));
@@ -164,24 +160,13 @@ describe.skipIf(Bun.which("python3") === null)("the programs of raft help lock",
     // Larger than a pipe holds, for a command that reads it and for one that does not.
     const entry = "x".repeat(500_000);
     await made.must(["send", "-"], { stdin: entry });
-    const from = (await made.must(["log", "--json", "-n", "1"])).replace(
-      /^.*"index":(\d+).*/s,
-      "$1",
-    );
+    const from = String(parseLog(await made.must(["log", "--json", "-n", "1"]))[0]?.index);
     const script = exampleOf(manual, "#!/bin/sh");
     const each = made.start(["each", "files", "--from", from, "--", "sh", "-c", script], { env });
     const file = join(made.directory, "entries", from);
     await until("it is written", () => linesOf(file)[0] === entry);
-    const deaf = made.start([
-      "each",
-      "deaf",
-      "--from",
-      from,
-      "--",
-      "sh",
-      "-c",
-      `echo >${file}-deaf`,
-    ]);
+    const unread = ["sh", "-c", `echo >${file}-deaf`];
+    const deaf = made.start(["each", "deaf", "--from", from, "--", ...unread]);
     await until("it is over", async () => /^deaf .* 0$/m.test(await made.must(["each"])));
     await Promise.all([each.kill(), deaf.kill()]);
   });
@@ -224,15 +209,16 @@ describe.skipIf(process.platform !== "linux")("raft each", () => {
     await made.must(["send", ...entries.slice(3)]);
     const second = made.start(each);
     await until("all are done", () => linesOf(file).at(-1)?.endsWith("entry 6"));
-    const done = linesOf(file).filter((line) => line.includes("entry "));
+    // An entry whose command was killed is given again.
+    const done = [...new Set(linesOf(file).filter((line) => line.includes("entry ")))];
     const order = done.map((line) => Number(line.split(" ")[0]));
-    expect([...new Set(order)]).toEqual(
-      order.toSorted((a, b) => a - b).filter((i, at, all) => i !== all[at - 1]),
-    );
-    expect([...new Set(done.map((line) => line.slice(line.indexOf("entry"))))]).toEqual(entries);
+    expect(order).toEqual(order.toSorted((a, b) => a - b));
+    expect(done.map((line) => line.slice(line.indexOf("entry")))).toEqual(entries);
     await until("it is caught up", async () => /^list .* 0$/m.test(await made.must(["each"])));
-    const { code, stderr } = await made.run(["each", "lsit", "--from", "3"]);
-    expect([code, stderr]).toEqual([8, expect.stringMatching(/no reader lsit, but .*list/)]);
+    await refused(made, ["each", "list", "--from", "9999"], 8, /no entry 9998 yet/);
+    const { stderr } = await made.run(["each", "list", "--from", "2"]);
+    expect(stderr).toMatch(/^list goes on with entry \d{2,}\n$/);
+    await refused(made, ["each", "lsit", "--from", "3"], 8, /no reader lsit, but .*list/);
     expect(await second.stop()).toBe(143);
   });
 });

@@ -3,22 +3,18 @@
 import { describe, expect, it } from "vitest";
 import { lan, type Machine, noLanReason } from "./lan.ts";
 
-const foundingMs = 60_000;
-/** Longer than glibc asks a silent name server for one name. */
-const silentMs = 11_000;
-/** An entry takes a few milliseconds; one that waits behind a look-up takes five seconds and
- *  more. */
+/** Longer than a silent name server is asked for one name. */
+const silentMs = 5_000;
+/** An entry takes a few milliseconds; one that waits behind a look-up takes four seconds. */
 const sendMsMax = 2_500;
 
 describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
   it("a silent name server holds up no entry and deposes no leader", async () => {
     const [machine] = lan(1) as [Machine];
     machine.know({});
-    const peers = ["lab-01.example", "lab-02.example", "lab-03.local"].join(",");
-    const nodes = [1, 2, 3].map((id) => machine.up(id, "--peers", peers));
-    await Promise.all(nodes.map((node) => node.waitForLine(/\bready:/, foundingMs)));
+    await machine.founded(3, "--peers", "lab-01.example,lab-02.example,lab-03.local");
     // While somebody is missing, names are looked up again and again.
-    await nodes[2]?.stop();
+    await machine.node(3).stop();
     await machine.must(["send", "the first without node 3"]);
     let slowestMs = 0;
     for (const endMs = performance.now() + silentMs; performance.now() < endMs;) {
@@ -31,8 +27,7 @@ describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
 
   it("nodes behind firewalls meet as soon as the names are known", async () => {
     const [one, two] = lan(2) as [Machine, Machine];
-    const machines = [one, two];
-    for (const machine of machines) {
+    for (const machine of [one, two]) {
       machine.dropUnasked();
       machine.know({});
     }
@@ -41,7 +36,8 @@ describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
       two.up(2, "--size", "2", "--peers", "lab-01"),
     ];
     await Promise.all(nodes.map((node) => node.waitForLine(/no IPv4 address is known for lab-0/)));
-    for (const machine of machines) machine.know({ "lab-01": one.address, "lab-02": two.address });
-    await Promise.all(nodes.map((node) => node.waitForLine(/\bready:/, foundingMs)));
+    for (const machine of [one, two])
+      machine.know({ "lab-01": one.address, "lab-02": two.address });
+    await Promise.all(nodes.map((node) => node.ready()));
   });
 });

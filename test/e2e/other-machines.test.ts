@@ -3,11 +3,11 @@
  *
  *      npm run build -- --targets linux-arm64,windows-x64-baseline */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
+import { temporaryFolder } from "../folder.ts";
 import { executable, world } from "./harness.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
@@ -59,7 +59,7 @@ const MACHINES: readonly Emulated[] = [
 /** A Windows of its own, whose services run already: those that a command starts would keep its
  *  output open. */
 function startWine(): Record<string, string> {
-  const prefix = mkdtempSync(join(tmpdir(), "raft-wine-"));
+  const prefix = temporaryFolder("wine");
   const settings = {
     WINEPREFIX: prefix,
     WINEDEBUG: "-all",
@@ -72,7 +72,6 @@ function startWine(): Record<string, string> {
   onTestFinished(() => {
     run("wineserver", "--kill");
     run("wineserver", "--wait");
-    rmSync(prefix, { recursive: true, force: true, maxRetries: 5 });
   });
   run("wineserver", "--persistent");
   run("wine", "wineboot", "--init");
@@ -99,10 +98,11 @@ for (const emulated of MACHINES) {
   it.skipIf(reason !== null)(
     `on ${machine} a node runs, takes an entry and shows it`,
     async () => {
-      const made = world({ executable: join(release, file), env: prepare() });
-      const options = { within: [emulator], timeoutMs: EMULATED_MS };
+      const env = prepare();
+      const made = world({ executable: join(release, file), env, within: [emulator] });
+      const options = { timeoutMs: EMULATED_MS };
       expect(await made.must(["version"], options)).toMatch(/^raft \d/);
-      const node = made.start(["up", "--id", "1", "--size", "1", ...flags], options);
+      const node = made.up(1, "--size", "1", ...flags);
       await node.waitForLine(/\bready:/, EMULATED_MS);
       expect(await made.must(["send", "olá", ...PATIENT], options)).toMatch(/^2 /);
       expect(await made.must(["log", "--raw", ...PATIENT], options)).toBe("olá\n");

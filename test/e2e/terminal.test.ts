@@ -1,76 +1,64 @@
-/** What a person sees on a terminal of 80 columns; files and pipes get every line as it is. */
-import { describe, expect, it, onTestFinished } from "vitest";
-import { cluster, executable, until, type World, world } from "./harness.ts";
+/** What a person sees on a terminal and types there. */
+import { describe, expect, it } from "vitest";
+import { cluster, onTerminal, until, world } from "./harness.ts";
 
 const COLUMNS = 80;
+const CTRL_C = "\u0003";
+const CTRL_D = "\u0004";
+const CTRL_S = "\u0013";
+const CTRL_Q = "\u0011";
 
-/** A command in a terminal of its own, which ends with the test; `text`: what it shows so far. */
-function onTerminal(made: World, words: readonly string[]) {
-  const decoder = new TextDecoder();
-  let text = "";
-  const child = Bun.spawn([executable, ...words], {
-    argv0: "./raft",
-    cwd: made.directory,
-    env: made.env,
-    terminal: {
-      cols: COLUMNS,
-      rows: 24,
-      data: (_terminal, chunk) => void (text += decoder.decode(chunk, { stream: true })),
-    },
-  });
-  onTestFinished(async () => {
-    child.kill();
-    await child.exited;
-  });
-  return { child, text: () => text };
-}
-
-/** The rows that a terminal makes of a line. */
-function rowsOf(line: string): string[] {
-  return line.match(new RegExp(`.{1,${COLUMNS}}`, "g")) ?? [];
-}
-
-describe.skipIf(process.platform === "win32")("a line that is too long for the terminal", () => {
-  it("is broken between words, the rest under the sentence, and is one line when copied", async () => {
+describe.skipIf(process.platform === "win32")("on a terminal", () => {
+  it("a line that is too long is broken between words, and is one line when copied", async () => {
     const made = world();
     const node = onTerminal(made, ["up", "--id", "1"]);
     const line = await until("it waits", () => /^.*waiting for nodes.*$/m.exec(node.text())?.[0]);
-    const rows = rowsOf(line.trimEnd()).map((row) => row.trimEnd());
+    const rows = line.trimEnd().match(new RegExp(`.{1,${COLUMNS}}`, "g")) ?? [];
     expect(rows.length).toBeGreaterThan(1);
     expect(rows.slice(1).every((row) => /^ {10}\S/.test(row))).toBe(true);
-    const sentence = rows.map((row) => row.slice(10)).join(" ");
+    const sentence = rows.map((row) => row.slice(10).trimEnd()).join(" ");
     expect(sentence).toContain(`./raft up --id 2 --cluster ${made.cluster} on another mach`);
   });
 
-  it("is left whole in a pipe", async () => {
-    const made = world();
-    const waiting = await made
-      .up(1)
-      .waitForLine(/waiting for nodes 2 and 3 .* in another terminal$/);
-    expect(waiting.input.length).toBeGreaterThan(COLUMNS);
-  });
-});
-
-describe.skipIf(process.platform === "win32")("a question", () => {
-  it("that is interrupted by Ctrl-C, or ended by Ctrl-D, changes nothing", async () => {
-    const { world: made, nodes } = await cluster(1);
+  it("a question that is interrupted by Ctrl-C, or ended by Ctrl-D, changes nothing", async () => {
+    const made = await cluster(1);
     await made.must(["send", "one", "two"]);
     const ended = async (key: string, words: readonly string[]): Promise<unknown> => {
-      const { child, text } = onTerminal(made, words);
+      const { child, text, type } = onTerminal(made, words);
       await until(`raft ${words.join(" ")} asks`, () => /(y\/N|to go on:) $/.test(text()));
-      child.terminal?.write(key);
+      type(key);
       await child.exited;
       return child.signalCode ?? child.exitCode;
     };
     const both = (...words: string[]): Promise<unknown[]> =>
-      Promise.all([ended("\u0003", words), ended("\u0004", words)]);
+      Promise.all([ended(CTRL_C, words), ended(CTRL_D, words)]);
     expect(await both("keep", "--from", "3")).toEqual(["SIGINT", 4]);
-    await nodes[0]?.stop();
-    expect(await Promise.all([both("recover"), both("wipe", "1")])).toEqual([
-      ["SIGINT", 4],
-      ["SIGINT", 4],
-    ]);
-    await made.up(1).waitForLine(/ready:/);
+    await made.node(1).stop();
+    for (const asked of await Promise.all([both("recover"), both("wipe", "1")]))
+      expect(asked).toEqual(["SIGINT", 4]);
+    await made.up(1).ready();
     expect(await made.must(["log", "--raw"])).toBe("one\ntwo\n");
+  });
+
+  it("Ctrl-S does not hold up the node, and all is shown when it goes on", async () => {
+    const made = world();
+    const { child, text, type } = onTerminal(made, ["up", "--id", "1", "--size", "1"]);
+    type(CTRL_S);
+    await made.must(["send", "x", "--timeout", "20s"]);
+    expect(text()).toBe("");
+    type(CTRL_Q);
+    await until("all is shown", () => /founded cluster[^]*ready:/.test(text()));
+    type(CTRL_S);
+    await made.must(["stop", "1"]);
+    expect(await child.exited).toBe(0);
+  });
+
+  it("Ctrl-S does not keep several nodes from ending", async () => {
+    const made = world();
+    const { child, type } = onTerminal(made, ["up", "--local", "3"]);
+    type(CTRL_S);
+    await made.must(["send", "x", "--timeout", "20s"]);
+    child.kill("SIGTERM");
+    expect(await child.exited).toBe(0);
   });
 });

@@ -1,43 +1,25 @@
 /** A cluster goes over to another release one node at a time, with two real executables: this one,
  *  and one of the same sources that knows one format more. */
-import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { FORMAT, releaseText } from "../../src/storage/format.ts";
-import { cluster, sleep, until, type World, world } from "./harness.ts";
-import { clientOf, logOf, parseLog } from "./observe.ts";
-import { temporaryFolder } from "../folder.ts";
+import { changedBuild, cluster, Flow, refused, until, type World, world } from "./harness.ts";
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
 const NEXT = FORMAT + 100;
 
-function nextRelease(): string {
-  const directory = temporaryFolder("next");
-  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
-  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-  const change = (path: string, from: RegExp, to: string): void => {
-    const text = readFileSync(join(root, path), "utf8");
-    expect(text).toMatch(from);
-    writeFileSync(join(directory, path), text.replace(from, to));
-  };
-  change("src/storage/format.ts", /const FORMAT = [\d_]+/, `const FORMAT = ${NEXT}`);
-  change("package.json", /"version": "[^"]+"/, `"version": "${releaseText(NEXT)}"`);
-  const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
-  const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
-  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
-  expect(`${stdout}${stderr}`).toContain(`it runs: raft ${releaseText(NEXT)}`);
-  return out;
-}
-
-/** The same cluster, for the next release. */
+/** The same machine and cluster, for the next release. */
 function nextOf(now: World): World {
-  return world({ executable: nextRelease(), cluster: now.cluster, env: now.env });
+  const executable = changedBuild(
+    ["src/storage/format.ts", /const FORMAT = [\d_]+/, `const FORMAT = ${NEXT}`],
+    ["package.json", /"version": "[^"]+"/, `"version": "${releaseText(NEXT)}"`],
+  );
+  return world({ executable, cluster: now.cluster, env: now.env });
 }
 
 async function isRaised(made: World): Promise<boolean> {
-  return (await logOf(made, 1)).some(({ kind }) => kind === "format");
+  const log = await made.must(["log", "--stale", "--all", "--json", "--node", "1"]);
+  return log.includes('"kind":"format"');
 }
 
 /** All that a node has written, the lock apart. */
@@ -47,52 +29,37 @@ function contents(place: string): readonly (readonly [string, string])[] {
 }
 
 it("under load, with no failed send, and back again until the last one is done", async () => {
-  const { world: now, nodes } = await cluster(3);
+  const now = await cluster(3);
   const next = nextOf(now);
-  const client = await clientOf(now);
-  const sent: string[] = [];
-  const state = { over: false };
-  const flow = (async () => {
-    for (; !state.over; await sleep(2)) {
-      await client.send(`entry ${sent.length}`, { timeoutMs: 20_000 });
-      sent.push(`entry ${sent.length}`);
-    }
-  })();
+  const flow = new Flow(await now.client());
+  const running = new Map(now.ids.map((id) => [id, now.node(id)]));
   const restart = async (id: number, as: World): Promise<void> => {
-    expect(await nodes[id - 1]?.stop()).toBe(0);
-    nodes[id - 1] = as.up(id);
-    await nodes[id - 1]?.waitForLine(/\bready:/);
+    expect(await running.get(id)?.stop()).toBe(0);
+    running.set(id, as.up(id));
+    await running.get(id)?.ready();
   };
-
-  for (const [id, as] of [
-    [1, next],
-    [2, next],
-    [1, now],
-    [1, next],
-  ] as const)
-    await restart(id, as);
+  await restart(1, next);
+  await restart(2, next);
+  await restart(1, now);
+  await restart(1, next);
   expect(await isRaised(now)).toBe(false);
   await restart(3, next);
   await until("the log may hold what the next release knows", () => isRaised(now));
 
-  expect(await nodes[1]?.stop()).toBe(0);
+  expect(await running.get(2)?.stop()).toBe(0);
   const before = contents(now.dataOf(2));
-  const { code, stderr } = await now.run(["up", "--id", "2"]);
-  expect([code, stderr]).toEqual([8, expect.stringMatching(/: it needs raft \d+\.\d+\.\d+$/m)]);
-  expect(stderr).toContain(releaseText(NEXT));
+  await refused(now, ["up", "--id", "2"], 8, `: it needs raft ${releaseText(NEXT)}\n`);
   expect(contents(now.dataOf(2))).toEqual(before);
-  await next.up(2).waitForLine(/\bready:/);
-
-  state.over = true;
-  await flow;
-  const log = parseLog(await now.must(["log", "--json"]));
-  expect(log.map(({ entry }) => entry)).toEqual(sent);
+  await next.up(2).ready();
+  await flow.stop();
+  const log = (await now.must(["log", "--raw"])).trimEnd().split("\n");
+  expect(log).toEqual([...flow.acknowledged.keys()]);
 });
 
 it("with a log that was moved, or whose majority is lost, before all could allow it", async () => {
-  const { world: now, nodes } = await cluster(1);
+  const now = await cluster(1);
   await now.must(["send", "before"]);
-  await nodes[0]?.stop();
+  await now.node(1).stop();
   const next = nextOf(now);
   cpSync(now.dataOf(1), join(next.directory, "work", "big"), { recursive: true });
   rmSync(now.dataOf(1), { recursive: true });
@@ -101,7 +68,7 @@ it("with a log that was moved, or whose majority is lost, before all could allow
   const words = (text: string): string[] =>
     (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
   const recovered = await next.must([...words(await next.must(["status"])), "--yes"]);
-  await next.start(words(recovered)).waitForLine(/ready:/);
+  await next.start(words(recovered)).ready();
   await next.must(["status", "--check"]);
   expect(await next.must(["log", "--raw"])).toBe("before\n");
   await until("the new cluster allows it by itself", () => isRaised(next));

@@ -1,41 +1,31 @@
 /** Keys on a USB stick: its file system has neither permissions nor hard links. */
 import { spawnSync } from "node:child_process";
-import { chmodSync, closeSync, ftruncateSync, mkdirSync, openSync, statSync } from "node:fs";
+import { chmodSync, mkdirSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { world } from "./harness.ts";
 
-const STICK_BYTES = 16 << 20;
+const run = (command: string) => spawnSync("sh", ["-c", command], { encoding: "utf8" });
 
 /** What sticks are formatted with, and how this machine may mount it. */
 const FILE_SYSTEMS = [
-  { make: ["mkfs.vfat"], mount: ["mount", "-t", "vfat", "-o", "umask=022"] },
-  { make: ["mkfs.exfat"], mount: ["mount", "-i", "-t", "exfat", "-o", "umask=022"] },
-  { make: ["mkfs.exfat"], mount: ["mount.exfat-fuse", "-o", "umask=022"] },
+  ["mkfs.vfat", "mount -t vfat -o umask=022"],
+  ["mkfs.exfat", "mount -i -t exfat -o umask=022"],
+  ["mkfs.exfat", "mount.exfat-fuse -o umask=022"],
 ] as const;
 
-function run([program = "", ...args]: readonly string[]) {
-  const { status, stdout } = spawnSync(program, args, { encoding: "utf8" });
-  return { succeeded: status === 0, stdout };
-}
-
-/** Mounts a stick there until the test ends; false where the machine cannot. */
+/** Mounts a stick of 16 MiB there until the test ends; false where the machine cannot. */
 function insertStick(directory: string): boolean {
   const image = `${directory}.image`;
-  const descriptor = openSync(image, "w");
-  ftruncateSync(descriptor, STICK_BYTES);
-  closeSync(descriptor);
+  writeFileSync(image, "");
+  truncateSync(image, 16 << 20);
   mkdirSync(directory);
-  const { succeeded, stdout } = run(["losetup", "--find", "--show", image]);
-  if (!succeeded) return false;
+  const { status, stdout } = run(`losetup --find --show ${image}`);
+  if (status !== 0) return false;
   const device = stdout.trim();
-  onTestFinished(() => {
-    run(["umount", directory]);
-    run(["losetup", "--detach", device]);
-  });
+  onTestFinished(() => void run(`umount ${directory}; losetup --detach ${device}`));
   return FILE_SYSTEMS.some(
-    ({ make, mount }) =>
-      run([...make, device]).succeeded && run([...mount, device, directory]).succeeded,
+    ([make, mount]) => run(`${make} ${device} && ${mount} ${device} ${directory}`).status === 0,
   );
 }
 

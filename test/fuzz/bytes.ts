@@ -1,27 +1,22 @@
-/** Dice and damage for fuzzing: a fast generator, and mutations of bytes in place. */
+/** Dice and damage for fuzzing: draws, and mutations of bytes in place. */
 
-/** xorshift32 with a multiplied output: a number costs three shifts. The same seed gives the same
- *  run in every runtime. */
+import { type Random, seededRandom } from "../../src/base/random.ts";
+
+/** The same seed gives the same numbers in every runtime. */
 export class Rolls {
-  #state: number;
+  readonly #random: Random;
 
   constructor(seed: number) {
-    this.#state = Math.imul(seed ^ 0x9e3779b9, 0x85ebca6b) | 1;
-    for (let i = 0; i < 8; i++) this.u32();
+    this.#random = seededRandom(seed);
   }
 
   u32(): number {
-    let x = this.#state;
-    x ^= x << 13;
-    x ^= x >>> 17;
-    x ^= x << 5;
-    this.#state = x;
-    return Math.imul(x, 0x9e3779bb) >>> 0;
+    return this.below(2 ** 32);
   }
 
   /** 0 to bound - 1; bound at most 2^32. */
   below(bound: number): number {
-    return Math.floor((this.u32() / 2 ** 32) * bound);
+    return Math.floor(this.#random() * bound);
   }
 
   /** True once in `n`. */
@@ -82,14 +77,4 @@ function mutateOnce(rolls: Rolls, bytes: Uint8Array, from: number, span: number)
     default:
       bytes.fill(rolls.oneIn(2) ? 0xff : 0, at, Math.min(at + 1 + rolls.below(8), from + span));
   }
-}
-
-/** The beginning of one and the end of another, each cut anywhere. */
-export function splice(rolls: Rolls, a: Uint8Array, b: Uint8Array): Uint8Array {
-  const head = rolls.below(a.length + 1);
-  const tail = rolls.below(b.length + 1);
-  const made = new Uint8Array(head + b.length - tail);
-  made.set(a.subarray(0, head));
-  made.set(b.subarray(tail), head);
-  return made;
 }

@@ -1,100 +1,248 @@
-/** Valid frames, requests, responses and beacons of every type, with values that a cluster might
- *  say: what mutations start from. */
+/** One of everything that processes say to each other: frames, requests, answers, beacons. Their
+ *  bytes stand in transport/golden.txt, and mutations start from them. */
 
-import type { Beacon } from "../../src/discovery/beacon.ts";
+import type { FoundingRecord } from "../../src/base/types.ts";
+import type { Beacon, Query } from "../../src/discovery/beacon.ts";
 import type { Configuration, RaftMessage } from "../../src/raft/types.ts";
-import { encodePayloads } from "../../src/storage/record.ts";
 import type { WireFrame } from "../../src/transport/codec.ts";
-import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { encodeRequest, encodeResponse } from "../../src/transport/requests.ts";
 import type { NodeReport, Request, Response } from "../../src/transport/requests.ts";
+import type { NodeHello } from "../../src/transport/types.ts";
 import { helloOf, hex16, introductionOf } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 
-const text = (value: string): Uint8Array => new TextEncoder().encode(value);
+/** No two fields of one frame hold the same. */
+export const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
+const at = { term: 2 ** 33, round: 200 };
+export const index = 70_000;
+export const configuration: Configuration = {
+  index: 3,
+  members: [
+    { id: 1, incarnation: hex16(0x11), role: "voter" },
+    { id: 998, incarnation: hex16(0x98), role: "joining" },
+    { id: 999, incarnation: hex16(0x99), role: "learner" },
+  ],
+};
+const address = { host: "10.0.0.7", port: 7_401 };
+const leader = { id: 7, term: 8, address };
+
+const messages: readonly RaftMessage[] = [
+  { type: "preVote", ...at, lastIndex: 5, lastTerm: 4 },
+  { type: "preVoteReply", ...at, answer: "withheld", askedTerm: 6 },
+  { type: "vote", ...at, lastIndex: 5, lastTerm: 4, ordered: true },
+  { type: "voteReply", ...at, answer: "refused" },
+  {
+    type: "appendReply",
+    ...at,
+    result: "conflict",
+    prevIndex: 5,
+    matchIndex: 4,
+    hintIndex: 3,
+    hintTerm: 2,
+    durableIndex: 6,
+  },
+  { type: "heartbeat", ...at, commitIndex: 5 },
+  { type: "heartbeatReply", ...at, durableIndex: 6, commitIndex: 5 },
+  { type: "timeoutNow", ...at },
+  { type: "lostData", ...at, matchIndex: 5 },
+];
+export const founding: FoundingRecord = {
+  cluster: "g4",
+  founders: [
+    { id: 1, incarnation: hex16(0x11) },
+    { id: 2, incarnation: hex16(0x22) },
+  ],
+  parent: { clusterId: hex16(0xaa), index: 12, term: 3, chain: 0xfedc_ba98, earlier: [5] },
+};
+const hello: NodeHello = {
+  id: 2,
+  incarnation: hex16(0x22),
+  bootId: hex16(0xbb),
+  bootCount: 4,
+  clusterId: hex16(0xcc),
+  founding,
+  foundedMs: 1_700_000_000_000,
+  lastIndex: index,
+  member: true,
+  founders: [1, 2, 3],
+  timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
+  met: [{ id: 3, incarnation: hex16(0x33) }],
+  version: "1.2.3",
+  addresses: [address, { host: "192.168.1.255", port: 65_535 }],
+  receiveWindowBytes: 425_984,
+  userHost: "zoë@lab-07",
+  uptimeMs: 12_345,
+  dataDir: "/home/zoë/d2",
+  children: [{ clusterId: hex16(0xdd), outlived: true }],
+};
+
+export const frames: readonly WireFrame[] = [
+  ...messages.map((message) => ({ type: "raft", message }) as const),
+  {
+    type: "raft",
+    message: { type: "append", ...at, prevIndex: 5, prevTerm: 4, commitIndex: 3, records: [] },
+    prevChain: 0xfedc_ba98,
+    bytes,
+  },
+  {
+    type: "raft",
+    message: { type: "installSnapshot", ...at, lastIndex: 5, lastTerm: 4, configuration },
+    bytes,
+  },
+  { type: "check", index, term: 4, chain: 0xfedc_ba98 },
+  { type: "request", requestId: index, hops: 2, body: bytes },
+  { type: "response", requestId: index, body: bytes },
+  { type: "fence", clusterId: hex16(0xcc), term: 4, configuration },
+  { type: "needRecords", from: 5, to: index },
+  { type: "heal", firstIndex: index, bytes },
+  { type: "bye", reason: "stopped by zoë" },
+  { type: "machine", wallMs: 1_700_000_000_000, fullAtBytes: index },
+  { type: "first", firstEntry: index },
+  { type: "introduction", sequence: 5, introduction: introductionOf(hello) },
+  {
+    type: "introduction",
+    sequence: 6,
+    introduction: introductionOf({ ...hello, clusterId: null, founding: null, foundedMs: null }),
+  },
+  { type: "introduction", sequence: 7, introduction: introductionOf(null) },
+  { type: "introductionAck", sequence: 5 },
+  { type: "chunk", stream: 9, totalBytes: index, partBytes: 1_100, part: 7, bytes },
+  { type: "chunkAck", stream: 9, base: 7, windowBytes: 60_000, bits: bytes },
+];
+
+const change = { configurationIndex: 3 } as const;
+export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
+const row = { name: "vip", holder, periodMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+export const requests: readonly Request[] = [
+  {
+    type: "append",
+    clientId: hex16(0xc1),
+    firstSequence: index,
+    count: 300,
+    bornAt: 5,
+    ifLast: 4,
+    payloads: bytes,
+  },
+  { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
+  { type: "readIndex" },
+  { type: "status", of: null },
+  { type: "status", of: 2 },
+  { type: "leader" },
+  { type: "stop", bootId: hex16(0xbb), kill: true, by: "zoë@lab-07", asLeader: false },
+  { type: "transfer", term: 4, to: null },
+  { type: "transfer", term: 4, to: 2 },
+  { type: "members", ...change, change: { type: "addLearner", id: 4, incarnation: hex16(0x44) } },
+  { type: "members", ...change, change: { type: "promote", id: 4 } },
+  { type: "members", ...change, change: { type: "demote", id: 4 } },
+  { type: "members", ...change, change: { type: "remove", id: 4 } },
+  { type: "members", ...change, change: { type: "replace", id: 4, incarnation: "" } },
+  { type: "members", ...change, change: { type: "add", id: 4, incarnation: "" } },
+  { type: "keep", after: 3, rule: { bytes: 30_000_000_000, ageMs: null } },
+  { type: "keep", after: null, rule: { bytes: null, ageMs: 5 } },
+  { type: "trim", firstEntry: index },
+  { type: "names", ask: { type: "look", name: null, token: 0 } },
+  { type: "names", ask: { type: "look", name: "vip", token: index } },
+  { type: "names", ask: { type: "wait", name: "vip", token: index, waitMs: 300 } },
+  {
+    type: "names",
+    ask: {
+      type: "claim",
+      name: "vip",
+      kind: "reader",
+      holder,
+      periodMs: 5_000,
+      position: 4,
+      after: 5,
+    },
+  },
+  { type: "names", ask: { type: "release", name: "vip", token: index, forgets: true } },
+  { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
+  { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
+  {
+    type: "lockedAppend",
+    clientId: hex16(0xc1),
+    firstSequence: index,
+    count: 300,
+    bornAt: 5,
+    ifLast: 4,
+    payloads: bytes,
+    lock: { name: "vip", token: 6 },
+  },
+];
+
+export const responses: readonly Response[] = [
+  {
+    type: "appended",
+    index,
+    count: 300,
+    term: 4,
+    timeMs: 1_700_000_000_000,
+    duplicate: true,
+    holders: [1, 999],
+    commitIndex: 5,
+  },
+  {
+    type: "records",
+    bytes,
+    firstIndex: 5,
+    lastIndex: index,
+    prevChain: 0xfedc_ba98,
+    commitIndex: 6,
+    staleMs: 7,
+  },
+  { type: "readIndex", index, term: 4 },
+  { type: "leader", leader, commitIndex: 5, bootId: hex16(0xbb), configurationIndex: 3 },
+  { type: "done", text: "added", configuration },
+  { type: "kept", firstEntry: index },
+  {
+    type: "names",
+    rows: [
+      { ...row, kind: "reader", position: 300, done: null, live: { heardMs: 400, waiting: 1 } },
+      { ...row, kind: "once", position: null, done: { exit: 3, tookMs: 41_000 }, live: null },
+    ],
+    commitIndex: 5,
+  },
+  { type: "refused", code: "stopping", text: "going", leader: null, number: 5 },
+  {
+    type: "refused",
+    code: "not leader",
+    text: "",
+    leader: { ...leader, address: null },
+    number: null,
+  },
+];
+
+export const beacon: Beacon = {
+  cluster: "g4",
+  auth: "key",
+  keyTag: 0xfedc_ba98,
+  clusterId: hex16(0xcc),
+  wireVersion: 3,
+  id: 2,
+  bootId: hex16(0xbb),
+  userHost: "zoë@lab-07",
+  port: 7_402,
+  state: { type: "member", term: 4, leader: 7 },
+  bye: false,
+};
+export const beacons: readonly Beacon[] = [
+  beacon,
+  { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
+  { ...beacon, state: { type: "leader", term: 4 }, bye: true },
+  { ...beacon, state: { type: "waiting", for: [1, 3] } },
+  { ...beacon, state: { type: "outside" }, auth: "open" },
+];
+export const query: Query = {
+  voice: hex16(0xdd),
+  interface: "10.0.0.7",
+  way: "broadcast",
+  beacon: null,
+};
 
 export const CONFIGURATION: Configuration = {
   index: 3,
   members: [1, 2, 3].map((id) => ({ id, incarnation: hex16(id), role: "voter" as const })),
 };
-
-/** Raft messages of every type, none of which could come from a leader that nobody elected. */
-export function raftMessages(rolls: Rolls): readonly RaftMessage[] {
-  const at = { term: 1 + rolls.below(9), round: rolls.below(1_000) };
-  const index = rolls.below(100);
-  return [
-    { type: "preVote", ...at, lastIndex: index, lastTerm: at.term },
-    { type: "preVoteReply", ...at, answer: "granted", askedTerm: at.term },
-    { type: "vote", ...at, lastIndex: index, lastTerm: at.term, ordered: rolls.oneIn(2) },
-    { type: "voteReply", ...at, answer: "refused" },
-    { type: "append", ...at, prevIndex: index, prevTerm: 1, commitIndex: index, records: [] },
-    {
-      type: "appendReply",
-      ...at,
-      result: "matched",
-      prevIndex: index,
-      matchIndex: index,
-      hintIndex: index,
-      hintTerm: 1,
-      durableIndex: index,
-    },
-    { type: "heartbeat", ...at, commitIndex: index },
-    { type: "heartbeatReply", ...at, durableIndex: index, commitIndex: index },
-    { type: "lostData", ...at, matchIndex: index },
-    { type: "timeoutNow", ...at },
-    { type: "installSnapshot", ...at, lastIndex: index, lastTerm: 1, configuration: CONFIGURATION },
-  ];
-}
-
-export function requests(rolls: Rolls): readonly Request[] {
-  const payloads = encodePayloads([text("one"), rolls.bytes(rolls.below(300))]);
-  return [
-    {
-      type: "append",
-      clientId: hex16(9),
-      firstSequence: 1,
-      count: 2,
-      bornAt: 0,
-      ifLast: rolls.oneIn(2) ? null : 4,
-      payloads,
-    },
-    {
-      type: "read",
-      from: rolls.below(9),
-      bytesMax: 65_536,
-      consistency: rolls.oneIn(2) ? "stale" : "linearizable",
-      waitMs: 100,
-    },
-    { type: "readIndex" },
-    { type: "status", of: rolls.oneIn(2) ? null : 2 },
-    { type: "leader" },
-    { type: "stop", bootId: hex16(7), kill: true, by: "ana@lab-07", asLeader: true },
-    { type: "transfer", term: 4, to: 2 },
-    {
-      type: "members",
-      configurationIndex: 3,
-      change: { type: "addLearner", id: 4, incarnation: hex16(4) },
-    },
-    { type: "members", configurationIndex: 3, change: { type: "promote", id: 4 } },
-    { type: "keep", after: rolls.oneIn(2) ? null : 0, rule: { bytes: 1_000, ageMs: null } },
-    { type: "trim", firstEntry: 1 + rolls.below(9) },
-    { type: "names", ask: { type: "look", name: rolls.oneIn(2) ? null : "vip", token: 4 } },
-    {
-      type: "names",
-      ask: {
-        type: "claim",
-        name: "vip",
-        kind: rolls.pick(["lock", "once", "reader"]),
-        holder: { process: hex16(9), userHost: "ana@lab-07" },
-        periodMs: 5_000,
-        position: rolls.oneIn(2) ? null : 4,
-        after: rolls.below(9),
-      },
-    },
-    { type: "names", ask: { type: "release", name: "vip", token: 4, forgets: rolls.oneIn(2) } },
-    { type: "names", ask: { type: "wait", name: "vip", token: 4, waitMs: rolls.below(9) } },
-  ];
-}
 
 export const REPORT: NodeReport = {
   cluster: "test",
@@ -151,48 +299,17 @@ export const REPORT: NodeReport = {
   ],
 };
 
-export function responses(rolls: Rolls): readonly Response[] {
-  const leader = { id: 2, term: 7, address: { host: "10.0.0.2", port: 7_402 } };
-  return [
-    {
-      type: "appended",
-      index: 42,
-      count: 2,
-      term: 7,
-      timeMs: 1_700_000_000_000,
-      duplicate: false,
-      holders: [1, 2],
-      commitIndex: 43,
-    },
-    {
-      type: "records",
-      bytes: rolls.bytes(rolls.below(400)),
-      firstIndex: 4,
-      lastIndex: 9,
-      prevChain: rolls.u32(),
-      commitIndex: 9,
-      staleMs: rolls.oneIn(2) ? null : 3,
-    },
-    { type: "readIndex", index: 9, term: 7 },
-    { type: "status", report: REPORT },
-    { type: "leader", leader, commitIndex: 9, bootId: hex16(1), configurationIndex: 3 },
-    { type: "done", text: "done", configuration: CONFIGURATION },
-    {
-      type: "names",
-      rows: [
-        {
-          ...{ name: "vip", kind: "reader", periodMs: 5_000, token: 4, sinceMs: 5, done: null },
-          holder: rolls.oneIn(2) ? null : { process: hex16(9), userHost: "ana@lab-07" },
-          position: rolls.below(9),
-          live: rolls.oneIn(2) ? null : { heardMs: 3, waiting: rolls.below(9) },
-        },
-      ],
-      commitIndex: 9,
-    },
-    { type: "refused", code: "not leader", text: "", leader, number: null },
-    { type: "refused", code: "expected", text: "", leader: null, number: 7 },
-  ];
-}
+export const answers: readonly Response[] = [...responses, { type: "status", report: REPORT }];
+
+/** Those of them that hold a request or an answer which can be read. */
+export const exchanges: readonly WireFrame[] = [
+  ...requests.map((request) => {
+    return { type: "request", requestId: 5, hops: 1, body: encodeRequest(request) } as const;
+  }),
+  ...answers.map((answer) => {
+    return { type: "response", requestId: 5, body: encodeResponse(answer) } as const;
+  }),
+];
 
 /** A node's hello that is nobody's in particular. */
 export function strangersHello(rolls: Rolls, id: number): ReturnType<typeof helloOf> {
@@ -202,80 +319,4 @@ export function strangersHello(rolls: Rolls, id: number): ReturnType<typeof hell
     bootId: Buffer.from(rolls.bytes(16)).toString("hex"),
   };
   return helloOf(identity, { clusterId: hex16(0xcc), bootCount: 1 + rolls.below(4) });
-}
-
-/** Frames of every type. */
-export function frames(rolls: Rolls): readonly WireFrame[] {
-  const bytes = rolls.bytes(rolls.below(200));
-  const stream = 1 + rolls.below(40);
-  const messages = raftMessages(rolls).map((message): WireFrame => {
-    if (message.type === "append") return { type: "raft", message, prevChain: rolls.u32(), bytes };
-    if (message.type === "installSnapshot") return { type: "raft", message, bytes };
-    return { type: "raft", message };
-  });
-  return [
-    ...messages,
-    { type: "check", index: 3, term: 1, chain: rolls.u32() },
-    ...requests(rolls).map((request): WireFrame => ({
-      type: "request",
-      requestId: rolls.below(1_000),
-      hops: 1,
-      body: encodeRequest(request),
-    })),
-    ...responses(rolls).map((response): WireFrame => ({
-      type: "response",
-      requestId: rolls.below(1_000),
-      body: encodeResponse(response),
-    })),
-    { type: "fence", clusterId: hex16(0xcc), term: 2, configuration: CONFIGURATION },
-    { type: "needRecords", from: 1, to: 9 },
-    { type: "heal", firstIndex: 1, bytes },
-    { type: "bye", reason: "stopped" },
-    { type: "first", firstEntry: 1 + rolls.below(9) },
-    { type: "machine", wallMs: 1_700_000_000_000, fullAtBytes: rolls.below(9_999) },
-    {
-      type: "introduction",
-      sequence: 1 + rolls.below(99),
-      introduction: introductionOf(strangersHello(rolls, 4)),
-    },
-    { type: "introductionAck", sequence: 1 },
-    {
-      type: "chunk",
-      stream,
-      totalBytes: 4 * 128,
-      partBytes: 128,
-      part: rolls.below(4),
-      bytes: rolls.bytes(128),
-    },
-    { type: "chunk", stream, totalBytes: bytes.length + 1, partBytes: 900, part: 0, bytes },
-    {
-      type: "chunkAck",
-      stream,
-      base: rolls.below(9),
-      windowBytes: rolls.below(2) * 60_000,
-      bits: rolls.bytes(rolls.below(9)),
-    },
-  ];
-}
-
-export function beacons(rolls: Rolls): readonly Beacon[] {
-  const beacon: Beacon = {
-    cluster: "test",
-    auth: "open",
-    keyTag: rolls.u32(),
-    clusterId: hex16(0xcc),
-    wireVersion: WIRE_VERSION,
-    id: 1 + rolls.below(9),
-    bootId: hex16(1 + rolls.below(200)),
-    userHost: "ana@lab-07",
-    port: 7_401,
-    state: { type: "waiting", for: [2, 3] },
-    bye: false,
-  };
-  return [
-    beacon,
-    { ...beacon, state: { type: "outside" }, clusterId: null },
-    { ...beacon, state: { type: "member", term: 3, leader: 2 } },
-    { ...beacon, state: { type: "leader", term: 3 }, bye: true },
-  ];
 }

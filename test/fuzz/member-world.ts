@@ -1,27 +1,28 @@
-/** Three production members (loop, core, log, codec) in one process, with a network that forgets
- *  nothing: every frame ever sent can be delivered again, late, in any order, or disfigured. */
+/** Three production members (loop, core, log, codec) in one process, whose frames the test hands
+ *  on, late, in any order, or not at all. */
 
 import type { NodeIdentity } from "../../src/base/types.ts";
 import type { Discovery } from "../../src/discovery/discovery.ts";
-import { NodeLoop, type NodeParts } from "../../src/node/loop.ts";
+import { NodeLoop } from "../../src/node/loop.ts";
 import type { Member } from "../../src/node/member.ts";
 import type { RaftTimings } from "../../src/raft/types.ts";
-import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
+import { DEFAULT_TIMINGS, type NodeParts } from "../../src/node/types.ts";
 import { encodePayloads } from "../../src/storage/record.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
-import { type WireFrame, decodeBody, encodeFrame } from "../../src/transport/codec.ts";
-import type { Response } from "../../src/transport/requests.ts";
-import { pack, type Wire } from "../../src/base/schema.ts";
+import type { Asker } from "../../src/node/outgoing.ts";
+import { decodeLargeFrame, encodeFrame } from "../../src/transport/codec.ts";
+import type { Request, Response } from "../../src/transport/requests.ts";
+import { pack } from "../../src/base/schema.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
 import { FOUNDING, create, open } from "../storage/fixture.ts";
 import { helloOf } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 
-/** A frame on its way, as the fields that the codec makes of it. */
+/** A frame on its way, as the codec reads it. */
 export interface Sent {
   readonly from: number;
   readonly to: number;
-  readonly fields: readonly Wire[];
+  readonly frame: Frame;
 }
 
 /** One of the three. */
@@ -33,24 +34,18 @@ export interface Part {
 }
 
 const IDS = [1, 2, 3] as const;
-const HISTORY_MAX = 400;
+const GIVE_UP_MS = 100_000;
 
 export class MemberWorld {
   readonly parts: readonly Part[];
   readonly rolls: Rolls;
   nowMs = 1_000;
-  /** Whose links are cut, as far as reads go; the frames are the test's to drop. 0: nobody's. */
+  /** Whose links are cut; 0: nobody's. */
   cut = 0;
   /** Under way, oldest first. */
   flying: Sent[] = [];
-  /** What was ever sent, the last few hundred. */
-  readonly history: Sent[] = [];
-  /** Entries that a client was told are committed: index and payload's first byte are not kept, the
-   *  chain at that index is. */
-  acknowledged = 0;
   readonly #tasks: (() => void)[] = [];
   readonly #timings: RaftTimings;
-  #sequence = 0;
 
   constructor(rolls: Rolls, timings: RaftTimings = DEFAULT_TIMINGS) {
     this.rolls = rolls;
@@ -70,38 +65,42 @@ export class MemberWorld {
     for (const { loop } of this.parts) loop.turn();
   }
 
-  /** Hands a frame to whom it is for, through the codec. False: the codec dropped it. */
-  deliver({ from, to, fields }: Sent): boolean {
-    const body = decodeBody(packWithBody(fields));
-    if (typeof body === "string") return false;
-    for (const frame of body.frames) {
-      if (!isFrame(frame)) continue;
-      const part = this.part(to);
-      const connection = part.connections.get(from);
-      if (connection === undefined) continue;
-      part.loop.takeFrame(connection, frame, this.nowMs);
+  /** What is under way arrives, but for what is cut off, and for one of `lossOneOf`. */
+  arrive(lossOneOf = Infinity): void {
+    for (const sent of this.flying.splice(0)) {
+      const isCut = sent.from === this.cut || sent.to === this.cut;
+      if (!isCut && !this.rolls.oneIn(lossOneOf)) this.deliver(sent);
     }
-    return true;
   }
 
-  /** A client's entry, at whoever leads. */
-  append(): void {
-    const leader = this.parts.find(({ member }) => member.core.role === "leader");
-    if (leader === undefined) return;
-    const request = {
-      type: "append" as const,
-      clientId: "c1".repeat(16),
-      firstSequence: ++this.#sequence,
-      count: 1,
-      bornAt: 0,
-      ifLast: null,
-      payloads: encodePayloads([this.rolls.bytes(this.rolls.below(80))]),
-    };
-    const answer = (response: { readonly type: string }): void => {
-      if (response.type === "appended") this.acknowledged++;
-      else this.#sequence = Math.max(0, this.#sequence - 1);
-    };
-    leader.member.offerAppend(request, answer, this.nowMs);
+  /** Time passes until that holds, and whatever can arrive does. */
+  until(holds: () => boolean, stepMs = 10): void {
+    for (const endMs = this.nowMs + GIVE_UP_MS; !holds();) {
+      if (this.nowMs > endMs) throw new Error("that never held");
+      this.arrive();
+      this.turn(stepMs);
+    }
+  }
+
+  /** Who leads those that are not cut off. */
+  get leader(): Part | undefined {
+    const parts = this.parts.filter(({ self }) => self.id !== this.cut);
+    return parts.find(({ member }) => member.core.role === "leader");
+  }
+
+  deliver({ from, to, frame }: Sent): void {
+    const { loop, connections } = this.part(to);
+    loop.takeFrame(connections.get(from)!, frame, this.nowMs);
+  }
+
+  /** A client's next entry, at whoever leads. */
+  append(payload = this.rolls.bytes(this.rolls.below(80)), clientId = "c1".repeat(16)): void {
+    const member = this.leader?.member;
+    if (member === undefined) return;
+    const firstSequence = (member.log.session(clientId)?.lastSequence ?? 0) + 1;
+    const rest = { count: 1, bornAt: 0, ifLast: null, payloads: encodePayloads([payload]) };
+    const request = { type: "append", clientId, firstSequence, ...rest } as const;
+    member.appends.offer(request, () => {}, this.nowMs);
   }
 
   #open(id: number): Part {
@@ -113,9 +112,9 @@ export class MemberWorld {
       IDS.filter((other) => other !== id).map((other) => [other as number, connectionTo(other)]),
     );
     const nothing = (): void => {};
-    const never = { tick: () => [], nextDeadlineMs: () => Infinity };
     const endpoint = {
-      ...never,
+      tick: nothing,
+      nextDeadlineMs: () => Infinity,
       send: (connection: Connection, frame: Frame) => this.#send(id, connection, frame),
       nodeConnection: (peer: number) => connections.get(peer),
       connections: () => [...connections.values()],
@@ -133,8 +132,9 @@ export class MemberWorld {
         return { connection, lastHeardMs: connection?.lastHeardMs ?? null, stopped: false };
       },
       nameOf: (peer: number) => ({ id: peer }),
-      leaderHint: () => null,
-      leaderConnection: () => undefined,
+      membership: null as Member | null,
+      leaderConnection: (): Connection | undefined =>
+        connections.get(peers.membership?.core.leader ?? 0),
       toGreet: () => [],
       refresh: nothing,
       somebodyMissing: () => false,
@@ -159,11 +159,15 @@ export class MemberWorld {
       founding: {
         start: nobody,
         takeFence: nobody,
-        forgetSilent: nobody,
+        proceed: nobody,
         look: () => [],
         showConfiguration: nothing,
       },
-      outgoing: { ...never, askReadIndex: (readId: number) => this.#askReadIndex(id, readId) },
+      outgoing: {
+        look: nothing,
+        ask: (to: Connection, _: Request, asker: Asker) => this.#askReadIndex(id, to, asker),
+      },
+      description: { facts: [] },
       service: { tellClients: nothing },
       ending: {},
       facts: { look: () => [] },
@@ -175,14 +179,11 @@ export class MemberWorld {
   }
 
   /** At whom `from` takes for the leader. */
-  #askReadIndex(from: number, readId: number): boolean {
-    const { leader } = this.part(from).member.core;
-    if (leader === null || leader === from) return false;
+  #askReadIndex(from: number, { remote }: Connection, asker: Asker): boolean {
+    const leader = remote.kind === "node" ? remote.identity.id : 0;
     const isLost = (): boolean => this.cut === from || this.cut === leader;
     const answer = (response: Response): void => {
-      const index = response.type === "readIndex" ? response.index : null;
-      const { reads } = this.part(from).member;
-      if (!isLost()) this.#tasks.push(() => reads.indexKnown(readId, index, this.nowMs));
+      if (!isLost()) this.#tasks.push(() => asker(response, this.nowMs));
     };
     if (!isLost()) this.part(leader).member.reads.offer(null, answer, this.nowMs);
     return true;
@@ -190,11 +191,10 @@ export class MemberWorld {
 
   #send(from: number, connection: Connection, frame: Frame): void {
     if (connection.remote.kind !== "node") return;
-    const fields = ownBytes(encodeFrame(frame));
-    const sent = { from, to: connection.remote.identity.id, fields };
-    this.flying.push(sent);
-    if (this.history.length < HISTORY_MAX) this.history.push(sent);
-    else this.history[this.rolls.below(HISTORY_MAX)] = sent;
+    // Frames alias the log's memory; these are bytes that nobody else has.
+    const read = decodeLargeFrame(pack(encodeFrame(frame)));
+    if (typeof read === "string") throw new Error(read);
+    this.flying.push({ from, to: connection.remote.identity.id, frame: read });
   }
 }
 
@@ -208,22 +208,4 @@ function connectionTo(id: number): Connection {
   const address = { host: `10.0.0.${id}`, port: 7_400 + id };
   const remote = { kind: "node" as const, identity, hello: helloOf(identity), address };
   return { remote, rttMs: 1, lastHeardMs: 0 };
-}
-
-/** A body with this one frame, in bytes that nobody else has. */
-function packWithBody(fields: readonly Wire[]): Uint8Array {
-  const frame = pack(fields);
-  const body = new Uint8Array(3 + frame.length);
-  body.set([0x93, 7, 0xc0]);
-  body.set(frame, 3);
-  return body;
-}
-
-/** Frames alias the log's memory: what is kept is copied. */
-function ownBytes(fields: readonly Wire[]): readonly Wire[] {
-  return fields.map((field) => (field instanceof Uint8Array ? new Uint8Array(field) : field));
-}
-
-function isFrame(frame: WireFrame): frame is Frame {
-  return ["raft", "check", "needRecords", "heal", "fence", "machine", "first"].includes(frame.type);
 }

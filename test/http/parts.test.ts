@@ -54,8 +54,9 @@ it("everybody who follows is given every entry once, in order, from wherever the
   for (const { from, given } of await Promise.all(followers)) {
     const wanted = log.entries.filter(({ index, kind }) => index >= from && kind === "entry");
     const indexes = wanted.map(({ index }) => index);
-    expect(given.slice(0, indexes.length)).toEqual(indexes.slice(0, given.length));
-    expect(given.at(-1)).toBeGreaterThan(last - 400);
+    expect(given).toEqual(indexes.slice(0, given.length));
+    // Whoever begins late may find nothing but no-ops.
+    expect(given.length).toBeGreaterThanOrEqual(indexes.filter((index) => index <= last).length);
   }
   expect(following.followers).toBe(0);
 });

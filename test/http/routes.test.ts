@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../src/client/types.ts";
+import { problemOf } from "../../src/http/problem.ts";
 import { createRoutes } from "../../src/http/routes.ts";
 import { systemClock } from "../../src/transport/clock.ts";
 import { FakeLog } from "./fake-log.ts";
@@ -40,7 +41,7 @@ describe("POST /log", () => {
 
   it.each([
     ["a\nb\n", ["a", "b"]],
-    ["a\n\n{}", ["a", "", "{}"]],
+    ["a\r\n\n{}", ["a", "", "{}"]],
     ["\n", [""]],
   ])("adds %j as lines where it says that it has lines", async (body, entries) => {
     const { log, post } = gateway();
@@ -79,7 +80,7 @@ describe("POST /log", () => {
       { requestId: "x" },
     ],
     [new RaftError("other text", 8, { requestId: "x" }), 422, { requestId: "x" }],
-    [new RaftError("gone", 8, first), 410, { first: 41_000 }],
+    [new RaftError("entries before 41000 were let go", 8, first), 410, { first: 41_000 }],
     [new RaftError("two clusters", 8), 409, {}],
     [new Error("two and two are five"), 500, {}],
   ])("tells %s as %i", async (failure, status, fields) => {
@@ -91,6 +92,13 @@ describe("POST /log", () => {
     const detail = expect.stringContaining(failure.message.split(". ")[0]!.replace(/ Safe.*/, ""));
     expect(await answer.json()).toEqual({ status, detail, ...fields });
   });
+});
+
+it("says what is left as a path has it, not as a command", () => {
+  const advice = "raft log --from 41000";
+  const fact = { type: "let go", from: 1, first: 41_000 } as const;
+  const { message } = problemOf(new RaftError(`let go: ${advice}`, 8, { fact }));
+  expect(message).toBe("entries before 41000 were let go: from=41000");
 });
 
 describe("GET /log", () => {

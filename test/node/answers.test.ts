@@ -20,31 +20,21 @@ function play(seed: number): void {
   const answers: Response[][] = [];
   for (let step = 0; step < STEPS; step++) {
     if (rolls.oneIn(200)) world.cut = rolls.below(4);
-    deliver(world, 20);
+    world.arrive(20);
     const told: Response[] = [];
     if (ask(world, step, (response) => told.push(response))) answers.push(told);
     world.turn(rolls.below(5));
   }
   world.cut = 0;
-  run(world, END_MS);
+  pass(world, END_MS);
   const types = answers.map((told) => told.map(({ type }) => type).join(", "));
   expect(types.filter((told) => told === "" || told.includes(","))).toEqual([]);
-  expect(world.parts.map(({ member }) => member.heldBytes)).toEqual([0, 0, 0]);
+  expect(world.parts.map(({ member }) => member.appends.heldBytes)).toEqual([0, 0, 0]);
 }
 
-/** What is under way arrives, but for one of `lossOneOf`, and for what is cut off. */
-function deliver(world: MemberWorld, lossOneOf = Infinity): void {
-  for (const sent of world.flying.splice(0)) {
-    const isCut = sent.from === world.cut || sent.to === world.cut;
-    if (!isCut && !world.rolls.oneIn(lossOneOf)) world.deliver(sent);
-  }
-}
-
-function run(world: MemberWorld, durationMs: number): void {
-  for (const endMs = world.nowMs + durationMs; world.nowMs < endMs;) {
-    deliver(world);
-    world.turn(20);
-  }
+function pass(world: MemberWorld, ms: number): void {
+  const endMs = world.nowMs + ms;
+  world.until(() => world.nowMs >= endMs, 20);
 }
 
 /** As clients, operators and other members do; false when there is nobody to ask. */
@@ -75,7 +65,7 @@ function ask(world: MemberWorld, step: number, answer: Answer): boolean {
   const ifLast = rolls.oneIn(4) ? Math.max(0, log.lastUserIndex - rolls.below(2)) : null;
   const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
   const request = { clientId, firstSequence, count: 1, bornAt: 0, ifLast, payloads };
-  member.offerAppend({ type: "append", ...request }, answer, nowMs);
+  member.appends.offer({ type: "append", ...request }, answer, nowMs);
   return true;
 }
 
@@ -85,14 +75,13 @@ it("each request is answered once, and nothing is kept of it", () => {
 
 it("a read that a follower asked of a leader that died is answered by the next one", () => {
   const world = new MemberWorld(new Rolls(1));
-  run(world, 3_000);
-  const leader = world.parts.find(({ member }) => member.core.role === "leader");
+  pass(world, 3_000);
   const follower = world.parts.find(({ member }) => member.core.role === "follower");
-  world.cut = leader?.self.id ?? 0;
+  world.cut = world.leader?.self.id ?? 0;
   const told: Response[] = [];
   const read = { type: "read", from: 1, bytesMax: 1, consistency: "linearizable" } as const;
   const answer = (response: Response): void => void told.push(response);
   follower?.member.reads.offer({ ...read, waitMs: 0 }, answer, world.nowMs);
-  run(world, 1_900);
+  pass(world, 1_900);
   expect(told).toMatchObject([{ type: "records" }]);
 });

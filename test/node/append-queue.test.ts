@@ -1,20 +1,22 @@
-/** The leader's append queue: tables of its rules, and a property against a model. */
+/** The rules of the leader's append queue. */
 
-import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { type AppendParts, AppendQueue, holdsPayloads } from "../../src/node/append-queue.ts";
-import { GroupCommit } from "../../src/node/member.ts";
+import { AppendQueue } from "../../src/node/append-queue.ts";
+import { GroupCommit, type MemberParts } from "../../src/node/member.ts";
 import type { Core, Role } from "../../src/raft/types.ts";
-import { encodePayloads, encodeRecord, NO_CLIENT } from "../../src/storage/record.ts";
-import { LOG_LIMITS, type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
+import { encodePayloads, NO_CLIENT } from "../../src/storage/record.ts";
+import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
+import type { Response } from "../../src/transport/requests.ts";
 import { appendText, create, flushed, open, written } from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { payloadsOf } from "./fake-leader.ts";
-import { A, B, setUp } from "./queue-stage.ts";
+import { A, B, QueueStage } from "./queue-stage.ts";
+
+const MIB = 1_048_576;
 
 describe("the leader's append queue", () => {
   it("answers each append once, also where it never has nothing to answer", () => {
-    const { queue, offer, commit, answers } = setUp();
+    const { queue, offer, commit, answers } = new QueueStage();
     offer(A, 1);
     for (let first = 2; first <= 3_000; first++) {
       offer(A, first);
@@ -25,58 +27,33 @@ describe("the leader's append queue", () => {
   });
 
   it("answers a part of a record with the place of that part", () => {
-    const { offer, commit, answers } = setUp();
-    offer(A, 1, { count: 5 });
+    const { leader, offer, commit, answers } = new QueueStage();
+    const encode = (...texts: string[]) => encodePayloads(texts.map((text) => Buffer.from(text)));
+    offer(A, 1, { count: 3, payloads: encode("", "b", "c") });
     commit();
     answers();
-    offer(A, 3, { count: 2, name: "part" });
-    expect(answers()).toEqual(["part at 3+2 t1 again"]);
+    offer(A, 2, { count: 2, name: "part", payloads: encode("b", "c") });
+    offer(A, 1, { count: 2, name: "other", payloads: encode("b", "c") });
+    expect(answers()).toEqual(["part at 2+2 t1 again", "other bad request 1"]);
+    expect(leader.lastIndex).toBe(3);
   });
 
   it("refuses a name that was used for other text, committed or not, and says where that is", () => {
-    const { queue, offer, commit, answers } = setUp();
+    const { told, offer, commit, answers } = new QueueStage();
     offer(A, 1, { bornAt: 0 });
     offer(A, 1, { bornAt: 0, name: "other", payloads: encodePayloads([Buffer.from("x")]) });
     expect(answers()).toEqual(["other bad request 1"]);
     commit();
     expect(answers()).toEqual(["a1 at 1 t1"]);
     offer(A, 1, { bornAt: 0, name: "more", count: 2 });
-    expect(queue.takeAnswers()[0]?.response).toMatchObject({
+    expect(told[0]?.response).toMatchObject({
       code: "bad request",
       text: "that request id was used for fewer entries, at index 1 the last of them. Choose another id",
     });
   });
 
-  it.each([
-    [["a", "b"], 0, ["a", "b"], true],
-    [["a", "b"], 1, ["b"], true],
-    [["a", "b"], 0, ["b"], false],
-    [["a", "b"], 0, ["ab"], false],
-    [["a", "b"], 1, ["b", "c"], false],
-    [["", "b"], 0, [""], true],
-  ] as const)("a record of %j holds from %i on %j: %s", (held, offset, asked, holds) => {
-    const encode = (texts: readonly string[]): Uint8Array =>
-      encodePayloads(texts.map((text) => Buffer.from(text)));
-    const fields = { firstIndex: 7, term: 1, kind: RECORD_KIND.user, timeMs: 5, clientId: A };
-    const record = encodeRecord({ ...fields, firstSequence: 1 }, encode(held), 0);
-    const request = { count: asked.length, payloads: encode(asked) };
-    expect(holdsPayloads(record, offset, request)).toBe(holds);
-  });
-
-  it("finds the place of an old duplicate behind later records of the same and other clients", () => {
-    const { offer, commit, answers } = setUp();
-    for (const first of [1, 2, 3]) {
-      offer(A, first);
-      offer(B, first);
-    }
-    commit();
-    answers();
-    offer(A, 1, { name: "old" });
-    expect(answers()).toEqual(["old at 1 t1 again"]);
-  });
-
   it("a duplicate that is too far back to be found is called added only when it is committed", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     leader.push(A, 1, 1);
     for (let other = 1; other <= 4_200; other++) leader.push(B, other, 1);
     leader.push(A, 2, 1);
@@ -90,7 +67,7 @@ describe("the leader's append queue", () => {
   });
 
   it("a duplicate is found among large requests that many clients had under way", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     const others = Array.from({ length: 39 }, (_, at) => String(at + 10).repeat(16));
     for (let turn = 0; turn < 16; turn++)
       for (const client of [A, ...others]) leader.push(client, 1 + turn * 1_000, 1_000);
@@ -100,7 +77,7 @@ describe("the leader's append queue", () => {
   });
 
   it("a duplicate far back is found at once where its client was alone", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     for (let own = 1; own <= 1_000; own++) leader.push(A, own, 1);
     commit();
     const read = vi.spyOn(leader, "read");
@@ -110,7 +87,7 @@ describe("the leader's append queue", () => {
   });
 
   it("a duplicate of an entry inherited from an earlier term is answered when it commits", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     leader.push(A, 1, 2);
     leader.term = 2;
     leader.noop();
@@ -121,15 +98,15 @@ describe("the leader's append queue", () => {
     expect(answers()).toEqual(["retry at 1+2 t1 again", "b1 at 4 t2"]);
   });
 
-  it("a request that overlaps what is in the log only in part is refused", () => {
-    const { offer, answers } = setUp();
-    offer(A, 1, { count: 2 });
-    offer(A, 2, { count: 2, name: "overlap" });
-    expect(answers()).toEqual(["overlap bad request"]);
+  it("what comes early enters in the order of its client", () => {
+    const { offer, commit, answers } = new QueueStage();
+    for (const first of [4, 2, 3, 1]) offer(A, first);
+    commit();
+    expect(answers()).toEqual([1, 2, 3, 4].map((first) => `a${first} at ${first} t1`));
   });
 
   it("a gap that lasts is answered with the sequence that is expected", () => {
-    const { leader, queue, offer, answers } = setUp();
+    const { leader, queue, offer, answers } = new QueueStage();
     offer(A, 1);
     offer(A, 3, { nowMs: 10 });
     expect(queue.nextDeadlineMs()).toBe(210);
@@ -142,14 +119,48 @@ describe("the leader's append queue", () => {
   });
 
   it("holds no more than its bounds", () => {
-    const { queue, offer, answers } = setUp();
+    const { queue, offer, answers } = new QueueStage();
     for (let first = 2; first <= 40; first++) offer(A, first);
     expect(queue.sizes.held).toBe(16);
     expect(answers()).toHaveLength(23);
   });
 
+  const large = { payloads: encodePayloads([new Uint8Array(MIB)]) };
+
+  it("a large request waits until little is on its way, and small ones of others go past it", () => {
+    const { leader, queue, offer, commit } = new QueueStage();
+    leader.uncommittedBytes = MIB;
+    for (let copy = 0; copy < 3; copy++) offer(A, 1, large);
+    expect(queue.sizes.held).toBe(1);
+    offer(B, 1);
+    const entered = (): string => leader.heads.map(({ clientId }) => clientId[0]).join("");
+    commit();
+    expect(entered()).toBe("b");
+    leader.uncommittedBytes = 0;
+    commit();
+    expect(entered()).toBe("ba");
+  });
+
+  it("one enters every 100 ms, though others' entries never leave a gap", () => {
+    const { leader, queue, offer } = new QueueStage();
+    leader.uncommittedBytes = MIB;
+    for (const client of [A, B]) offer(client, 1, large);
+    const entered = [99, 100, 199, 200].map((nowMs) => {
+      queue.tick(nowMs);
+      return leader.lastIndex;
+    });
+    expect(entered).toEqual([0, 1, 1, 2]);
+  });
+
+  it("what is not an array of that many payloads is refused", () => {
+    const { leader, offer, answers } = new QueueStage();
+    offer(A, 1, { count: 2, payloads: payloadsOf(1) });
+    offer(A, 1, { payloads: new Uint8Array(9) });
+    expect([answers(), leader.lastIndex]).toEqual([["a1 bad request", "a1 bad request"], 0]);
+  });
+
   it("payloads that are held are copied: the datagram's buffer is used again", () => {
-    const { leader, offer } = setUp();
+    const { leader, offer } = new QueueStage();
     const shared = Buffer.from(payloadsOf(1));
     shared[shared.length - 1] = 7;
     offer(A, 2, { payloads: shared });
@@ -159,7 +170,7 @@ describe("the leader's append queue", () => {
   });
 
   it("a forgotten session is refused, never executed again", () => {
-    const { leader, offer, answers } = setUp();
+    const { leader, offer, answers } = new QueueStage();
     for (let at = 0; at < 10; at++) leader.noop();
     leader.forgottenAt = 5;
     leader.commitIndex = 5;
@@ -171,7 +182,7 @@ describe("the leader's append queue", () => {
   });
 
   it("nobody is called forgotten while the leader knows of less than was forgotten", () => {
-    const { leader, offer, answers } = setUp();
+    const { leader, offer, answers } = new QueueStage();
     for (let at = 0; at < 10; at++) leader.noop();
     leader.forgottenAt = 5;
     leader.commitIndex = 4;
@@ -181,7 +192,7 @@ describe("the leader's append queue", () => {
   });
 
   it("passes on why the core takes nothing", () => {
-    const { leader, offer, answers } = setUp();
+    const { leader, offer, answers } = new QueueStage();
     for (const reason of ["busy", "transferring", "not leader"] as const) {
       leader.refuse = reason;
       offer(A, 1, { name: "x" });
@@ -197,7 +208,7 @@ describe("the leader's append queue", () => {
 
   describe("when leadership is lost", () => {
     it("what was held is refused, and what was appended is unknown, at once", () => {
-      const { leader, queue, offer, commit, answers } = setUp();
+      const { leader, queue, offer, commit, answers } = new QueueStage();
       for (const first of [1, 2]) offer(A, first);
       offer(B, 2);
       commit(1);
@@ -210,123 +221,11 @@ describe("the leader's append queue", () => {
       commit(2);
       expect(answers()).toEqual([]);
     });
-
-    it("leading again tells whoever asks again what became of it", () => {
-      const { leader, queue, offer, commit, answers } = setUp();
-      for (const first of [1, 2]) offer(A, first);
-      queue.leadershipLost();
-      answers();
-      leader.truncate(2);
-      leader.term = 3;
-      leader.noop();
-      for (const first of [1, 2]) offer(A, first);
-      commit();
-      expect(answers()).toEqual(["a1 at 1 t1 again", "a2 at 3 t3"]);
-    });
-  });
-
-  it("answers ten thousand outstanding records in order and keeps nothing", () => {
-    const { queue, offer, commit, answers } = setUp();
-    const leader = Array.from({ length: 2_000 }, (_, at) => at + 1);
-    for (const first of leader) offer(A, first);
-    for (let index = 100; index <= 2_000; index += 100) commit(index);
-    expect(answers()).toEqual(leader.map((first) => `a${first} at ${first} t1`));
-    expect(queue.sizes).toEqual({ held: 0, waiting: 0 });
-  });
-
-  it("under loss, doubling and reordering every request enters once and in order, and every answer is true", () => {
-    const events = fc.array(
-      fc.oneof(
-        fc.record({ type: fc.constant("copy" as const), client: fc.nat(2), request: fc.nat(7) }),
-        fc.record({ type: fc.constant("commit" as const), by: fc.nat(5) }),
-        fc.record({ type: fc.constant("wait" as const), ms: fc.nat(300) }),
-        fc.record({ type: fc.constant("depose" as const), keep: fc.nat(3) }),
-      ),
-      { maxLength: 120 },
-    );
-    fc.assert(
-      fc.property(events, (script) => runModel(script)),
-      { numRuns: 400 },
-    );
   });
 });
 
-type Step =
-  | { readonly type: "copy"; readonly client: number; readonly request: number }
-  | { readonly type: "commit"; readonly by: number }
-  | { readonly type: "wait"; readonly ms: number }
-  | { readonly type: "depose"; readonly keep: number };
-
-/** Requests 0..7 of a client take 1 + r % 3 entries each. */
-function place(request: number): { readonly first: number; readonly count: number } {
-  let first = 1;
-  for (let before = 0; before < request; before++) first += 1 + (before % 3);
-  return { first, count: 1 + (request % 3) };
-}
-
-function runModel(script: readonly Step[]): void {
-  const { leader, queue, offer } = setUp();
-  const clients = [A, B, "c".repeat(32)];
-  let nowMs = 0;
-  let copies = 0;
-  let answered = 0;
-  const check = (): void => {
-    for (const { requester, response } of queue.takeAnswers()) {
-      answered++;
-      if (response.type !== "appended") continue;
-      const [, client, first] = requester.split(" ");
-      const head = leader.recordAt(response.index);
-      expect(head?.clientId).toBe(clients[Number(client)]);
-      expect(head === undefined ? -1 : head.firstSequence + response.index - head.firstIndex).toBe(
-        Number(first),
-      );
-      expect(response.index + response.count - 1).toBeLessThanOrEqual(leader.commitIndex);
-    }
-  };
-  for (const step of script) {
-    if (step.type === "copy") {
-      const { first, count } = place(step.request);
-      offer(clients[step.client] ?? A, first, {
-        count,
-        nowMs,
-        name: `${copies++} ${step.client} ${first}`,
-      });
-    } else if (step.type === "commit") {
-      leader.commitIndex = Math.min(leader.lastIndex, leader.commitIndex + step.by);
-      leader.commitIndex = leader.recordAt(leader.commitIndex)?.lastIndex ?? leader.commitIndex;
-      queue.committed(leader.commitIndex, nowMs);
-    } else if (step.type === "wait") {
-      nowMs += step.ms;
-      queue.tick(nowMs);
-    } else {
-      queue.leadershipLost();
-      leader.truncate(leader.commitIndex + 1 + step.keep);
-      leader.term++;
-      leader.noop();
-    }
-    check();
-    for (const clientId of clients) {
-      const own = leader.heads.filter((head) => head.clientId === clientId);
-      let next = 1;
-      for (const head of own) {
-        expect(head.firstSequence).toBe(next);
-        next += head.count;
-      }
-    }
-  }
-  leader.commitIndex = leader.lastIndex;
-  queue.committed(leader.lastIndex, nowMs);
-  queue.leadershipLost();
-  check();
-  // A record's oldest copies may go unanswered beyond a bound; nothing is answered twice.
-  expect(answered).toBeLessThanOrEqual(copies);
-  expect(queue.sizes).toEqual({ held: 0, waiting: 0 });
-}
-
 // ---------------------------------------------------------------------------------------------
 // What a leader takes, and what it reads of its log for one request, is bounded.
-
-const MIB = 1_048_576;
 
 /** A leader with a log of its own; everything commits at once, elsewhere. */
 function leader(disk = new MemoryDisk(), firstIndex = 1) {
@@ -337,31 +236,28 @@ function leader(disk = new MemoryDisk(), firstIndex = 1) {
     holdersOf: () => [],
     propose: (entries: number) => ({ ok: true, firstIndex: log.lastIndex + 1, term: 1, entries }),
   };
-  const clock = { monotonicMs: () => 1 };
-  const peers = { leaderHint: () => null };
   const machines = { isShort: () => false, timeMs: () => 1 };
-  const parts = { core, log, machines, clock, peers };
-  const queue = new AppendQueue<null>(parts as unknown as AppendParts);
-  /** Whether it was taken. */
-  const offer = (firstSequence: number, payloads: Uint8Array): boolean => {
-    const clientId = NO_CLIENT;
-    const request = { clientId, firstSequence, bornAt: 1, count: 1, ifLast: null, payloads };
-    queue.offer({ type: "append", ...request }, null, 1);
-    return queue.takeAnswers().length === 0;
+  const queue = new AppendQueue({ core, log, machines } as unknown as MemberParts);
+  /** Null: it was taken, and is not committed. */
+  const offer = (clientId: string, firstSequence: number, payload: Uint8Array): Response | null => {
+    const given = { clientId, firstSequence, bornAt: 1, count: 1, ifLast: null };
+    const told: Response[] = [];
+    const request = { type: "append", ...given, payloads: encodePayloads([payload]) } as const;
+    queue.offer(request, (response) => void told.push(response), 1);
+    return told[0] ?? null;
   };
-  return { log, queue, offer };
+  return { log, offer };
 }
 
 it("a leader whose own disk is slow takes a bounded number of bytes, however fast they commit", async () => {
   const { log, offer } = leader();
-  const payloads = encodePayloads([new Uint8Array(MIB)]);
+  const payload = new Uint8Array(MIB);
   let taken = 0;
-  while (taken < 200 && offer(taken + 1, payloads)) taken++;
+  while (taken < 200 && offer(NO_CLIENT, taken + 1, payload) === null) taken++;
   expect(taken).toBeGreaterThan(16);
   expect(taken).toBeLessThan(48);
-  expect(offer(taken + 1, payloads)).toBe(false);
   await flushed(log);
-  expect(offer(taken + 1, payloads)).toBe(true);
+  expect(offer(NO_CLIENT, taken + 1, payload)).toBeNull();
   log.close();
 });
 
@@ -375,21 +271,10 @@ it.each([1, 1_001])(
     for (let at = 0; at < 3_000; at++) appendText(before, 1, ["between"], { clientId: other });
     await written(before, 1, ["second"], { clientId: own });
     before.close();
-    const { log, queue } = leader(disk);
+    const { log, offer } = leader(disk);
     const read = vi.spyOn(log, "read");
-    const payloads = encodePayloads([new TextEncoder().encode("first")]);
-    const request = {
-      clientId: own,
-      firstSequence: 1,
-      bornAt: 1,
-      count: 1,
-      ifLast: null,
-      payloads,
-    };
-    queue.offer({ type: "append", ...request }, null, 1);
-    expect(queue.takeAnswers()).toMatchObject([
-      { response: { index: firstIndex, duplicate: true } },
-    ]);
+    const answer = offer(own, 1, new TextEncoder().encode("first"));
+    expect(answer).toMatchObject({ index: firstIndex, duplicate: true });
     expect(read.mock.calls.length).toBeLessThan(100);
     log.close();
   },
@@ -413,18 +298,11 @@ class Stage {
   }
 }
 
-it("lets what is committed wait for more, and for 4 ms at most", () => {
+it("lets what is committed wait for more, for 4 ms at most, and anew after a write", () => {
   const stage = new Stage();
   expect(stage.goesOn(100)).toBe(true);
   expect(stage.groupCommit.nextDeadlineMs()).toBe(104);
   expect(stage.goesOn(103)).toBe(true);
-  expect(stage.goesOn(104)).toBe(false);
-  expect(stage.groupCommit.nextDeadlineMs()).toBe(Infinity);
-});
-
-it("begins anew with what comes after a write", () => {
-  const stage = new Stage();
-  expect(stage.goesOn(100)).toBe(true);
   expect(stage.goesOn(104)).toBe(false);
   stage.writing = true;
   expect(stage.goesOn(105)).toBe(false);

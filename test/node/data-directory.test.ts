@@ -1,17 +1,13 @@
 /** Why a data directory cannot be used, as a sentence whatever refuses. */
 
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
+import { Hints } from "../../src/explain/hints.ts";
 import { openKey, startNode } from "../../src/index.ts";
-import {
-  type DataDirectory,
-  type DataGround,
-  openDataDirectory,
-} from "../../src/node/data-directory.ts";
+import { type DataDirectory, openDataDirectory } from "../../src/node/data-directory.ts";
 import { endOf } from "../../src/node/ending.ts";
-import { foundingRecord } from "../../src/node/formation-record.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Disk, type DiskSpace, LOG_LIMITS } from "../../src/storage/types.ts";
@@ -21,23 +17,17 @@ import { appendText, FOUNDING, FRESH_IDENTITY, settled, SMALL } from "../storage
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { temporaryFolder } from "../folder.ts";
 
-function open(
-  disk: Disk,
-  lock: DataGround["lock"],
-  limits = LOG_LIMITS,
-  space: DiskSpace | null = null,
-): DataDirectory {
+function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
   return openDataDirectory({
     path: "/data",
-    typed: "data",
     cluster: "raft",
     id: 1,
     dice: systemDice,
     clock: systemClock,
     userHost: "ana@lab-07",
-    executable: "./raft",
+    hints: new Hints("./raft").with({ directoryOf: () => "data" }),
     ground: {
-      lock,
+      lock: () => ({ ok: true, lock: { describe: () => {}, release: () => {} } }),
       openDisk: () => disk,
       isNetworkDisk: () => false,
       lookForSpace: (_, done) => done(space),
@@ -56,12 +46,9 @@ function thrownBy(run: () => unknown): unknown {
 }
 
 describe("the data of a running node", () => {
-  const FOUNDING = foundingRecord("raft", [{ id: 1, incarnation: "1a".repeat(16) }]);
-  const lock = { describe: () => {}, release: () => {} };
-
-  /** A member's directory on either disk, and how a file of it is removed. */
+  /** A member's directory on either disk. */
   function running(disk: Disk): DataDirectory {
-    const directory = open(disk, () => ({ ok: true, lock }));
+    const directory = open(disk);
     directory.writeFounding(FOUNDING, 0);
     directory.becomeMember(FOUNDING);
     directory.openStore(FOUNDING, () => {});
@@ -73,7 +60,7 @@ describe("the data of a running node", () => {
 
   it("has room for what is free, less what stays free and what came since", () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
-    const directory = open(new MemoryDisk(), () => ({ ok: true, lock }), SMALL, space);
+    const directory = open(new MemoryDisk(), SMALL, space);
     directory.writeFounding(FOUNDING, 0);
     directory.becomeMember(FOUNDING);
     const { log } = directory.openStore(FOUNDING, () => {});
@@ -124,10 +111,7 @@ describe("the data of a running node", () => {
 
 it("a changed address is written without a sync in the loop", async () => {
   const disk = new MemoryDisk();
-  const directory = open(disk, () => ({
-    ok: true,
-    lock: { describe: () => {}, release: () => {} },
-  }));
+  const directory = open(disk);
   directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
   const blocking = { syncDirectory: { value: () => expect.unreachable("a sync in the loop") } };
   Object.defineProperties(disk, blocking);
@@ -143,8 +127,7 @@ it("a changed address is written without a sync in the loop", async () => {
 
 it("where the system refuses a new log, the reason comes with what to type afterwards", () => {
   const disk = new MemoryDisk();
-  const lock = { describe: () => {}, release: () => {} };
-  const directory = open(disk, () => ({ ok: true, lock }));
+  const directory = open(disk);
   disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
   expect(() => directory.becomeMember(FOUNDING)).toThrow(
     /^cannot open \/data: .*ENOSPC.*\. Once that is put right: \.\/raft up --id 1 --data-dir data$/,
@@ -152,11 +135,9 @@ it("where the system refuses a new log, the reason comes with what to type after
 });
 
 describe("a start on a disk of whatever size", () => {
-  const lock = { describe: () => {}, release: () => {} };
-
   /** What a member's first start writes, as far as an earlier one has not. */
   function start(disk: MemoryDisk): void {
-    const directory = open(disk, () => ({ ok: true, lock }), SMALL);
+    const directory = open(disk, SMALL);
     if (directory.identity.founding === null) directory.writeFounding(FOUNDING, 0);
     if (!directory.identity.member) directory.becomeMember(FOUNDING);
     directory.openStore(FOUNDING, expect.unreachable);
@@ -206,4 +187,11 @@ it("leaves nothing behind, and what was there before as it was", async () => {
   writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
   await expect(startNode(start)).rejects.toThrow(`port ${port} cannot be used`);
   expect(readdirSync(dataDir)).toContain("identity");
+  const theirs = join(folder, "theirs");
+  mkdirSync(theirs);
+  writeFileSync(join(theirs, "notes.txt"), "");
+  await expect(startNode({ ...start, dataDir: theirs })).rejects.toThrow(
+    "theirs: this directory holds other files, such as notes.txt; name another directory",
+  );
+  expect(readdirSync(theirs)).toEqual(["notes.txt"]);
 });

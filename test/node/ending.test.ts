@@ -1,18 +1,18 @@
 /** How a node ends: it hands over first, one of two under one id gives way, and what breaks in it
  *  ends nothing else. */
 
-import { createServer } from "node:net";
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../src/base/assert.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { openKey, RaftClient, startNode } from "../../src/index.ts";
-import { Ending, type EndingParts } from "../../src/node/ending.ts";
+import { Ending, FRESH_DOUBLE_MS } from "../../src/node/ending.ts";
 import { foundingRecord } from "../../src/node/formation-record.ts";
 import { NodeLoop } from "../../src/node/loop.ts";
-import { FRESH_DOUBLE_MS } from "../../src/node/types.ts";
+import type { NodeParts } from "../../src/node/types.ts";
 import type { Core } from "../../src/raft/types.ts";
 import { type Clock, systemClock } from "../../src/transport/clock.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
+import { freePort } from "../discovery/discovery-world.ts";
 import { helloOf } from "./formation-world.ts";
 import { temporaryFolder } from "../folder.ts";
 
@@ -36,7 +36,7 @@ it("a stopping leader hands over to another one when the node that was to take o
   };
   const turns = { ask: () => (wakes += 1) };
   const peers = { anyMemberHere: () => true };
-  const ending = new Ending({ clock, turns, peers } as unknown as EndingParts);
+  const ending = new Ending({ clock, turns, peers } as unknown as NodeParts);
   const heir = ending.handOver(core as unknown as Core);
   expect(await time.settled(heir)).toBe(2);
   expect(wakes).toBe(2);
@@ -67,7 +67,7 @@ describe("a fresh process that hears its id from another one", () => {
       turns: { stop: () => {} },
       emit: () => {},
     };
-    const ending = new Ending(parts as unknown as EndingParts);
+    const ending = new Ending(parts as unknown as NodeParts);
     const theirs = helloOf({ ...own, bootId: "2.2", ...other });
     ending.claimed(theirs, { host: "10.0.0.9", port: 7_402 }, false);
     founding = signed;
@@ -76,16 +76,6 @@ describe("a fresh process that hears its id from another one", () => {
     if (ending.isOver) expect(await ending.ended).toMatchObject({ type: "id in use" });
   });
 });
-
-/** A port that was free a moment ago. */
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, "127.0.0.1", () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === "object" ? (address?.port ?? 0) : 0));
-    });
-  });
-}
 
 function broken(): never {
   throw new InvariantError("two and two are five");
@@ -105,7 +95,7 @@ const breaks: readonly (readonly [string, Break])[] = [
   [
     "a datagram comes in",
     ({ member }, client) => {
-      Object.assign(member!, { offerAppend: broken });
+      Object.assign(member!.appends, { offer: broken });
       return client.send("x");
     },
   ],

@@ -1,18 +1,18 @@
 /** The core and the log of a leader, as lists in memory. */
 
-import type { AppendParts } from "../../src/node/append-queue.ts";
-import type { Core } from "../../src/raft/types.ts";
+import type { MemberParts } from "../../src/node/member.ts";
+import { type Answer, refused } from "../../src/node/types.ts";
+import type { Role } from "../../src/raft/types.ts";
 import { readU32 } from "../../src/storage/bytes.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import { encodePayloads, encodeRecord } from "../../src/storage/record.ts";
 import {
   type LogRead,
-  type LogStore,
   RECORD_KIND,
   type RecordHead,
   type SessionRow,
 } from "../../src/storage/types.ts";
-import type { LeaderHint, RefusalCode, Response } from "../../src/transport/requests.ts";
+import type { RefusalCode } from "../../src/transport/requests.ts";
 
 /** So many entries that are all alike. */
 export function payloadsOf(count: number): Uint8Array {
@@ -29,8 +29,13 @@ export class FakeLeader {
   term = 1;
   refuse: RefusalCode | null = null;
   /** Rounds that nobody has answered. */
-  readonly rounds: ((response: Response) => void)[] = [];
-  hint: LeaderHint | null = null;
+  readonly rounds: Answer[] = [];
+  role: Role = "leader";
+  leader: number | null = 1;
+  /** Reads whose index was asked for, here or of another leader. */
+  readonly askedHere: number[] = [];
+  askedElsewhere = 0;
+  firstEntry = 1;
   /** Sessions that are. */
   readonly forgotten = new Set<string>();
   nowMs = 0;
@@ -38,24 +43,22 @@ export class FakeLeader {
   readonly payloads: Uint8Array[] = [];
   readonly baseIndex = 0;
   readonly unflushedBytes = 0;
+  uncommittedBytes = 0;
   readonly names = new NameTable(NO_NAMES);
 
   /** What a queue before it is given. */
-  get parts(): AppendParts {
-    return {
-      core: this as unknown as Core,
-      log: this as unknown as LogStore,
-      reads: { offer: (_, answer) => void this.rounds.push(answer) },
+  get parts(): MemberParts {
+    const parts = {
+      core: this,
+      log: this,
+      reads: { offer: (_: null, answer: Answer) => void this.rounds.push(answer) },
       machines: { isShort: () => this.isShort, timeMs: () => 0 },
-      clock: {
-        monotonicMs: () => this.nowMs,
-        wallMs: () => 0,
-        after: () => () => {},
-        soon: () => {},
-      },
-      peers: { leaderHint: () => this.hint },
+      clock: { monotonicMs: () => this.nowMs },
       turns: { ask: () => {} },
+      peers: { leaderConnection: () => (this.leader === null ? undefined : {}) },
+      outgoing: { ask: () => ++this.askedElsewhere > 0 },
     };
+    return parts as unknown as MemberParts;
   }
 
   get lastIndex(): number {
@@ -101,6 +104,9 @@ export class FakeLeader {
   termAt(index: number): number | undefined {
     return this.recordAt(index)?.term;
   }
+  readIndex(readId: number): boolean {
+    return this.askedHere.push(readId) > 0;
+  }
   isSought(): boolean {
     return false;
   }
@@ -110,10 +116,9 @@ export class FakeLeader {
   /** A majority confirms this leader, or (null) nobody does. */
   answerRounds(index: number | null = this.commitIndex, nowMs = 0): void {
     this.nowMs = nowMs;
-    const nobody = { type: "refused", code: "busy", text: "", leader: null, number: null } as const;
-    const response: Response =
-      index === null ? nobody : { type: "readIndex", index, term: this.term };
-    for (const answer of this.rounds.splice(0)) answer(response);
+    const { term } = this;
+    for (const answer of this.rounds.splice(0))
+      answer(index === null ? refused("busy") : { type: "readIndex", index, term });
   }
   propose(): unknown {
     if (this.refuse !== null) return { ok: false, reason: this.refuse };

@@ -8,7 +8,7 @@ import { formationFacts, otherTimings } from "../../src/node/formation-view.ts";
 import { Formation } from "../../src/node/formation.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
-import { CLUSTER, helloOf } from "./formation-world.ts";
+import { CLUSTER, hear, helloOf } from "./formation-world.ts";
 
 const KEY = openKey(CLUSTER);
 
@@ -39,9 +39,8 @@ function factsOf(
   discovery: DiscoveryReport,
   unmet: readonly Hint[] = [],
 ): readonly Fact[] {
-  const isAlone = formation.processes.size === 0;
-  const around = { discovery, key: KEY, ownHost: "10.0.0.7", isAlone, unmet };
-  return formationFacts(formation.view(), around);
+  const around = { discovery, key: KEY, ownHost: "10.0.0.7", cluster: null, unmet };
+  return formationFacts(formation, around);
 }
 
 const unheard = { type: "unheard", ids: [2, 3], ownHost: "10.0.0.7" };
@@ -75,8 +74,7 @@ it("who runs with other timings is named, and nobody else", () => {
 it("a founder that left before it had signed is waited for", () => {
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
   const formation = formationOf(1);
-  formation.heard(helloOf({ id: 2, founding: foundingRecord(CLUSTER, founders) }));
-  formation.recordSynced();
+  hear(formation, helloOf({ id: 2, founding: foundingRecord(CLUSTER, founders) }));
   expect(factsOf(formation, quiet)).toEqual([{ ...unheard, ids: [3] }]);
 });
 
@@ -96,7 +94,7 @@ it("a member is told of another key where it meets nobody, or where another memb
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
   const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
   expect(factsOf(member, other)).toEqual([fact]);
-  member.heard(helloOf({ id: 2, incarnation: "2a", founding: record, member: true }));
+  hear(member, helloOf({ id: 2, incarnation: "2a", founding: record, member: true }));
   expect(factsOf(member, other)).toEqual([]);
   expect(factsOf(member, other, other.heard)).toEqual([fact]);
 });
@@ -108,7 +106,7 @@ it("nobody is told to begin anew while a cluster of this name has another key", 
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: id === 1 ? "old" : `${id}a` }));
   const renewed = formationOf(1);
   const founding = foundingRecord(CLUSTER, founders);
-  renewed.heard(helloOf({ id: 2, incarnation: "2a", founding, member: true }));
+  hear(renewed, helloOf({ id: 2, incarnation: "2a", founding, member: true }));
   const types = (parts: Parameters<typeof beaconOf>[1]): readonly string[] =>
     factsOf(renewed, hears(heardFrom("10.0.0.8", parts))).map(({ type }) => type);
   expect(types({ ...key, cluster: "g4" })).toContain("older cluster");

@@ -1,10 +1,19 @@
 /** What processes say of themselves while a cluster is founded. */
 
+import type { Formation } from "../../src/node/formation.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { helloOf as helloOfNode } from "../transport/harness.ts";
 
 export const CLUSTER = "raft";
+
+/** Of each process only the last hello counts. */
+export function hear(formation: Formation, ...hellos: readonly NodeHello[]): void {
+  for (const hello of hellos) {
+    const others = formation.processes.filter(({ bootId }) => bootId !== hello.bootId);
+    formation.look([...others, hello]);
+  }
+}
 
 /** A hello with everything that formation does not look at filled in. */
 export function helloOf(parts: Partial<NodeHello> & Pick<NodeHello, "id">): NodeHello {

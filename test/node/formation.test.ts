@@ -2,11 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord, NodeId } from "../../src/base/types.ts";
-import { claimOfId, foundingRecord, sameRecord } from "../../src/node/formation-record.ts";
-import { nameOf } from "../../src/node/formation-view.ts";
-import { Formation, PROCESSES_MAX } from "../../src/node/formation.ts";
+import type { Fact } from "../../src/explain/facts.ts";
+import { claimOfId, foundingRecord } from "../../src/node/formation-record.ts";
+import { nameOf, obstaclesOf, type PresentCluster } from "../../src/node/formation-view.ts";
+import { Formation } from "../../src/node/formation.ts";
 import { clusterIdOf } from "../../src/storage/identity.ts";
-import { CLUSTER, helloOf } from "./formation-world.ts";
+import type { NodeHello } from "../../src/transport/types.ts";
+import { CLUSTER, hear, helloOf } from "./formation-world.ts";
 
 function recordOf(...incarnations: string[]): FoundingRecord {
   return foundingRecord(
@@ -15,277 +17,209 @@ function recordOf(...incarnations: string[]): FoundingRecord {
   );
 }
 
+const R = recordOf("1a", "2a", "3a");
+
 function founder(
   id: NodeId,
-  founders: readonly NodeId[] = [1, 2, 3],
   record: FoundingRecord | null = null,
   { incarnation = `${id}a`, member = false } = {},
 ): Formation {
-  const options = { cluster: CLUSTER, id, incarnation, founders, record, member };
-  const formation = new Formation(options);
-  formation.start();
+  const founders = [1, 2, 3];
+  const formation = new Formation({ cluster: CLUSTER, id, incarnation, founders, record, member });
+  formation.look([]);
   return formation;
 }
 
 /** Founder 1 of a founded cluster. */
-const memberOne = (): Formation => founder(1, [1, 2, 3], R, { member: true });
+const memberOne = (): Formation => founder(1, R, { member: true });
 
 /** Founder 2 on an empty disk, under a new incarnation. */
-const wipedTwo = (): Formation => founder(2, [1, 2, 3], null, { incarnation: "2b" });
-
-const R = recordOf("1a", "2a", "3a");
+const wipedTwo = (): Formation => founder(2, null, { incarnation: "2b" });
 
 /** What a founder says that has met node 1. */
 const metOne: typeof helloOf = (parts) =>
   helloOf({ met: [{ id: 1, incarnation: "1a" }], ...parts });
 
-describe("signing", () => {
-  it("waits until every other founder has been met, then writes the sorted pairs once", () => {
-    const one = founder(1);
-    expect(one.heard(metOne({ id: 3 }))).toEqual([]);
-    expect(one.view().waitingFor).toEqual([2]);
-    expect(one.heard(metOne({ id: 2 }))).toEqual([{ type: "writeRecord", record: R }]);
-    expect(one.record).toBeNull();
-    expect(one.heard(metOne({ id: 2 }))).toEqual([]);
-    expect(one.recordSynced()).toEqual([]);
-    expect(one.record).toEqual(R);
-    expect(one.view()).toMatchObject({ standing: "signed", waitingFor: [2, 3] });
-  });
+const signed = (id: NodeId): NodeHello => helloOf({ id, founding: R });
+const member = (id: NodeId): NodeHello => helloOf({ id, founding: R, member: true });
 
+/** What people are told where that node hears these. */
+function told(
+  formation: Formation,
+  hellos: readonly NodeHello[],
+  cluster: PresentCluster | null = null,
+): readonly Fact[] {
+  hear(formation, ...hellos);
+  return obstaclesOf(formation, cluster);
+}
+
+describe("signing", () => {
   it("is not finished by the successor of a founder that was wiped", () => {
-    const one = founder(1);
-    for (const id of [2, 3]) one.heard(metOne({ id }));
-    one.recordSynced();
-    one.heard(metOne({ id: 3, founding: R }));
-    one.heard(metOne({ id: 2, incarnation: "2b", bootId: "2b.1", founding: R }));
-    expect(one.view()).toMatchObject({ standing: "signed" });
-    one.heard(metOne({ id: 2, founding: R }));
-    expect(one.view().standing).not.toBe("signed");
+    const one = founder(1, R);
+    hear(one, signed(3));
+    hear(one, helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", founding: R }));
+    expect(one.member).toBe(false);
+    hear(one, signed(2));
+    expect(one.member).toBe(true);
   });
 
   it("waits until all others have met it, and nobody who has met a second process of one id", () => {
     const one = founder(1);
-    one.heard(helloOf({ id: 2 }));
-    expect(one.heard(metOne({ id: 3 }))).toEqual([]);
-    const [self, two, double] = ["1a", "2a", "2b"].map((incarnation) => ({
-      id: Number.parseInt(incarnation, 10),
-      incarnation,
-    }));
-    one.heard(helloOf({ id: 3, met: [self!, two!, double!] }));
-    expect(one.heard(metOne({ id: 2 }))).toEqual([]);
-    one.heard(helloOf({ id: 3, met: [self!, double!] }));
-    expect(one.writing).toBeNull();
-    expect(one.heard(helloOf({ id: 3, met: [self!, two!] }))).toHaveLength(1);
+    const [self, two, double] = ["1a", "2a", "2b"].map((incarnation) => {
+      return { id: Number.parseInt(incarnation, 10), incarnation };
+    });
+    hear(one, helloOf({ id: 2 }));
+    hear(one, metOne({ id: 3 }));
+    hear(one, helloOf({ id: 3, met: [self!, two!, double!] }));
+    hear(one, metOne({ id: 2 }));
+    hear(one, helloOf({ id: 3, met: [self!, double!] }));
+    expect(one.record).toBeNull();
+    hear(one, helloOf({ id: 3, met: [self!, two!] }));
+    expect(one.record).toEqual(R);
   });
 
   it("waits for founders that disagree on the founders, and names both sets", () => {
     const one = founder(1);
-    const two = metOne({ id: 2, founders: [1, 2] });
-    one.heard(two);
-    expect(one.heard(metOne({ id: 3 }))).toEqual([]);
-    expect(one.view().obstacles).toContainEqual({
-      type: "other founders",
-      said: [
-        { founders: [1, 2, 3], by: [1, 3] },
-        { founders: [1, 2], by: [2] },
-      ],
-    });
+    const said = [
+      { founders: [1, 2, 3], by: [1, 3] },
+      { founders: [1, 2], by: [2] },
+    ];
+    const hellos = [metOne({ id: 2, founders: [1, 2] }), metOne({ id: 3 })];
+    expect(told(one, hellos)).toContainEqual({ type: "other founders", said });
+    expect(one.record).toBeNull();
   });
 
   it("does not take a record of another incarnation or cluster, nor sign beside it", () => {
-    const other = recordOf("1a", "2a", "3b");
     const three = founder(3);
-    three.heard(helloOf({ id: 2 }));
-    expect(three.heard(helloOf({ id: 1, founding: other }))).toEqual([]);
-    expect(three.view().obstacles).toMatchObject([{ type: "two foundings" }]);
-    expect(founder(3).heard(helloOf({ id: 1, founding: { ...R, cluster: "g4" } }))).toEqual([]);
+    const other = helloOf({ id: 1, founding: recordOf("1a", "2a", "3b") });
+    expect(told(three, [helloOf({ id: 2 }), other])).toMatchObject([{ type: "two foundings" }]);
+    hear(three, helloOf({ id: 1, founding: { ...R, cluster: "g4" } }));
+    expect(three.record).toBeNull();
   });
 
   it("never signs when the id is not a founder's", () => {
     const four = founder(4);
-    for (const id of [1, 2, 3]) expect(four.heard(helloOf({ id }))).toEqual([]);
-    expect(four.view()).toMatchObject({
-      standing: "outside",
-      obstacles: [{ type: "not a founder", id: 4, founders: [1, 2, 3] }],
-    });
+    const hellos = [1, 2, 3].map((id) => helloOf({ id }));
+    const fact = { type: "not a founder", id: 4, founders: [1, 2, 3] };
+    expect([told(four, hellos), four.record, four.standing]).toEqual([[fact], null, "outside"]);
   });
 });
 
 describe("becoming a member", () => {
-  it("does not happen where two records meet, and the view says who", () => {
-    const other = recordOf("1a", "2b", "3a");
-    const one = founder(1, [1, 2, 3], R);
-    const three = helloOf({ id: 3, founding: other });
-    one.heard(three);
-    expect(one.heard(helloOf({ id: 2, founding: R }))).toEqual([]);
-    expect(one.view().obstacles).toEqual([
-      { type: "two foundings", peers: [nameOf(three)], members: [], selfIsMember: false },
-    ]);
-  });
-
-  it("does not follow from a stored record that does not name this directory", () => {
-    const four = founder(4, [1, 2, 3], R);
-    expect(four.heard(helloOf({ id: 2, founding: R, member: true }))).toEqual([]);
-    expect(four.view().standing).toBe("copy");
-    four.admitted(R);
-    expect(four.view().standing).toBe("member");
-  });
-
   it("by admission needs a directory without another record, and survives being cut off", () => {
     expect(founder(4).admits(R)).toBe(true);
     // Killed after the record was written and before there was a log: the next start goes on.
-    expect(founder(4, [1, 2, 3], R).admits(R)).toBe(true);
-    expect(founder(4, [1, 2, 3], recordOf("1a", "2b", "3a")).admits(R)).toBe(false);
-    const four = founder(4);
+    const four = founder(4, R);
+    hear(four, member(2));
+    expect([four.standing, four.admits(R)]).toEqual(["copy", true]);
+    expect(four.admits(recordOf("1a", "2b", "3a"))).toBe(false);
     four.admitted(R);
-    expect(four.admits(R)).toBe(false);
-    const one = founder(1);
-    for (const id of [2, 3]) one.heard(metOne({ id }));
-    expect([one.writing, one.admits(R)]).toEqual([R, false]);
-  });
-
-  it("is not undone by a late hello of an earlier time", () => {
-    const one = founder(1, [1, 2, 3], R);
-    one.heard(helloOf({ id: 2, founding: R }));
-    one.heard(helloOf({ id: 2 }));
-    expect(one.processes.get("2a.1")?.founding).toEqual(R);
+    expect([four.standing, four.admits(R)]).toEqual(["member", false]);
   });
 });
 
 describe("what people are told", () => {
-  it("names a founder that only a peer hears", () => {
-    const one = founder(1);
-    const two = helloOf({ id: 2, met: [{ id: 3, incarnation: "3a" }] });
-    one.heard(two);
-    expect(one.view().obstacles).toEqual([{ type: "not between them", hears: 2, unheard: 3 }]);
-  });
+  const older = { type: "older cluster", lost: [] };
+  const two = helloOf({ id: 2, incarnation: "2b" });
+  const inForce = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const);
+  const living = { clusterId: null, members: inForce, lives: true };
 
-  it("tells a wiped founder that a living cluster knows it by other data", () => {
-    const two = wipedTwo();
-    const one = helloOf({ id: 1, founding: R, member: true });
-    two.heard(one);
-    const older = { type: "older cluster", peer: nameOf(one), selfIsOlder: false };
-    expect(two.view().obstacles).toMatchObject([{ ...older, otherMembers: [3], lost: [] }]);
-    const three = helloOf({ id: 3, founding: R, member: true });
-    two.heard(three);
-    expect(two.view().obstacles).toEqual([{ type: "fenced", id: 2, foundedMs: null }]);
-  });
-
-  it("says whose data is lost when too few are left to go on without it", () => {
-    const two = wipedTwo();
-    const one = helloOf({ id: 1, founding: R, member: true });
-    two.heard(one);
-    two.heard(helloOf({ id: 3, incarnation: "3b" }));
-    expect(two.view().obstacles).toMatchObject([
-      { type: "older cluster", peer: nameOf(one), otherMembers: [], lost: [2, 3] },
-    ]);
-  });
-
-  it("tells one who has signed, and a founder that was wiped since, who the other is", () => {
-    const one = founder(1, [1, 2, 3], R);
-    const two = wipedTwo();
-    const wiped = helloOf({ id: 2, incarnation: "2b" });
-    const signed = helloOf({ id: 1, founding: R });
-    expect(one.heard(wiped)).toEqual([]);
-    expect(two.heard(signed)).toEqual([]);
-    expect(one.view().obstacles).toEqual([
-      { type: "two foundings", peers: [nameOf(wiped)], members: [], selfIsMember: false },
-    ]);
-    expect(two.view().obstacles).toEqual([
-      { type: "two foundings", peers: [nameOf(signed)], members: [], selfIsMember: false },
-    ]);
-  });
-
-  it("tells a member that founders of its own founding are new", () => {
-    const one = memberOne();
-    const two = helloOf({ id: 2, incarnation: "2b" });
-    one.heard(two);
-    const older = { type: "older cluster", peer: nameOf(two), selfIsOlder: true };
-    expect(one.view().obstacles).toMatchObject([{ ...older, otherMembers: [3], lost: [] }]);
+  it.each<[string, Formation, readonly NodeHello[], readonly object[], PresentCluster?]>([
+    [
+      "a founder that only a peer hears",
+      founder(1),
+      [helloOf({ id: 2, met: [{ id: 3, incarnation: "3a" }] })],
+      [{ type: "not between them", hears: 2, unheard: 3 }],
+    ],
+    [
+      "to a wiped founder: that one member holds what it had",
+      wipedTwo(),
+      [member(1)],
+      [{ ...older, peer: nameOf(member(1)), selfIsOlder: false, otherMembers: [3] }],
+    ],
+    [
+      "... that a majority does, and knows it by other data",
+      wipedTwo(),
+      [member(1), member(3)],
+      [{ type: "fenced", id: 2, foundedMs: null }],
+    ],
+    [
+      "... whose data is lost when too few are left to go on without it",
+      wipedTwo(),
+      [member(1), helloOf({ id: 3, incarnation: "3b" })],
+      [{ ...older, peer: nameOf(member(1)), otherMembers: [], lost: [2, 3] }],
+    ],
+    [
+      "... who has signed with the one before",
+      wipedTwo(),
+      [signed(1)],
+      [{ type: "two foundings" }],
+    ],
+    [
+      "to who has signed: that the other was wiped",
+      founder(1, R),
+      [two],
+      [{ type: "two foundings" }],
+    ],
+    [
+      "to a member: that founders of its own founding are new",
+      memberOne(),
+      [two],
+      [{ ...older, peer: nameOf(two), selfIsOlder: true, otherMembers: [3] }],
+    ],
+    ["... nothing of it where a majority goes on without it", memberOne(), [member(3), two], []],
+    ["... nor in a cluster that lives, however few of it are met", memberOne(), [two], [], living],
+    ["to a wiped founder of one that lives", wipedTwo(), [member(1)], [{ type: "fenced" }], living],
+    [
+      "an id outside a living cluster that it waits to be admitted",
+      founder(22),
+      [member(1)],
+      [{ type: "outside", id: 22, members: [1, 2, 3] }],
+    ],
+    [
+      "to a copy of a member's data, which waits; nobody is told to wipe it",
+      founder(3, R, { incarnation: "3b" }),
+      [member(1)],
+      [{ type: "copied", id: 3, lost: [] }],
+    ],
+    [
+      "... that nobody can be let in, with two copies of three",
+      founder(3, R, { incarnation: "3b" }),
+      [member(1), helloOf({ id: 2, incarnation: "2b", founding: R })],
+      [{ type: "copied", id: 3, lost: [2, 3] }],
+    ],
+    [
+      "... and to a wiped founder that such a copy has old data",
+      wipedTwo(),
+      [helloOf({ id: 3, incarnation: "3b", founding: R })],
+      [older],
+    ],
+  ])("%s", (_, formation, hellos, facts, cluster) => {
+    expect(told(formation, hellos, cluster)).toMatchObject(facts);
   });
 
   it("says nothing of a dead founder's directory where its successor has signed", () => {
+    const founding = recordOf("1a", "2b", "3a");
+    const successor = helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", founding });
     const one = founder(1);
-    one.heard(helloOf({ id: 2 }));
-    const two = helloOf({
-      id: 2,
-      incarnation: "2b",
-      bootId: "2b.1",
-      founding: recordOf("1a", "2b", "3a"),
-    });
-    expect(one.heard(two)).toHaveLength(1);
-    one.recordSynced();
-    expect(one.view().obstacles).toEqual([]);
-    one.heard(helloOf({ id: 3, founding: two.founding }));
-    expect(one.view()).toMatchObject({ standing: "member", obstacles: [] });
-  });
-
-  it("says nothing of a new founder to the members of a cluster that lives without it", () => {
-    const one = memberOne();
-    one.heard(helloOf({ id: 3, founding: R, member: true }));
-    one.heard(helloOf({ id: 2, incarnation: "2b" }));
-    expect(one.view().obstacles).toEqual([]);
+    expect([told(one, [helloOf({ id: 2 }), successor]), one.record]).toEqual([[], founding]);
+    expect([told(one, [helloOf({ id: 3, founding })]), one.member]).toEqual([[], true]);
   });
 
   it("goes by the members in force, not by those who founded the cluster", () => {
-    const voter = (id: NodeId, incarnation: string) =>
-      ({ id, incarnation, role: "voter" }) as const;
-    const members = [voter(1, "1a"), voter(2, "2b"), voter(3, "3a")];
+    const members = inForce.map((one) => (one.id === 2 ? { ...one, incarnation: "2b" } : one));
     const cluster = { clusterId: null, members, lives: false };
     const one = memberOne();
-    one.heard(helloOf({ id: 2, incarnation: "2b", founding: R, member: true }));
-    const three = helloOf({ id: 3, incarnation: "3b" });
-    one.heard(three);
-    expect(one.view(cluster).obstacles).toEqual([]);
-    one.lost("2a.1");
-    const older = { type: "older cluster", peer: nameOf(three), selfIsOlder: true };
-    expect(one.view(cluster).obstacles).toMatchObject([{ ...older, otherMembers: [2], lost: [] }]);
+    const renewed = helloOf({ id: 2, incarnation: "2b", founding: R, member: true });
+    expect(told(one, [renewed, helloOf({ id: 3, incarnation: "3b" })], cluster)).toEqual([]);
+    one.look(one.processes.filter((hello) => hello !== renewed));
+    expect(told(one, [], cluster)).toMatchObject([{ ...older, otherMembers: [2] }]);
     // Of five founders two are left, and they are a majority of three.
     const five = recordOf("1a", "2a", "3a", "4a", "5a");
     const wiped = wipedTwo();
     const holders = [1, 3].map((id) => helloOf({ id, founding: five, member: true }));
-    for (const hello of holders) wiped.heard(hello);
-    expect(wiped.view().obstacles).toMatchObject([{ type: "older cluster" }]);
-    expect(wiped.view(cluster).obstacles).toMatchObject([{ type: "fenced" }]);
-  });
-
-  it("tells nobody to begin anew over a cluster that lives, however few of it are met", () => {
-    const members = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const);
-    const cluster = { clusterId: null, members, lives: true };
-    const one = memberOne();
-    one.heard(helloOf({ id: 2, incarnation: "2b" }));
-    expect(one.view(cluster).obstacles).toEqual([]);
-    const two = wipedTwo();
-    const hello = helloOf({ id: 1, founding: R, member: true });
-    two.heard(hello);
-    expect(two.view(cluster).obstacles).toMatchObject([{ type: "fenced" }]);
-  });
-
-  it("tells an id outside a living cluster that it waits to be admitted", () => {
-    const outsider = founder(22);
-    outsider.heard(helloOf({ id: 1, founding: R, member: true }));
-    expect(outsider.view().obstacles).toEqual([{ type: "outside", id: 22, members: [1, 2, 3] }]);
-  });
-
-  it("knows a copy of a member's data, which waits, and tells nobody to wipe it", () => {
-    const three = founder(3, [1, 2, 3], R, { incarnation: "3b" });
-    three.heard(helloOf({ id: 1, founding: R, member: true }));
-    const copied = { type: "copied", id: 3 };
-    expect(three.view()).toMatchObject({ standing: "copy", obstacles: [{ ...copied, lost: [] }] });
-    // With two copies of three nobody can be let in.
-    three.heard(helloOf({ id: 2, incarnation: "2b", founding: R }));
-    expect(three.view().obstacles).toEqual([{ ...copied, lost: [2, 3] }]);
-    const two = wipedTwo();
-    const copy = helloOf({ id: 3, incarnation: "3b", founding: R });
-    expect(two.heard(copy)).toEqual([]);
-    expect(two.view().obstacles).toMatchObject([{ type: "older cluster", peer: nameOf(copy) }]);
-  });
-
-  it("remembers a bounded number of processes", () => {
-    const one = founder(1);
-    for (let boot = 0; boot < 1_000; boot++)
-      one.heard(helloOf({ id: 2 + boot, bootId: `b${boot}` }));
-    expect(one.processes.size).toBe(PROCESSES_MAX);
+    expect(told(wiped, holders)).toMatchObject([{ type: "older cluster" }]);
+    expect(told(wiped, [], cluster)).toMatchObject([{ type: "fenced" }]);
   });
 });
 
@@ -347,17 +281,5 @@ describe("an id claimed twice", () => {
   ] as const)("belongs to %s", (_, mine, theirs, outcome) => {
     expect(claimOfId(mine, theirs)).toBe(outcome);
     expect(claimOfId(theirs, mine)).toBe(outcome === "mine" ? "theirs" : outcome);
-  });
-});
-
-describe("records", () => {
-  it("are the same only with the same name, pairs and parent", () => {
-    const parent = { clusterId: "00", index: 1, term: 1, chain: 1, earlier: [] };
-    expect(sameRecord(R, recordOf("3a", "1a", "2a"))).toBe(true);
-    expect(sameRecord(R, recordOf("1a", "2b", "3a"))).toBe(false);
-    expect(sameRecord(R, { ...R, cluster: "g4" })).toBe(false);
-    expect(sameRecord(R, { ...R, parent })).toBe(false);
-    expect(sameRecord({ ...R, parent }, { ...R, parent: { ...parent } })).toBe(true);
-    expect(sameRecord({ ...R, parent }, { ...R, parent: { ...parent, chain: 2 } })).toBe(false);
   });
 });

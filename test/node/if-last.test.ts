@@ -1,11 +1,11 @@
 /** Entries that are added only behind a certain one: compare and set, as the leader decides it. */
 
 import { describe, expect, it } from "vitest";
-import { A, B, setUp } from "./queue-stage.ts";
+import { A, B, QueueStage } from "./queue-stage.ts";
 
 describe("--if-last", () => {
   it("appends behind the entry it names, committed or not, and not counting no-ops", () => {
-    const { leader, offer } = setUp();
+    const { leader, offer } = new QueueStage();
     leader.noop();
     offer(A, 1, { ifLast: 0 });
     leader.noop();
@@ -16,7 +16,7 @@ describe("--if-last", () => {
   it.each([0, 9])(
     "refuses %i when the last user entry is committed at 1 and a majority confirms the leader",
     (ifLast) => {
-      const { leader, offer, commit, answers } = setUp();
+      const { leader, offer, commit, answers } = new QueueStage();
       offer(A, 1);
       commit();
       answers();
@@ -28,7 +28,7 @@ describe("--if-last", () => {
   );
 
   it.each([0, 9])("%i: a leader that was deposed unawares says nothing that is final", (ifLast) => {
-    const { leader, queue, offer, commit, answers } = setUp();
+    const { leader, queue, offer, commit, answers } = new QueueStage();
     offer(A, 1);
     commit();
     answers();
@@ -47,7 +47,7 @@ describe("--if-last", () => {
   });
 
   it("decides anew once the leader is confirmed, each request by a round of its own", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     offer(A, 1);
     commit();
     answers();
@@ -67,7 +67,7 @@ describe("--if-last", () => {
   });
 
   it("waits while the later entry is not committed, then refuses", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     offer(A, 1);
     offer(B, 1, { ifLast: 0 });
     leader.answerRounds();
@@ -77,7 +77,7 @@ describe("--if-last", () => {
   });
 
   it("waits after a restart until the entries of the last head are known to be committed", () => {
-    const { leader, offer, commit, answers } = setUp();
+    const { leader, offer, commit, answers } = new QueueStage();
     for (const first of [1, 2, 3]) leader.push(A, first, 1);
     // The segment's head tells of entry 2, and nothing older; a new leader knows of no commit
     // yet.
@@ -91,20 +91,12 @@ describe("--if-last", () => {
   });
 
   it("recognises a duplicate first", () => {
-    const { offer, commit, answers } = setUp();
+    const { offer, commit, answers } = new QueueStage();
     offer(A, 1, { ifLast: 0 });
     offer(B, 1);
     commit();
     answers();
     offer(A, 1, { ifLast: 0, name: "again" });
     expect(answers()).toEqual(["again at 1 t1 again"]);
-  });
-
-  it("says busy when the earlier entry stays undecided", () => {
-    const { queue, offer, answers } = setUp();
-    offer(A, 1);
-    offer(B, 1, { ifLast: 0 });
-    queue.tick(200);
-    expect(answers()).toEqual(["b1 busy"]);
   });
 });

@@ -4,12 +4,11 @@
 import { describe, expect, it } from "vitest";
 import type { KeepRule } from "../../src/base/types.ts";
 import { firstKept, Keeping } from "../../src/node/keeping.ts";
-import { Machines } from "../../src/node/machines.ts";
+import type { MemberParts } from "../../src/node/member.ts";
 import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };
-const HOUR_MS = 3_600_000;
 
 /** Closed segments of so many bytes and ten entries each, the newest of them written at 1, 2, 3 ms;
  *  and what is in the one in use. */
@@ -52,31 +51,17 @@ describe("the first entry that is kept", () => {
   });
 });
 
-/** Node 1 leads three; its log ends at 32, of which all is committed. */
+/** A leader whose log ends at 32, of which all is committed. */
 function leader(log = logOf([4, 4, 4], 2)) {
-  const members = [1, 2, 3].map((id) => ({ id, role: "voter" as const, incarnation: String(id) }));
-  const core = {
-    commitIndex: 32,
-    term: 3,
-    configuration: { index: 1, members },
-    termAt: (index: number) => (index < 32 ? 2 : 3),
-  };
+  const core = { commitIndex: 32, term: 3, termAt: (index: number) => (index < 32 ? 2 : 3) };
   const written: { kind: number; payload: Uint8Array }[] = [];
-  const clock = { monotonicMs: () => 0, wallMs: () => 10 * HOUR_MS };
-  const directory = { roomBytes: Infinity };
-  const machines = new Machines({
-    core,
-    log: { grownBytes: 0, newestTimeMs: 0 },
-    directory,
-    clock,
-    incarnation: "1",
-  });
-  const append = (kind: number, payload: Uint8Array): number => {
-    written.push({ kind, payload });
-    return 32 + written.length;
-  };
-  const keeping = new Keeping({ core, log, machines, append });
-  return { core, log, written, keeping, machines };
+  /** What most voters agree on, and for how long they have. */
+  const time: { agreed: number | null; steady: number | null } = { agreed: 8, steady: null };
+  const machines = { agreedTimeMs: () => time.agreed, steadyTimeMs: () => time.steady };
+  const append = (kind: number, payload: Uint8Array): number =>
+    32 + written.push({ kind, payload });
+  const keeping = new Keeping({ core, log, machines, append } as unknown as MemberParts);
+  return { core, log, written, keeping, time };
 }
 
 describe("a rule that is typed", () => {
@@ -115,15 +100,6 @@ describe("a rule that is typed", () => {
     expect(written).toHaveLength(1);
   });
 
-  it("is not written where this leader takes nothing now, and nobody is told that it was", () => {
-    const { core, log, machines } = leader();
-    const keeping = new Keeping({ core, log, machines, append: () => null });
-    expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
-    expect(keeping.offer({ type: "trim", firstEntry: 9 }).response).toMatchObject({
-      code: "busy",
-    });
-  });
-
   it("waits for a leader that knows what it inherited", () => {
     const { keeping, written, log, core } = leader();
     log.keep = { index: 5, rule };
@@ -156,20 +132,15 @@ describe("entries that are let go once", () => {
   });
 });
 
-it("entries go by their age once a majority has had the leader's time for an hour", () => {
-  const { keeping, log, written, machines } = leader();
-  const hear = (incarnation: string, wallMs: number): void =>
-    machines.heard(incarnation, { type: "machine", wallMs, fullAtBytes: 0 }, 5_000);
+it("entries go by their age once most voters have agreed on the time for long enough", () => {
+  const { keeping, log, written, time } = leader();
   expect(keeping.isTimeless).toBe(false);
-  log.keep = { index: 5, rule: { bytes: null, ageMs: HOUR_MS } };
-  // One has told his time, which is two hours behind, and somebody who is no member.
-  hear("2", 8 * HOUR_MS);
-  hear("9", 10 * HOUR_MS);
-  keeping.look(2 * HOUR_MS);
-  expect([keeping.isTimeless, written.length]).toEqual([true, 0]);
-  hear("3", 9.5 * HOUR_MS);
-  keeping.look(5_000 + HOUR_MS - 1);
+  log.keep = { index: 5, rule: { bytes: null, ageMs: 5 } };
+  keeping.look(0);
   expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
-  keeping.look(5_000 + HOUR_MS);
-  expect(written).toHaveLength(1);
+  time.steady = 8;
+  keeping.look(0);
+  expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(21) }]);
+  time.agreed = null;
+  expect(keeping.isTimeless).toBe(true);
 });

@@ -17,8 +17,6 @@ const claim = { type: "claim", name: "vip", kind: "lock", holder, ...rest } as c
 /** Three members, one of which leads and has given the lock to Ana. */
 class Lab {
   readonly world = new MemberWorld(new Rolls(1));
-  /** Nothing reaches it or leaves it. */
-  cutOff = 0;
   readonly token: number;
 
   constructor() {
@@ -29,10 +27,8 @@ class Lab {
     this.until(() => this.world.parts.every(({ member }) => this.held(member) === this.token));
   }
 
-  /** Whoever leads and hears the others. */
   get leader(): Member | undefined {
-    const parts = this.world.parts.filter(({ self }) => self.id !== this.cutOff);
-    return parts.find(({ member }) => member.core.role === "leader")?.member;
+    return this.world.leader?.member;
   }
 
   held({ log }: Member): number | undefined {
@@ -45,25 +41,12 @@ class Lab {
     return told;
   }
 
-  /** A moment passes. `areDisksAtWork`: else nothing becomes durable. */
-  step(areDisksAtWork = true): void {
-    const { world } = this;
-    for (const sent of world.flying.splice(0))
-      if (sent.from !== this.cutOff && sent.to !== this.cutOff) world.deliver(sent);
-    if (areDisksAtWork) return world.turn(STEP_MS);
-    world.nowMs += STEP_MS;
-    for (const { loop } of world.parts) loop.turn();
-  }
-
   until(isSo: () => boolean): void {
-    const endMs = this.world.nowMs + 4 * T;
-    while (!isSo() && this.world.nowMs < endMs) this.step();
-    expect(isSo()).toBe(true);
+    this.world.until(isSo, STEP_MS);
   }
 
   cutOffLeader(): void {
-    const old = this.leader;
-    this.cutOff = this.world.parts.find(({ member }) => member === old)!.self.id;
+    this.world.cut = this.world.leader!.self.id;
   }
 }
 
@@ -72,7 +55,13 @@ it("1: a leader confirms nobody before an entry of its own term is committed", (
   lab.cutOffLeader();
   lab.until(() => lab.leader !== undefined);
   const told = lab.ask({ type: "look", name: "vip", token: lab.token });
-  for (let ms = 0; ms < 200; ms += STEP_MS) lab.step(false);
+  const { world } = lab;
+  for (let ms = 0; ms < 200; ms += STEP_MS) {
+    world.arrive();
+    world.nowMs += STEP_MS;
+    // No disk has done anything meanwhile.
+    for (const { loop } of world.parts) loop.turn();
+  }
   expect([lab.leader?.core.role, told]).toEqual(["leader", []]);
   lab.until(() => told.length > 0);
   expect(told).toMatchObject([{ type: "names", rows: [{ token: lab.token, holder }] }]);

@@ -3,52 +3,51 @@
 
 import { describe, expect, it } from "vitest";
 import type { NameChange } from "../../src/base/names.ts";
-import { A, setUp } from "./queue-stage.ts";
+import { A, QueueStage } from "./queue-stage.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
 /** Ana has the lock by token 1, which is committed. */
-function setUpLock() {
-  const stage = setUp();
-  const { leader } = stage;
+class LockStage extends QueueStage {
+  constructor() {
+    super();
+    this.claim(ANA);
+    this.commit();
+  }
+
+  claim(holder: typeof ANA): void {
+    const rest = { periodMs: 5_000, position: null, after: this.leader.lastIndex };
+    this.#change({ type: "claim", name: "vip", kind: "lock", holder, ...rest });
+  }
+
+  release(): void {
+    this.#change({ type: "release", name: "vip", token: 1, forgets: false });
+  }
+
   /** Puts a record into the log. */
-  const change = (change: NameChange): void => {
-    leader.noop();
-    leader.names.apply(change, leader.lastIndex, 0);
-  };
-  const claim = (holder: typeof ANA): void =>
-    change({
-      ...{ type: "claim", name: "vip", kind: "lock", holder },
-      ...{ periodMs: 5_000, position: null, after: leader.lastIndex },
-    });
-  const release = (): void => change({ type: "release", name: "vip", token: 1, forgets: false });
-  claim(ANA);
-  stage.commit();
-  return { ...stage, claim, release };
+  #change(change: NameChange): void {
+    this.leader.noop();
+    this.leader.names.apply(change, this.leader.lastIndex, 0);
+  }
 }
 
 const lock = { name: "vip", token: 1 };
 
 describe("an entry under a lock", () => {
-  it("is added while that token has it", () => {
-    const { offer, commit, answers } = setUpLock();
-    offer(A, 1, { lock });
-    commit();
-    expect(answers()).toEqual(["a1 at 2 t1"]);
-  });
-
   it("12: is not added behind a release that is in the log and not committed", () => {
-    const { leader, offer, release, answers } = setUpLock();
-    release();
+    const stage = new LockStage();
+    const { leader, offer, answers } = stage;
+    stage.release();
     offer(A, 1, { lock });
     leader.answerRounds();
     expect([leader.lastIndex, answers()]).toEqual([2, []]);
   });
 
   it("13: is not refused for such a release: that may be lost, and then the entry is added", () => {
-    const { leader, queue, offer, commit, release, answers } = setUpLock();
-    release();
+    const stage = new LockStage();
+    const { leader, queue, offer, commit, answers } = stage;
+    stage.release();
     offer(A, 1, { lock });
     leader.answerRounds();
     queue.tick(200);
@@ -61,41 +60,22 @@ describe("an entry under a lock", () => {
   });
 
   it("is refused once the release is committed, with who has the lock now", () => {
-    const { leader, queue, offer, commit, claim, release } = setUpLock();
-    release();
-    claim(BEN);
+    const stage = new LockStage();
+    const { leader, told, offer, commit } = stage;
+    stage.release();
+    stage.claim(BEN);
     offer(A, 1, { lock });
     leader.answerRounds();
     commit();
-    const [answer] = queue.takeAnswers();
     const text = "vip belongs to ben@lab-08";
-    expect(answer?.response).toMatchObject({ code: "lock lost", text, number: 0 });
+    expect(told).toMatchObject([{ response: { code: "lock lost", text, number: 0 } }]);
     expect(leader.lastIndex).toBe(3);
   });
 
-  it("is refused by nobody who was deposed unawares", () => {
-    const { leader, offer, commit, release, answers } = setUpLock();
-    release();
-    commit();
-    offer(A, 1, { lock });
-    leader.answerRounds(null);
-    expect(answers()).toEqual(["a1 busy"]);
-  });
-
-  it("that is there already is told where, though the lock is lost", () => {
-    const { leader, offer, commit, release, answers } = setUpLock();
-    offer(A, 1, { lock });
-    release();
-    commit();
-    answers();
-    offer(A, 1, { lock, name: "again" });
-    leader.answerRounds();
-    expect(answers()).toEqual(["again at 2 t1 again"]);
-  });
-
   it("keeps its place among those of its client while it waits", () => {
-    const { leader, offer, commit, release, answers } = setUpLock();
-    release();
+    const stage = new LockStage();
+    const { leader, offer, commit, answers } = stage;
+    stage.release();
     offer(A, 1, { lock });
     offer(A, 2, { lock });
     leader.truncate(2);

@@ -2,6 +2,7 @@
 
 import { expect, it } from "vitest";
 import { Machines } from "../../src/node/machines.ts";
+import type { MemberParts } from "../../src/node/member.ts";
 
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 8_766 * HOUR_MS;
@@ -9,7 +10,7 @@ const YEAR_MS = 8_766 * HOUR_MS;
 /** Node 1 leads `count` voters. Its log has 1,000 bytes. */
 function leader(count: number, roomBytes = Infinity) {
   const members = Array.from({ length: count }, (_, at) => {
-    return { id: at + 1, role: "voter" as const, incarnation: String(at + 1) };
+    return { id: at + 1, role: "voter", incarnation: String(at + 1) };
   });
   const log = { grownBytes: 1_000, newestTimeMs: 0 };
   const time = { nowMs: 0, wallMs: 0 };
@@ -18,8 +19,8 @@ function leader(count: number, roomBytes = Infinity) {
     log,
     directory: { roomBytes },
     clock: { monotonicMs: () => time.nowMs, wallMs: () => time.wallMs },
-    incarnation: "1",
-  });
+    self: { id: 1, incarnation: "1" },
+  } as unknown as MemberParts);
   const hear = (id: number, fullAtBytes: number, nowMs = 0): void =>
     machines.heard(String(id), { type: "machine", wallMs: 0, fullAtBytes }, nowMs);
   return { machines, log, hear, time };

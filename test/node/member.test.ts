@@ -3,7 +3,6 @@
 import { expect, it } from "vitest";
 import { type Member, Yielding } from "../../src/node/member.ts";
 import type { Core } from "../../src/raft/types.ts";
-import { encodePayloads } from "../../src/storage/record.ts";
 import type { KeepRequest, Response } from "../../src/transport/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld } from "../fuzz/member-world.ts";
@@ -11,21 +10,12 @@ import { MemberWorld } from "../fuzz/member-world.ts";
 /** Heartbeats so rare that no other timer of a leader hides what is looked for. */
 const RARE = { heartbeatMs: 5_000, electionMinMs: 15_000, electionMaxMs: 20_000 };
 
-/** Everything arrives, until that holds. */
-function connected(world: MemberWorld, holds: () => boolean): void {
-  for (let step = 0; !holds(); step++) {
-    if (step === 10_000) throw new Error("that never held");
-    world.turn(10);
-    for (const sent of world.flying.splice(0)) world.deliver(sent);
-  }
-}
-
 /** With somebody who leads, and has committed an entry. */
 function led(): { readonly world: MemberWorld; readonly member: Member } {
   const world = new MemberWorld(new Rolls(1), RARE);
   const members = world.parts.map(({ member }) => member);
   const leader = () => members.find(({ core }) => core.role === "leader" && core.commitIndex > 0);
-  connected(world, () => leader() !== undefined);
+  world.until(() => leader() !== undefined);
   return { world, member: leader()! };
 }
 
@@ -41,41 +31,25 @@ it("tells an operator what became of an order once that is decided, or that nobo
   keep(7);
   world.turn(10);
   expect([answers, member.log.keep.rule.bytes]).toEqual([[], 7]);
-  connected(world, () => answers.length > 0);
+  world.until(() => answers.length > 0);
   keep(8);
   // Nothing is delivered any more.
   for (let second = 0; second < 60; second++) world.turn(1_000);
   expect([member.core.role === "leader", answers]).toEqual([false, ["kept", "unknown"]]);
 });
 
-it("wakes up for the large request that waits at its entrance, with nothing else to do", () => {
+it("wakes up for a large request that has waited for long enough", () => {
   const { world, member } = led();
-  const offer = (client: string, bytes: number): void =>
-    member.offerAppend(
-      {
-        type: "append",
-        clientId: client.repeat(16),
-        firstSequence: 1,
-        count: 1,
-        bornAt: 0,
-        ifLast: null,
-        payloads: encodePayloads([new Uint8Array(bytes)]),
-      },
-      () => {},
-      world.nowMs,
-    );
-  // Nothing is delivered any more: much stays uncommitted, and retries become rare.
-  for (const client of ["a1", "a2"]) offer(client, 300_000);
-  const rest = () => member.nextDeadlineMs() - world.nowMs;
-  for (let step = 0; (step < 100 || rest() <= 100) && step < 20_000; step++) world.turn(10);
-  expect(member.core.role).toBe("leader");
+  // Nothing is delivered any more: much stays uncommitted.
+  for (let times = 0; times < 2; times++) world.append(new Uint8Array(300_000));
+  for (let step = 0; step < 100; step++) world.turn(10);
   expect(member.core.uncommittedBytes).toBeGreaterThan(600_000);
-  expect(rest()).toBeGreaterThan(100);
-  offer("b1", 500_000);
-  expect(rest()).toBe(100);
   const { lastIndex } = member.log;
-  world.turn(100);
-  expect(member.log.lastIndex).toBe(lastIndex + 1);
+  const sinceMs = world.nowMs;
+  world.append(new Uint8Array(500_000));
+  while (member.log.lastIndex === lastIndex)
+    world.turn(Math.max(1, member.nextDeadlineMs() - world.nowMs));
+  expect([member.core.role, world.nowMs - sinceMs]).toEqual(["leader", 100]);
 });
 
 // ---------------------------------------------------------------------------------------------

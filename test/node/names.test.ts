@@ -4,8 +4,9 @@
 import { describe, expect, it, vi } from "vitest";
 import { type NameAsk, nameChange, type NameKind } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
-import type { Answer } from "../../src/node/types.ts";
+import type { MemberParts } from "../../src/node/member.ts";
 import { Names } from "../../src/node/names.ts";
+import { type Answer, refused } from "../../src/node/types.ts";
 import { decisionOf } from "../../src/storage/record.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import { RECORD_KIND, type RecordKind } from "../../src/storage/types.ts";
@@ -37,10 +38,10 @@ class Leader {
     options: { timings: this.timings },
     core: this.core,
     log: this.log,
-    reads: { offer: (_, answer) => void this.rounds.push(answer) },
+    reads: { offer: (_: null, answer: Answer) => void this.rounds.push(answer) },
     clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
-    append: (kind, payload) => this.append(kind, payload),
-  });
+    append: this.append.bind(this),
+  } as unknown as MemberParts);
 
   constructor() {
     this.names.leads(0);
@@ -69,9 +70,8 @@ class Leader {
 
   answerRounds(isConfirmed = true): void {
     const { commitIndex: index } = this.core;
-    const refused = { type: "refused", code: "no leader", text: "", leader: null } as const;
     for (const answer of this.rounds.splice(0))
-      answer(isConfirmed ? { type: "readIndex", index, term: 1 } : { ...refused, number: null });
+      answer(isConfirmed ? { type: "readIndex", index, term: 1 } : refused("no leader"));
   }
 
   commit(): void {
@@ -105,16 +105,6 @@ describe("a lock is given to another", () => {
     expect(leader.holder).toBe("ana@lab-07");
     leader.wallMs = 0;
     leader.pass(periodMs);
-    expect(leader.holder).toBeUndefined();
-  });
-
-  it("15: ... also while others wait for it", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
-    leader.pass(T - 1);
-    leader.names.offer({ type: "wait", name: "vip", token, waitMs: 1_000 }, () => {}, T - 1);
-    leader.pass(T);
     expect(leader.holder).toBeUndefined();
   });
 
@@ -157,10 +147,11 @@ describe("a lock is given to another", () => {
 
   it("15: though those who wait for it ask all the time", () => {
     const leader = new Leader();
-    leader.claim(ANA);
+    const token = leader.claim(ANA)!;
     leader.commit();
     for (let atMs = 1_000; atMs < T; atMs += 1_000) {
       leader.pass(atMs);
+      leader.names.offer({ type: "wait", name: "vip", token, waitMs: 2_000 }, () => {}, atMs);
       leader.ask(claim(BEN));
       leader.ask(look(0));
       leader.ask(look(7));

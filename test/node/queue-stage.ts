@@ -8,50 +8,37 @@ import { FakeLeader, payloadsOf } from "./fake-leader.ts";
 export const A = "a".repeat(32);
 export const B = "b".repeat(32);
 
-/** A queue before an empty log; `answers` are rendered in a line each. */
-export function setUp(): {
-  readonly leader: FakeLeader;
-  readonly queue: AppendQueue<string>;
-  readonly offer: (
-    clientId: string,
-    first: number,
-    options?: Partial<Omit<AppendRequest, "type">> & {
-      lock?: HeldLock;
-      name?: string;
-      nowMs?: number;
-    },
-  ) => void;
-  readonly commit: (index?: number, nowMs?: number) => void;
-  readonly answers: () => string[];
-} {
-  const leader = new FakeLeader();
-  const queue = new AppendQueue<string>(leader.parts);
-  return {
-    leader,
-    queue,
-    offer(clientId, firstSequence, { name, nowMs = 0, lock, ...rest } = {}) {
-      const append = {
-        clientId,
-        firstSequence,
-        count: 1,
-        bornAt: 1,
-        ifLast: null,
-        payloads: payloadsOf(rest.count ?? 1),
-        ...rest,
-      };
-      const request: AppendRequest =
-        lock === undefined
-          ? { type: "append", ...append }
-          : { type: "lockedAppend", ...append, lock };
-      queue.offer(request, name ?? `${clientId[0]}${firstSequence}`, nowMs);
-    },
-    commit(index = leader.lastIndex, nowMs = 0) {
-      leader.commitIndex = index;
-      queue.committed(index, nowMs);
-    },
-    answers: () =>
-      queue.takeAnswers().map(({ requester, response }) => `${requester} ${render(response)}`),
+interface Offered extends Partial<Omit<AppendRequest, "type">> {
+  readonly lock?: HeldLock;
+  /** Of whoever is answered. */
+  readonly name?: string;
+  readonly nowMs?: number;
+}
+
+export class QueueStage {
+  readonly leader = new FakeLeader();
+  readonly queue = new AppendQueue(this.leader.parts);
+  /** What was answered since they were taken last. */
+  readonly told: { readonly name: string; readonly response: Response }[] = [];
+
+  readonly offer = (clientId: string, firstSequence: number, offered: Offered = {}): void => {
+    const { name = `${clientId[0]}${firstSequence}`, nowMs = 0, lock, ...rest } = offered;
+    const payloads = payloadsOf(rest.count ?? 1);
+    const given = { clientId, firstSequence, count: 1, bornAt: 1, ifLast: null, payloads, ...rest };
+    const request: AppendRequest =
+      lock === undefined ? { type: "append", ...given } : { type: "lockedAppend", ...given, lock };
+    this.queue.offer(request, (response) => void this.told.push({ name, response }), nowMs);
   };
+
+  readonly commit = (index = this.leader.lastIndex): void => {
+    this.leader.commitIndex = index;
+    this.queue.committed(index, 0);
+    this.queue.release(0);
+  };
+
+  /** In a line each. */
+  readonly answers = (): readonly string[] =>
+    this.told.splice(0).map(({ name, response }) => `${name} ${render(response)}`);
 }
 
 function render(response: Response): string {

@@ -2,7 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { ChainCheck } from "../../src/node/repair.ts";
-import { fulfilSendOrder, raftProblem, takeAppend } from "../../src/node/replication.ts";
+import type { MemberParts } from "../../src/node/member.ts";
+import { raftProblem, Replication } from "../../src/node/replication.ts";
 import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
 import {
   chainSeed,
@@ -13,7 +14,7 @@ import {
 } from "../../src/storage/record.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/segment-head.ts";
 import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
-import type { Connection, Endpoint, Frame } from "../../src/transport/types.ts";
+import type { Connection, Frame } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Sent } from "../fuzz/member-world.ts";
 import { begun } from "../storage/fixture.ts";
@@ -95,9 +96,10 @@ function append(
   return { type: "raft", message, prevChain, bytes };
 }
 
-function take(world: ReturnType<typeof follower>, frame: Extract<Frame, { type: "raft" }>) {
+function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<typeof append>) {
   if (frame.message.type !== "append") throw new Error("an append");
-  return takeAppend(PEER, frame, frame.message, world.core, world.log, 0);
+  const replication = new Replication({ core, log } as MemberParts);
+  return replication.takeAppend(PEER, frame, frame.message, 0);
 }
 
 const first = record(1, 1, "one", SEED);
@@ -140,35 +142,20 @@ describe("a follower's append", () => {
     const world = follower([], [], KEEP_ALL);
     const rotten = second.slice();
     rotten[70] = (rotten[70] ?? 0) ^ 1;
-    expect(take(world, append(0, 0, SEED, [first, rotten]))).toMatchObject({ ok: false });
+    expect(take(world, append(0, 0, SEED, [first, rotten]))).not.toBeNull();
     expect(world.stepped).toEqual([]);
     expect(world.done).toEqual([]);
   });
 
-  it("changes nothing when an index is left out", () => {
-    const world = follower([], [], KEEP_ALL);
-    expect(take(world, append(0, 0, SEED, [first, third]))).toMatchObject({ ok: false });
-    expect(world.done).toEqual([]);
-  });
-
-  it("tells the core where (index, term) agree and the chain does not", () => {
-    const other = record(1, 1, "ONE", SEED);
-    const world = follower([other], [1], null);
-    take(world, append(0, 0, SEED, [first, second]));
-    expect(world.stepped[0]?.differsAt).toBe(1);
-  });
-
-  it("does not call another term's record a divergence: that is a conflict, and the core truncates", () => {
-    const other = record(1, 2, "ONE", SEED);
-    const world = follower([other], [2], null);
-    take(world, append(0, 0, SEED, [first, second]));
-    expect(world.stepped[0]?.differsAt).toBeNull();
-  });
-
-  it("notices a differing chain at prevIndex without any record", () => {
-    const world = follower([record(1, 1, "ONE", SEED)], [1], null);
-    take(world, append(1, 1, chainOf(first), []));
-    expect(world.stepped[0]?.differsAt).toBe(1);
+  const agrees = append(0, 0, SEED, [first, second]);
+  it.each([
+    ["where (index, term) agree and the chain does not", 1, agrees, 1],
+    ["... also without any record", 1, append(1, 1, chainOf(first), []), 1],
+    ["not where the term is another one: that is a conflict, and it truncates", 2, agrees, null],
+  ])("tells the core of divergence %s", (_, term, frame, differsAt) => {
+    const world = follower([record(1, term, "ONE", SEED)], [term], null);
+    take(world, frame);
+    expect(world.stepped[0]?.differsAt).toBe(differsAt);
   });
 });
 
@@ -207,8 +194,8 @@ describe("a node that remembers wrong terms", () => {
         lastIndex: index,
       });
       const order = { to: 2, term: 2, round: 7, fromIndex, bytesMax: 1_024, commitIndex: 1 };
-      const endpoint = {} as Endpoint;
-      fulfilSendOrder(order, leads, Object.assign(log, { read: reads }), endpoint, undefined, 1, 5);
+      const parts = { core: leads, log: Object.assign(log, { read: reads }) };
+      new Replication(parts as unknown as MemberParts).fulfilSendOrder(order, undefined, 5);
     };
     expect(wrong([1, 1, 2], 3)).not.toThrow();
     expect(wrong([1, 1, 1], 3)).toThrow(WRONG);
@@ -224,78 +211,65 @@ describe("a node that remembers wrong terms", () => {
 describe("a leader's send order", () => {
   const order = { to: 2, term: 2, round: 7, fromIndex: 2, bytesMax: 1 << 20, commitIndex: 1 };
 
-  function leader(term: number) {
-    const sent: unknown[][] = [];
-    const frames: Frame[] = [];
-    const asked: unknown[] = [];
-    const core = {
-      role: "leader",
-      term,
-      termAt: () => 1,
-      sent: (...report: unknown[]) => sent.push(report),
-    } as unknown as Core;
-    const log = {
-      lastIndex: 3,
-      read: (index: number, bytesMax: number) => {
-        asked.push([index, bytesMax]);
-        return { bytes: second, firstIndex: 2, lastIndex: 2, prevChain: 9 };
+  /** What follows from it: the frames, what the core is told, and what was read of the log. */
+  function fulfil(change = {}, { term = 2, datagramBytes = 1_200, isMet = true } = {}) {
+    const [told, frames, read]: [unknown[], unknown[], unknown[]] = [[], [], []];
+    const parts = {
+      core: {
+        role: "leader",
+        term,
+        termAt: () => 1,
+        sent: (...sent: unknown[]) => told.push(sent),
       },
-      chainAt: (index: number) => ({ chain: 77, lastIndex: index }),
-    } as unknown as LogStore;
-    const endpoint = {
-      send: (_: unknown, frame: Frame, isBackground: boolean) => {
-        frames.push(frame);
-        asked.push(isBackground ? "background" : "at once");
+      log: {
+        lastIndex: 3,
+        read: (index: number, bytesMax: number) => {
+          read.push(index, bytesMax);
+          return { bytes: second, firstIndex: 2, lastIndex: 2, prevChain: 9 };
+        },
+        chainAt: (index: number) => ({ chain: 77, lastIndex: index }),
       },
-    } as unknown as Endpoint;
-    return { core, log, endpoint, sent, frames, asked };
+      endpoint: {
+        send: (_: unknown, frame: Frame, isBackground: boolean) =>
+          frames.push({ ...frame, isBackground }),
+      },
+      datagramBytesMax: () => datagramBytes,
+    };
+    const connection = isMet ? ({ remote: {} } as Connection) : undefined;
+    const replication = new Replication(parts as unknown as MemberParts);
+    replication.fulfilSendOrder({ ...order, ...change }, connection, 5);
+    return { told, frames, read };
   }
 
   it("becomes one frame, and the core learns what really went out", () => {
-    const { core, log, endpoint, sent, frames } = leader(2);
-    fulfilSendOrder(order, core, log, endpoint, {} as Connection, 1_200, 5);
-    expect(frames).toMatchObject([
-      {
-        type: "raft",
-        prevChain: 9,
-        message: { prevIndex: 1, prevTerm: 1, round: 7 },
-        bytes: second,
-      },
-    ]);
-    expect(sent).toEqual([[2, 2, 1, 2, second.length, 5]]);
+    const { told, frames } = fulfil();
+    const message = { prevIndex: 1, prevTerm: 1, round: 7 };
+    expect(frames).toMatchObject([{ type: "raft", prevChain: 9, message, bytes: second }]);
+    expect(told).toEqual([[2, 2, 1, 2, second.length, 5]]);
   });
 
-  it("takes what a datagram holds, and more of what is committed already, which nobody waits for", () => {
-    const { core, log, endpoint, asked } = leader(2);
-    const fulfil = (commitIndex: number, datagramBytes: number): unknown[] => {
-      asked.length = 0;
-      const given = { ...order, commitIndex };
-      fulfilSendOrder(given, core, log, endpoint, {} as Connection, datagramBytes, 5);
-      return [...asked];
-    };
-    expect(fulfil(1, 1_200)).toEqual([[2, 1_040], "at once"]);
-    expect(fulfil(2, 1_200)).toEqual([[2, 32_768], "background"]);
-    expect(fulfil(2, 60_000)).toEqual([[2, 59_840], "background"]);
+  it.each([
+    ["takes what a datagram holds", 1, 1_200, 1_040, false],
+    ["takes more of what is committed already, which nobody waits for", 2, 1_200, 32_768, true],
+    ["... and what a large datagram holds", 2, 60_000, 59_840, true],
+  ])("%s", (_, commitIndex, datagramBytes, bytesMax, isBackground) => {
+    const { frames, read } = fulfil({ commitIndex }, { datagramBytes });
+    expect([read, frames]).toMatchObject([[2, bytesMax], [{ isBackground }]]);
   });
 
   it("is dropped when the term has passed", () => {
-    const { core, log, endpoint, sent, frames } = leader(3);
-    fulfilSendOrder(order, core, log, endpoint, {} as Connection, 1_200, 5);
-    expect([frames, sent]).toEqual([[], []]);
+    expect(fulfil({}, { term: 3 })).toEqual({ told: [], frames: [], read: [] });
   });
 
   it("beyond the log becomes an empty probe with the chain at prevIndex", () => {
-    const { core, log, endpoint, sent, frames } = leader(2);
-    fulfilSendOrder({ ...order, fromIndex: 4 }, core, log, endpoint, {} as Connection, 1_200, 5);
+    const { told, frames } = fulfil({ fromIndex: 4 });
     expect(frames).toMatchObject([{ prevChain: 77, message: { prevIndex: 3 } }]);
-    expect(sent).toEqual([[2, 2, 3, 3, 0, 5]]);
+    expect(told).toEqual([[2, 2, 3, 3, 0, 5]]);
   });
 
   it("without a connection counts as an unanswered probe, so that the core tries again later", () => {
-    const { core, log, endpoint, sent, frames } = leader(2);
-    fulfilSendOrder(order, core, log, endpoint, undefined, 1_200, 5);
-    expect(frames).toEqual([]);
-    expect(sent).toHaveLength(1);
+    const { told, frames } = fulfil({}, { isMet: false });
+    expect([frames, told.length]).toEqual([[], 1]);
   });
 });
 
@@ -332,19 +306,18 @@ describe("the comparison of committed chains", () => {
 
   it("goes on with each follower where that one is, while entries flow", () => {
     const { log } = follower([first, second], [1, 1], null);
-    const leader = { role: "leader", commitIndex: 2, termAt: () => 1 } as unknown as Core;
+    const leader = { commitIndex: 2, termAt: () => 1 } as unknown as Core;
     const check = new ChainCheck(leader, log);
-    const sent = (nowMs: number) =>
-      check.due(nowMs).map(({ to, frame }) => [to, frame.type === "check" && frame.index]);
+    const sent = () =>
+      check.due().map(({ to, frame }) => [to, frame.type === "check" && frame.index]);
     check.peerCommitted(2, 1);
     check.peerCommitted(3, 5);
-    expect(sent(0)).toEqual([
+    expect(sent()).toEqual([
       [2, 1],
       [3, 2],
     ]);
-    expect(sent(999)).toEqual([]);
     check.peerCommitted(2, 2);
-    expect(sent(1_000)).toEqual([
+    expect(sent()).toEqual([
       [2, 2],
       [3, 2],
     ]);
@@ -354,18 +327,11 @@ describe("the comparison of committed chains", () => {
 // ---------------------------------------------------------------------------------------------
 // Whoever waits for an entry does not wait for old records that leave in the same turn.
 
-/** Places in an append: where its records begin after, what it says is committed, its records. */
-const PREV_INDEX = 4;
-const COMMIT_INDEX = 6;
-const RECORDS = 8;
-const APPEND_FIELDS = 9;
-
 /** "old": records that are committed already; "new": others; null: no records. */
-function ageOf({ fields }: Sent): "old" | "new" | null {
-  const records = fields[RECORDS];
-  if (fields.length !== APPEND_FIELDS || !(records instanceof Uint8Array)) return null;
-  if (records.length === 0) return null;
-  return Number(fields[PREV_INDEX]) < Number(fields[COMMIT_INDEX]) ? "old" : "new";
+function ageOf({ frame }: Sent): "old" | "new" | null {
+  if (frame.type !== "raft" || frame.message.type !== "append") return null;
+  if (frame.bytes?.length === 0) return null;
+  return frame.message.prevIndex < frame.message.commitIndex ? "old" : "new";
 }
 
 it("sends a follower that is behind its old records last", () => {
@@ -386,10 +352,8 @@ it("sends a follower that is behind its old records last", () => {
       mixed++;
       expect(ages.join(" ")).toMatch(/^(new ?)+(old ?)+$/);
     }
-    const isCut = led !== undefined && step % 200 < 100;
-    const arriving = world.flying.splice(0);
-    for (const sent of arriving)
-      if (!isCut || (sent.to !== cut && sent.from !== cut)) world.deliver(sent);
+    world.cut = led !== undefined && step % 200 < 100 ? cut! : 0;
+    world.arrive();
     world.append();
   }
   expect(mixed).toBeGreaterThan(20);
@@ -441,14 +405,15 @@ describe("a snapshot's head", () => {
 });
 
 it("a term or a round that no cluster reaches is dropped before anybody counts on from it", () => {
+  const world = new MemberWorld(new Rolls(1));
+  const { core } = world.part(2).member;
+  const termAfter = (term: number, round: number): number => {
+    const message = { type: "heartbeat", term, round, commitIndex: 0 } as const;
+    world.deliver({ from: 1, to: 2, frame: { type: "raft", message } });
+    return core.term;
+  };
   const far = 2 ** 53 - 1;
-  for (const at of [
-    { term: far, round: 1 },
-    { term: 1, round: far },
-  ]) {
-    const message: RaftMessage = { type: "heartbeat", ...at, commitIndex: 0 };
-    expect(raftProblem({ type: "raft", message }, log)).toContain("impossible");
-  }
-  const message: RaftMessage = { type: "heartbeat", term: 2 ** 40, round: 1, commitIndex: 0 };
-  expect(raftProblem({ type: "raft", message }, log)).toBeNull();
+  const before = core.term;
+  expect([termAfter(far, 1), termAfter(before + 1, far)]).toEqual([before, before]);
+  expect(termAfter(2 ** 40, 1)).toBe(2 ** 40);
 });

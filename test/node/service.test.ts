@@ -5,7 +5,8 @@
 import { describe, expect, it } from "vitest";
 import type { Member } from "../../src/node/member.ts";
 import { Outgoing } from "../../src/node/outgoing.ts";
-import { Service, type ServiceParts } from "../../src/node/service.ts";
+import { Service } from "../../src/node/service.ts";
+import type { NodeParts } from "../../src/node/types.ts";
 import { decodeResponse, encodeRequest } from "../../src/transport/requests.ts";
 import type { Request, Response } from "../../src/transport/requests.ts";
 import type { Connection, Endpoint, Frame } from "../../src/transport/types.ts";
@@ -41,12 +42,7 @@ function answerTo(request: Request, asked: Asked): Response | string | null {
   const from = { remote: { kind: "client", hasNodeKey: asked.hasNodeKey } } as Connection;
   const member = { core: { role: "leader" }, ...asked.member } as unknown as Member;
   const frame = { requestId: 1, hops: asked.hops ?? 0, body: encodeRequest(request) };
-  new Service(parts as unknown as ServiceParts).take(
-    from,
-    { type: "request", ...frame },
-    member,
-    0,
-  );
+  new Service(parts as unknown as NodeParts).take(from, { type: "request", ...frame }, member, 0);
   const [answer] = answers;
   return answer?.type === "response" ? decodeResponse(answer.body) : null;
 }
@@ -66,7 +62,7 @@ it("a new leader is told to every client, and to no node, as an answer that nobo
     },
     self: { bootId: "b".repeat(32) },
   };
-  new Service(parts as unknown as ServiceParts).tellClients();
+  new Service(parts as unknown as NodeParts).tellClients();
   expect(told.map(({ to }) => to)).toEqual(clients);
   for (const { frame } of told) {
     if (frame.type !== "response") throw new Error(frame.type);
@@ -89,7 +85,7 @@ it.each([
     hops,
     member: { core: { role: "follower" } },
     peers,
-    outgoing: new Outgoing(endpoint as unknown as Endpoint, peers),
+    outgoing: new Outgoing(endpoint as unknown as Endpoint),
   });
   expect(hopsLeft).toEqual(hops === 0 ? [] : [0]);
   if (what !== "refused") expect(answer).toBeNull();
@@ -100,7 +96,7 @@ it("whoever may send may use locks", () => {
   const asked: string[] = [];
   const member = {
     offerName: ({ type }: { type: string }) => void asked.push(type),
-    offerAppend: ({ type }: { type: string }) => void asked.push(type),
+    appends: { offer: ({ type }: { type: string }) => void asked.push(type) },
   };
   const lock = { name: "vip", token: 4 };
   const append = { clientId: "c1".repeat(16), firstSequence: 1, count: 1, bornAt: 0, ifLast: null };

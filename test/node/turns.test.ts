@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Pauses, Turns } from "../../src/node/loop.ts";
-import type { Clock } from "../../src/transport/clock.ts";
+import { VirtualTime } from "../client/virtual-time.ts";
 
 /** A pause from 1,000 to 1,500 ms: the turn begins at `startMs`, and this process used so much
  *  processor time meanwhile. */
@@ -59,106 +59,58 @@ it("nothing is said while a node starts, nor just after it became a member", () 
   expect(isTold(14_000, true)).toBe(true);
 });
 
-describe("a turn", () => {
-  /** What happens, in this order, when the process goes on at `nowMs`: timers ring, what was asked
-   *  for runs, and then the sockets are read. */
-  function told(begin: (turns: Turns) => void, nowMs: number) {
-    const said: string[] = [];
-    const arrivals = ["a heartbeat"];
-    const asked: (() => void)[] = [];
-    const timers: (() => void)[] = [];
-    let isLater = false;
-    const clock: Clock = {
-      monotonicMs: () => (isLater ? nowMs : 0),
-      wallMs: () => 0,
-      after: (_, run) => {
-        timers.push(run);
-        return () => {};
-      },
-      soon: (run) => void asked.push(run),
-    };
-    const pauses = new Pauses(Infinity, () => 0);
-    const turns = new Turns(clock, pauses, () => {
-      said.push("a turn");
-      if (said.length === 1) turns.ask();
-      pauses.turned(nowMs, nowMs, true);
-    });
-    begin(turns);
-    isLater = true;
-    for (const ring of timers) ring();
-    while (asked.length > 0) {
-      for (const run of asked.splice(0)) run();
-      said.push(...arrivals.splice(0));
-    }
-    return { said, pauseMs: pauses.longestMs };
-  }
+/** The node of a process that stands still until `nowMs`, after `begin`: what happens then, and for
+ *  how long it kept others waiting. */
+async function happens(begin: (turns: Turns) => void, nowMs: number) {
+  const time = new VirtualTime();
+  const said: string[] = [];
+  const pauses = new Pauses(Infinity, () => 0);
+  const turns = new Turns(time.clock, pauses, () => {
+    said.push(`turn at ${time.nowMs}`);
+    if (said.length === 1) turns.ask();
+    pauses.turned(time.nowMs, time.nowMs, true);
+  });
+  begin(turns);
+  time.nowMs = nowMs;
+  time.after(0, () => void said.push("heartbeat"));
+  await time.run(1_000);
+  return { said, pauseMs: pauses.longestMs };
+}
 
+describe("a turn", () => {
   it.each([
     ["was asked for", (turns: Turns) => turns.ask(), 1_200],
     ["was due", (turns: Turns) => turns.by(200, 0), 1_000],
-  ])("that %s while the process was stopped waits for what arrived", (_, begin, pauseMs) => {
-    expect(told(begin, 1_200)).toEqual({ said: ["a heartbeat", "a turn"], pauseMs });
+  ])("that %s while the process was stopped waits for what arrived", async (_, begin, pauseMs) => {
+    expect(await happens(begin, 1_200)).toEqual({ said: ["heartbeat", "turn at 1200"], pauseMs });
   });
 
-  it("comes at once where nothing was stopped, and again when one is asked for in it", () => {
-    expect(told((turns) => turns.ask(), 1).said).toEqual(["a turn", "a heartbeat", "a turn"]);
+  it.each<[string, (turns: Turns) => void, readonly string[]]>([
+    [
+      "comes at once where nothing was stopped, and again when one is asked for in it",
+      (turns) => turns.ask(),
+      ["turn at 0", "heartbeat", "turn at 0"],
+    ],
+    [
+      "comes by the earliest deadline",
+      (turns) => [100, 150, 50].forEach((dueMs) => turns.by(dueMs, 0)),
+      ["heartbeat", "turn at 50"],
+    ],
+    [
+      "does not come once the node has ended",
+      (turns) => {
+        turns.by(100, 0);
+        turns.ask();
+        turns.stop();
+        turns.by(50, 0);
+      },
+      ["heartbeat"],
+    ],
+  ])("%s", async (_, begin, said) => {
+    expect(await happens(begin, 0)).toEqual({ said, pauseMs: 0 });
   });
 
-  it("that was asked for is not taken once the node has ended", () => {
-    const begin = (turns: Turns): void => {
-      turns.ask();
-      turns.stop();
-    };
-    expect(told(begin, 1).said).toEqual(["a heartbeat"]);
-  });
-});
-
-function setUp() {
-  const timers: { readonly delayMs: number; readonly run: () => void; cancelled: boolean }[] = [];
-  const taken: number[] = [];
-  const clock: Clock = {
-    monotonicMs: () => 0,
-    wallMs: () => 0,
-    after(delayMs, run) {
-      const timer = { delayMs, run, cancelled: false };
-      timers.push(timer);
-      return () => {
-        timer.cancelled = true;
-      };
-    },
-    soon: (run) => run(),
-  };
-  const pauses = new Pauses(Infinity, () => 0);
-  return { turns: new Turns(clock, pauses, () => taken.push(timers.length)), timers, taken };
-}
-
-describe("the one timer", () => {
-  it("keeps a timer that is due earlier, and is set anew after it rang", () => {
-    const { turns, timers, taken } = setUp();
-    turns.by(100, 0);
-    turns.by(150, 10);
-    expect(timers.map(({ delayMs }) => delayMs)).toEqual([100]);
-    timers[0]?.run();
-    expect(taken).toEqual([1]);
-    turns.by(250, 100);
-    expect(timers.map(({ delayMs }) => delayMs)).toEqual([100, 150]);
-  });
-
-  it("is moved to an earlier deadline", () => {
-    const { turns, timers } = setUp();
-    turns.by(100, 0);
-    turns.by(50, 10);
-    expect(timers.map(({ delayMs, cancelled }) => [delayMs, cancelled])).toEqual([
-      [100, true],
-      [40, false],
-    ]);
-  });
-
-  it("is set no more once the node has ended", () => {
-    const { turns, timers } = setUp();
-    turns.by(100, 0);
-    turns.stop();
-    turns.by(50, 10);
-    expect(timers.map(({ cancelled }) => cancelled)).toEqual([true]);
+  it("makes nobody wait for a deadline that was over when it was set", async () => {
+    expect((await happens((turns) => turns.by(-20_000, 0), 0)).pauseMs).toBe(0);
   });
 });

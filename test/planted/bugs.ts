@@ -33,7 +33,7 @@ export const BUGS: readonly Bug[] = [
         replace: "state.outbox.message(outgoing);",
       },
     ],
-    foundBy: ["test/raft/known-bugs.test.ts"],
+    foundBy: ["test/raft/transcripts.test.ts"],
   },
   {
     name: "step-down-forgets-vote",
@@ -168,8 +168,8 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: "src/node/append-queue.ts",
-        find: `    if (first + request.count - 1 <= last) return { type: "duplicate", lastSequence: last };\n`,
-        replace: '    if (first <= last) return { type: "append" };\n',
+        find: `    if (first + request.count - 1 <= last) return "duplicate";\n`,
+        replace: '    if (first <= last) return "append";\n',
       },
     ],
     foundBy: [SIMULATOR, "linearizable"],
@@ -184,7 +184,7 @@ export const BUGS: readonly Bug[] = [
         replace: "",
       },
     ],
-    foundBy: ["test/storage/power-cut.test.ts"],
+    foundBy: ["test/storage/rot.test.ts"],
   },
   {
     name: "two-changes-at-once",
@@ -196,7 +196,7 @@ export const BUGS: readonly Bug[] = [
         replace: "",
       },
     ],
-    foundBy: ["test/raft/membership.test.ts"],
+    foundBy: ["test/raft/transcripts.test.ts"],
   },
   {
     name: "wiped-voter-counted",
@@ -264,7 +264,7 @@ export const BUGS: readonly Bug[] = [
           "          else this.fail(again);\n        });\n    });\n",
       },
     ],
-    foundBy: ["test/storage/damage.test.ts"],
+    foundBy: ["test/storage/refusals.test.ts"],
   },
   {
     name: "damage-forgotten-by-commit-index",
@@ -322,8 +322,8 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: "src/node/append-queue.ts",
-        find: "if (log.names.holds(lock)) return APPEND;",
-        replace: "if (log.names.holds(lock, core.commitIndex)) return APPEND;",
+        find: 'if (log.names.holds(lock)) return "append";',
+        replace: 'if (log.names.holds(lock, core.commitIndex)) return "append";',
       },
     ],
     foundBy: ["test/node/locked-append.test.ts"],

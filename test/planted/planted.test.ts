@@ -31,6 +31,6 @@ describe("the figure of the planted bugs", () => {
     [[found, missed], 1],
   ])("of %j has %d bad", (findings, bad) => {
     if (bug === undefined) throw new Error("there are no bugs");
-    expect(plantedFigure([{ bug, findings }])).toMatchObject({ done: 1, bad, ok: bad === 0 });
+    expect(plantedFigure([{ bug, findings }])).toMatchObject({ done: 1, bad });
   });
 });

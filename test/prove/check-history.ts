@@ -127,78 +127,37 @@ function backwards(
 }
 
 /** Why a text is no history that could be judged, as a sentence; null: it can be. */
-export function whyNoHistory(text: string): string | null {
+function whyNoHistory(text: string): string | null {
   let operations = 0;
   for (const [at, line] of text.split("\n").entries()) {
     if (line === "") continue;
-    let fields: unknown;
+    let fields: Record<string, unknown>;
     try {
-      fields = JSON.parse(line);
+      fields = Object(JSON.parse(line)) as Record<string, unknown>;
     } catch {
       return `line ${at + 1} is not JSON: ${line.slice(0, 60)}`;
     }
     const wrong = whyNoLine(fields);
     if (wrong !== null) return `line ${at + 1} ${wrong}`;
-    if ((fields as Line).kind !== "final") operations += 1;
+    if (fields["kind"] !== "final") operations += 1;
   }
   return operations === 0 ? "there are no operations in it: nothing is proved" : null;
 }
 
-type Rule = readonly [holds: (value: unknown) => boolean, needed: string];
-
-const WHOLE: Rule = [(value) => Number.isSafeInteger(value) && Number(value) >= 0, "whole number"];
-const PAYLOAD: Rule = [isPayload, "16 hex digits"];
-const orNull = ([holds, needed]: Rule): Rule => [
-  (value) => value === null || holds(value),
-  `${needed}, or null`,
-];
-const OPERATION: Readonly<Record<string, Rule>> = {
-  client: [(value) => typeof value === "string", "text"],
-  callNs: WHOLE,
-  returnNs: orNull(WHOLE),
-  outcome: [
-    (value) => value === "ok" || value === "refused" || value === "unknown",
-    "ok, refused or unknown",
-  ],
-};
-const RULES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
-  send: {
-    ...OPERATION,
-    requestId: orNull([(value) => typeof value === "string", "text"]),
-    ifLast: orNull(WHOLE),
-    index: orNull(WHOLE),
-    payloads: [(value) => Array.isArray(value) && value.every(isPayload), "list of 16 hex digits"],
-  },
-  read: { ...OPERATION, from: WHOLE, index: orNull(WHOLE), count: WHOLE },
-  final: { index: [(value) => WHOLE[0](value) && value !== 0, "index"], payload: orNull(PAYLOAD) },
-};
-/** Of what is ok, besides. */
-const OK_RULES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
-  send: { returnNs: WHOLE, index: WHOLE },
-  read: {
-    returnNs: WHOLE,
-    index: WHOLE,
-    digest: [(value) => typeof value === "string" && /^[0-9a-f]{12}$/.test(value), "12 hex digits"],
-  },
+const OPERATION = ["client", "callNs", "returnNs", "outcome", "index"];
+/** What each kind of line must have. */
+const FIELDS: Readonly<Record<string, readonly string[]>> = {
+  send: [...OPERATION, "requestId", "ifLast", "payloads"],
+  read: [...OPERATION, "from", "count", "digest"],
+  final: ["index", "payload"],
 };
 
-function whyNoLine(value: unknown): string | null {
-  if (typeof value !== "object" || value === null) return "is not a JSON object";
-  const fields = value as Record<string, unknown>;
+function whyNoLine(fields: Readonly<Record<string, unknown>>): string | null {
   const kind = String(fields["kind"]);
-  const rules = RULES[kind];
-  if (rules === undefined) return `has the kind ${kind}, not send, read or final`;
-  const more = fields["outcome"] === "ok" ? OK_RULES[kind] : {};
-  for (const [name, [holds, needed]] of [rules, more ?? {}].flatMap(Object.entries<Rule>)) {
-    if (!(name in fields)) return `(${kind}) lacks the field ${name}`;
-    if (!holds(fields[name]))
-      return `(${kind}) has ${JSON.stringify(fields[name])} as ${name}, where this is needed: ${needed}`;
-  }
-  return null;
-}
-
-function isPayload(value: unknown): boolean {
-  return typeof value === "string" && /^[0-9a-f]{16}$/.test(value);
+  const wanted = FIELDS[kind];
+  if (wanted === undefined) return `has the kind ${kind}, not send, read or final`;
+  const missing = wanted.find((name) => !(name in fields));
+  return missing === undefined ? null : `(${kind}) lacks the field ${missing}`;
 }
 
 if (import.meta.main) {

@@ -1,11 +1,11 @@
 /** The same seed gives the same run, event for event, twice on Bun and once on Node: whoever reads
  *  "seed 4711" can replay it. */
-
-import { spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import type { Budget, Figure, Measure } from "./measure.ts";
 
 const SCRIPT = fileURLToPath(new URL("fingerprints.ts", import.meta.url));
@@ -21,7 +21,6 @@ export const measure: Measure = {
   targets: { ci: 100, hour: 10_000 },
   demand: "all equal",
   minutes: 2.5,
-  unavailable: () => null,
   run,
 };
 
@@ -29,30 +28,31 @@ async function run({ target, seconds, seed, progress }: Budget): Promise<Figure>
   const endsMs = performance.now() + seconds * 1_000;
   const directory = mkdtempSync(join(tmpdir(), "raft-determinism-"));
   const failures: string[] = [];
-  let done = 0;
-  let size = 1;
-  progress(`seeds from ${seed} on, each three times`);
+  let [done, size] = [0, 1];
   try {
     const bundle = await bundleForNode(directory);
     while (done < target && (done === 0 || performance.now() < endsMs)) {
       const startedMs = performance.now();
-      const from = seed + done;
-      const to = from + Math.min(size, target - done) - 1;
+      const [from, count] = [seed + done, Math.min(size, target - done)];
+      const linesOf = async (command: string, script: string): Promise<readonly string[]> => {
+        const args = [script, String(from), String(from + count - 1)];
+        return (await promisify(execFile)(command, args)).stdout.split("\n");
+      };
       const [once, onNode] = await Promise.all([
-        lines(process.execPath, [SCRIPT, String(from), String(to)]),
-        lines("node", [bundle, String(from), String(to)]),
+        linesOf(process.execPath, SCRIPT),
+        linesOf("node", bundle),
       ]);
-      const again = await lines(process.execPath, [bundle, String(from), String(to)]);
-      for (let at = 0; at <= to - from; at++) {
-        if (once[at] !== undefined && once[at] === onNode[at] && once[at] === again[at]) continue;
+      const again = await linesOf(process.execPath, bundle);
+      for (let at = 0; at < count; at++) {
+        if (once[at] !== "" && once[at] === onNode[at] && once[at] === again[at]) continue;
         failures.push(
           `seed ${from + at}: "${once[at]}" and "${again[at]}" on Bun, "${onNode[at]}" on Node ` +
             `(npx bun test/prove/fingerprints.ts ${from + at} ${from + at})`,
         );
       }
-      done += to - from + 1;
-      progress(`${done} seeds, the last of them ${to}; ${failures.length} differ`);
-      const eachMs = (performance.now() - startedMs) / (to - from + 1);
+      done += count;
+      progress(() => `${done} seeds; ${failures.length} differ`);
+      const eachMs = (performance.now() - startedMs) / count;
       const roomMs = Math.min(ROUND_MS_MAX, endsMs - performance.now());
       size = Math.max(1, Math.min(ROUND_MAX, Math.floor(roomMs / eachMs)));
     }
@@ -60,7 +60,7 @@ async function run({ target, seconds, seed, progress }: Budget): Promise<Figure>
     rmSync(directory, { recursive: true, force: true });
   }
   const bad = failures.length;
-  return { done, bad, ok: bad === 0, text: `${bad} of ${done} seeds differ`, failures };
+  return { done, bad, text: `${bad} of ${done} seeds differ`, failures };
 }
 
 /** One file for Node 20, which neither reads TypeScript nor has Bun's own modules; the simulator
@@ -87,14 +87,4 @@ async function bundleForNode(directory: string): Promise<string> {
   });
   if (!result.success) throw new Error(result.logs.map(String).join("\n"));
   return join(directory, "fingerprints.mjs");
-}
-
-function lines(command: string, args: readonly string[]): Promise<readonly string[]> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { stdio: ["ignore", "pipe", "inherit"] });
-    let text = "";
-    child.stdout.on("data", (chunk: Buffer) => (text += chunk.toString()));
-    child.once("error", reject);
-    child.once("close", () => resolve(text.split("\n").filter((line) => line !== "")));
-  });
 }

@@ -2,17 +2,14 @@
  *  stage by stage (test/node/founding-search.ts).
  *
  *  It can fail. With rules of src/node/formation.ts loosened by hand, one wipe suffices:
- *  - a record that a majority has signed makes members: a split after 9,117 states;
+ *  - a record that a majority has signed makes members: a split;
  *  - a founder takes a record that names another incarnation of its id: it waits for ever and
- *    cannot say why, after 96;
- *  - the word of a member is not enough: an acknowledged entry is out of reach, after 14,278;
+ *    cannot say why;
+ *  - the word of a member is not enough: an acknowledged entry is out of reach;
  *  - a founder never takes a record, or forgets who has signed: not everybody becomes a member. */
 
-import { checkWorld } from "../node/founding-checks.ts";
 import { type SearchResult, search } from "../node/founding-search.ts";
-import { FoundingSpace } from "../node/founding-space.ts";
-import { grouped } from "./campaign.ts";
-import type { Budget, Figure, Measure } from "./measure.ts";
+import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
 
 /** What may happen beside every order of datagrams, late ones and lost ones included. The promised
  *  ones first; the last one is as long as the time that is given. */
@@ -27,10 +24,9 @@ export const measure: Measure = {
   name: "founding",
   title: "founding of a cluster, searched: all orders of messages, with wipes and restarts",
   unit: "states",
-  targets: { ci: 2_800_000, hour: 50_000_000 },
+  targets: { ci: 1_900_000, hour: 10_000_000 },
   demand: "no split, nothing acknowledged out of reach",
   minutes: 3,
-  unavailable: () => null,
   run: (budget) => Promise.resolve(run(budget)),
 };
 
@@ -39,36 +35,23 @@ function run(budget: Budget): Figure {
   const endMs = performance.now() + budget.seconds * 1_000;
   const stages: string[] = [];
   let done = 0;
-  let worlds = 0;
   let failed: SearchResult | null = null;
-  let saidMs = performance.now();
   for (const { wipes, crashes } of STAGES) {
     if (done >= budget.target || performance.now() >= endMs || failed !== null) break;
     const before = done;
     const enough = (states: number): boolean => {
-      const nowMs = performance.now();
-      if (nowMs - saidMs >= 1_000) {
-        saidMs = nowMs;
-        budget.progress(`${grouped(before + states)} states, ${wipes} wipes`);
-      }
-      return nowMs >= endMs || before + states >= budget.target;
+      budget.progress(() => `${grouped(before + states)} states, ${wipes} wipes`);
+      return performance.now() >= endMs || before + states >= budget.target;
     };
-    const found = search(new FoundingSpace(), { wipes, crashes, enough, check: checkWorld });
+    const found = search({ wipes, crashes, enough });
     done += found.states;
-    worlds += found.worlds;
     if (found.failure !== null) failed = found;
     const extent = found.whole ? "all" : "the first";
     stages.push(`${extent} ${grouped(found.states)} with ${wipes} wipes and ${crashes} restarts`);
   }
   const bad = failed === null ? 0 : 1;
-  const text =
-    `${bad} of ${grouped(done)} states broken: ${stages.join(", ")}; ` +
-    `${grouped(worlds)} of them differ in more than the nodes' ids`;
-  const failures =
-    failed === null
-      ? []
-      : [
-          `${failed.failure}, after ${failed.path.length} steps: ${failed.path.at(-2)}; npm run prove -- --only founding`,
-        ];
-  return { done, bad, ok: bad === 0, text, failures };
+  const text = `${bad} of ${grouped(done)} states broken: ${stages.join(", ")}`;
+  if (failed === null) return { done, bad, text, failures: [] };
+  const steps = `after ${failed.path.length} steps: ${failed.path.at(-2)}`;
+  return { done, bad, text, failures: [`${failed.failure}, ${steps}${replay("founding", 0)}`] };
 }

@@ -1,12 +1,35 @@
 /** Measure: who may speak for a member, on real processes: disks that come back empty, ids that are
  *  claimed twice, another cluster of the same name, founders that are started at once or wiped in
- *  the middle of it. Needs no root. */
-import { seededRandom } from "../../src/base/random.ts";
-import { MISHAPS } from "./identity-mishaps.ts";
-import type { Budget, Figure, Measure } from "./measure.ts";
+ *  the middle of it; each at random instants. Needs no root. */
+import { join } from "node:path";
+import { type Random, seededRandom } from "../../src/base/random.ts";
+import type { NodeId } from "../../src/index.ts";
+import { between, pick } from "../../src/sim/chance.ts";
+import { type Running, sleep, until } from "../e2e/world.ts";
+import { checkRefused, checkSaid, Stage } from "./identity-stage.ts";
+import { type Measure, trySeeds } from "./measure.ts";
 
-/** Worlds at once. */
-const LANES = 4;
+const SAY_MS = 40_000;
+const LOOK_AGAIN_MS = 3_000;
+/** Founders wait a minute for one that was wiped before it signed. */
+const SETTLE_MS = 150_000;
+const FENCED = /is known by other data than this machine has/;
+const TWO_FOUNDINGS = /two foundings of cluster .* meet/;
+const LET_IN = /this node is a voter now/;
+const TAKES_PART = /\bready:|this node is a voter now/;
+const ANOTHER = /two clusters are named \S+: that of node \d/;
+const OLDER = /still belongs to an older cluster/;
+
+/** Each throws when a promise broke; `beside` makes another stage. */
+export const MISHAPS: Readonly<
+  Record<string, (stage: Stage, random: Random, beside: () => Stage) => Promise<void>>
+> = {
+  "wiped disk": wipedDisk,
+  "doubled id": doubledId,
+  "foreign cluster": foreignCluster,
+  "all at once": allAtOnce,
+  "founder wiped": founderWiped,
+};
 const KINDS = Object.keys(MISHAPS);
 
 export const measure: Measure = {
@@ -17,39 +40,226 @@ export const measure: Measure = {
   targets: { ci: 10 * KINDS.length, hour: 200 * KINDS.length },
   demand: "no split, nothing acknowledged lost, each refused with what to do",
   minutes: 3,
-  unavailable: () => null,
-  run,
+  async run(budget) {
+    const counts = new Map(KINDS.map((kind) => [kind, 0]));
+    const tried = await trySeeds(budget, measure, 4, async (seed) => {
+      const kind = KINDS[seed % KINDS.length] ?? "";
+      counts.set(kind, (counts.get(kind) ?? 0) + 1);
+      await suffer(kind, seed);
+      return null;
+    });
+    const each = [...counts].map(([kind, count]) => `${kind} ${count}`).join(", ");
+    return { ...tried, text: `${tried.bad} of ${tried.done} ended badly (${each})` };
+  },
 };
 
-async function run(budget: Budget): Promise<Figure> {
-  const endMs = performance.now() + budget.seconds * 1_000;
-  const done = new Map<string, number>();
-  const failures: string[] = [];
-  let begun = 0;
-  const lane = async (): Promise<void> => {
-    while (begun < budget.target && (begun === 0 || performance.now() < endMs)) {
-      const seed = budget.seed + begun++;
-      const kind = KINDS[seed % KINDS.length] ?? "";
-      try {
-        await MISHAPS[kind]?.(seededRandom(seed));
-      } catch (error) {
-        const why = error instanceof Error ? error.message : String(error);
-        failures.push(
-          `${kind}, seed ${seed} (npm run prove -- --only identity --seed ${seed}): ${why}`,
-        );
+/** Puts a cluster through a mishap; what everybody said is in the error when a promise broke. */
+export async function suffer(kind: string, seed: number): Promise<void> {
+  const stages = [new Stage()];
+  const beside = (): Stage => {
+    const other = new Stage({ cluster: stages[0]!.cluster });
+    stages.push(other);
+    return other;
+  };
+  try {
+    await MISHAPS[kind]?.(stages[0]!, seededRandom(seed), beside);
+  } catch (error) {
+    const said = stages.map((stage) => stage.printed()).join("\n  ==\n");
+    throw new Error(`${kind}: ${String(error)}\n${said}`, { cause: error });
+  } finally {
+    for (const stage of stages) await stage.end();
+  }
+}
+
+/** A member's disk is replaced by an empty one while entries come in: the newcomer is told so, has
+ *  no vote, and is let back in by an operator. */
+async function wipedDisk(stage: Stage, random: Random): Promise<void> {
+  await stage.founded(3);
+  for (let sends = between(random, 1, 3); sends > 0; sends--) await stage.send();
+  const id = between(random, 1, 3);
+  const meanwhile = stage.send();
+  await sleep(random() * 150);
+  const fresh = await stage.wipe(id);
+  await fresh.waitForLine(FENCED, SAY_MS);
+  await meanwhile;
+  await stage.send();
+  checkSaid(fresh, new RegExp(`members replace ${id}\\b`));
+  const voted = fresh.lines.find((line) => /\bready:/.test(line));
+  if (voted !== undefined) throw new Error(`a wiped node takes part: ${voted}`);
+  // Leaders may change meanwhile: an operator types it again until the newcomer is in.
+  const letIn = async (): Promise<boolean> =>
+    says(fresh, LET_IN) || (await stage.run(["members", "replace", String(id)])).code === 0;
+  await until("the newcomer is let in", letIn, SAY_MS);
+  await fresh.waitForLine(LET_IN, SAY_MS);
+  await stage.send();
+  await stage.check();
+}
+
+/** A second process claims an id: the id of a member, or that of a founder before the founding. */
+async function doubledId(stage: Stage, random: Random): Promise<void> {
+  const id = between(random, 1, 3);
+  const elsewhere = ["--data-dir", join(stage.directory, "elsewhere")];
+  const said = [
+    new RegExp(`node ${id} of cluster \\S+ is already running: .*, since`),
+    /each machine needs its own id/i,
+    /--cluster NAME/,
+  ];
+  const rightful = new Map<NodeId, Running>();
+  if (random() < 0.5) {
+    await stage.founded(3);
+    await stage.send();
+    const meanwhile = stage.send();
+    await sleep(random() * 200);
+    rightful.set(id, stage.node(id));
+    await checkRefused(stage.up(id, ...elsewhere), ...said);
+    await meanwhile;
+  } else {
+    const others = [1, 2, 3].filter((each) => each !== id);
+    const one = stage.up(id);
+    await sleep(random() * 600);
+    const early = others.slice(0, between(random, 0, 2));
+    for (const other of early) stage.up(other);
+    await sleep(random() * 600);
+    const two = stage.up(id, ...elsewhere);
+    const loser = await Promise.race([one.exited.then(() => one), two.exited.then(() => two)]);
+    await checkRefused(loser, ...said);
+    rightful.set(id, loser === one ? two : one);
+    for (const other of others) if (!early.includes(other)) stage.up(other);
+    // Whoever signed with the one that ended and with the one that stayed say so, and are followed.
+    await settle(stage, rightful);
+  }
+  await stage.send();
+  if (!stage.ids.every((each) => (rightful.get(each) ?? stage.node(each)).isRunning))
+    throw new Error("a rightful node ended");
+  await stage.check();
+}
+
+/** Another cluster of the same name, founded elsewhere, comes to this network: nobody changes
+ *  sides, and clients refuse to choose. */
+async function foreignCluster(here: Stage, random: Random, beside: () => Stage): Promise<void> {
+  const there = beside();
+  const theirs = [4, 5, 6];
+  const up = (ids: readonly NodeId[]) => ids.map((id) => there.up(id, "--voters", "4,5,6"));
+  up(theirs);
+  await Promise.all([here.founded(3), there.ready()]);
+  for (let sends = between(random, 1, 3); sends > 0; sends--) await here.send();
+  await there.send();
+  await Promise.all(there.nodes.map((node) => node.stop()));
+  await sleep(random() * 300);
+  const own = there.env["RAFT_MULTICAST_PORT"] ?? "";
+  there.env["RAFT_MULTICAST_PORT"] = String(here.multicastPort);
+  up(theirs.slice(between(random, 0, 2)));
+  const refuses = async (): Promise<boolean> => {
+    const { code, stderr } = await here.run(["status", "--timeout", "3s"]);
+    return code === 8 && /two clusters are named/.test(stderr) && /a key of its own/.test(stderr);
+  };
+  await until("a client refuses to choose", refuses, SAY_MS, 200);
+  await Promise.any(here.nodes.map((node) => node.waitForLine(ANOTHER, SAY_MS)));
+  await Promise.all(there.nodes.map((node) => node.stop()));
+  await here.send();
+  await here.check();
+  // Nobody is told to wipe a member.
+  const wipe = /.*(Nobody is a member yet|may be wiped).*/.exec(here.printed() + there.printed());
+  if (wipe !== null) throw new Error(`advice to wipe a member: ${wipe[0]}`);
+  await Promise.all(here.nodes.map((node) => node.stop()));
+  there.env["RAFT_MULTICAST_PORT"] = own;
+  up(theirs);
+  await there.ready();
+  await there.send();
+  await there.check();
+  if (there.clusterIds.join() === here.clusterIds.join()) throw new Error("the two are one");
+}
+
+/** All are started within a moment, in any order, and some crash in it. */
+async function allAtOnce(stage: Stage, random: Random): Promise<void> {
+  const size = pick(random, [3, 5]);
+  const jitterMs = pick(random, [5, 80]);
+  await Promise.all(
+    Array.from({ length: size }, async (_, at) => {
+      await sleep(random() * jitterMs);
+      const node = stage.up(at + 1, "--size", String(size));
+      if (random() < 0.6) return;
+      await sleep(random() * 1_500);
+      await node.kill();
+      stage.again(at + 1);
+    }),
+  );
+  await stage.ready();
+  await stage.send();
+  await stage.check();
+}
+
+/** A founder loses its disk between any two datagrams of the founding, once or twice. Whatever the
+ *  nodes advise leads to one cluster. */
+async function founderWiped(stage: Stage, random: Random): Promise<void> {
+  for (const id of [1, 2, 3]) stage.up(id);
+  let id = 0;
+  for (let wipes = between(random, 1, 2); wipes > 0; wipes--) {
+    await sleep(random() * 900);
+    // Two lost disks of three are the end of a cluster that is there.
+    const isFounded = stage.nodes.some((node) => says(node, /founded cluster/));
+    if (id === 0 || !isFounded) id = between(random, 1, 3);
+    await stage.wipe(id);
+  }
+  await settle(stage);
+  await stage.send();
+  await stage.check();
+}
+
+/** Waits until everybody takes part, or somebody says why not; then types what the nodes say is to
+ *  be typed, until all take part. `rightful`: processes that are not the last ones started as their
+ *  ids, until they are started anew. */
+async function settle(stage: Stage, rightful = new Map<NodeId, Running>()): Promise<void> {
+  const nodeOf = (id: NodeId) => rightful.get(id) ?? stage.node(id);
+  const renew = async (id: NodeId): Promise<void> => {
+    await nodeOf(id).stop();
+    await stage.must(["wipe", String(id), "--yes"]);
+    rightful.delete(id);
+    stage.up(id);
+    // Nodes say what has held for two seconds: whoever is faster hears only half of them.
+    await sleep(LOOK_AGAIN_MS);
+  };
+  const isSettled = () => {
+    const words = stage.ids.map((id) => lastWord(nodeOf(id)));
+    return words.every((word) => word === TAKES_PART) || words.some((word) => isAdvice(word));
+  };
+  await until("the founding ends, or says how to end it", isSettled, SETTLE_MS, 200);
+  stage.checkOneCluster();
+  const followed = new Set<Running>();
+  const renewed = new Set<NodeId>();
+  const follow = async (): Promise<boolean> => {
+    for (const id of stage.ids) {
+      const node = nodeOf(id);
+      if (followed.has(node)) continue;
+      const word = lastWord(node);
+      if (word === FENCED) {
+        const done = await stage.run(["members", "replace", String(id)]);
+        if (done.code === 0) followed.add(node);
+      } else if (isAdvice(word)) {
+        followed.add(node);
+        const older = Number(/\braft wipe (\d+)/.exec(node.lines.join("\n"))?.[1]);
+        const whom = word === OLDER ? older : id;
+        // Several say so of the same one.
+        if (stage.ids.includes(whom) && !renewed.has(whom)) await renew(whom);
+        if (word === OLDER) renewed.add(whom);
       }
-      done.set(kind, (done.get(kind) ?? 0) + 1);
-      budget.progress(`${begun} mishaps, ${failures.length} broken`);
     }
+    return stage.ids.every((id) => lastWord(nodeOf(id)) === TAKES_PART);
   };
-  await Promise.all(Array.from({ length: Math.min(LANES, budget.target) }, lane));
-  const count = [...done.values()].reduce((sum, each) => sum + each, 0);
-  const each = KINDS.map((kind) => `${kind} ${done.get(kind) ?? 0}`).join(", ");
-  return {
-    done: count,
-    bad: failures.length,
-    text: `${failures.length} of ${count} ended badly (${each})`,
-    ok: failures.length === 0 && count > 0,
-    failures,
-  };
+  await until("what the nodes advise leads to a cluster of all", follow, SETTLE_MS, 300);
+}
+
+function isAdvice(word: RegExp | undefined): boolean {
+  return word !== undefined && word !== TAKES_PART;
+}
+
+/** What a node asked for before it took part is not to be typed any more. */
+function lastWord({ lines }: Running): RegExp | undefined {
+  const words = [TWO_FOUNDINGS, FENCED, OLDER, TAKES_PART];
+  const last = lines.findLast((line) => words.some((word) => word.test(line)));
+  return words.find((word) => last !== undefined && word.test(last));
+}
+
+function says(running: Running, pattern: RegExp): boolean {
+  return running.lines.some((line) => pattern.test(line));
 }

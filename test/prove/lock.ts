@@ -4,16 +4,12 @@
  *  them only while that token had the lock. */
 import { pick } from "../../src/sim/chance.ts";
 import { chainOf, signalAll, startWriter, tokensOf } from "../e2e/lock-writer.ts";
-import { type Running, sleep, until } from "../e2e/world.ts";
-import { Campaign, grouped } from "./campaign.ts";
-import type { Budget, Figure, Measure } from "./measure.ts";
-import { QUICK_FLAGS } from "./nodes.ts";
+import { lastLeader, type Running, sleep, until } from "../e2e/world.ts";
+import { campaign } from "./campaign.ts";
+import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, runRound, type RoundReport, type Troubled } from "./round.ts";
+import { GOES_ON_MS_MAX, mustGoOn } from "./round.ts";
 
-const LANES = 4;
-const KILLS_PER_ROUND = 60;
-const LOAD = { clients: 1, sendersPerClient: 1, readersPerClient: 1, restMsMax: 50 } as const;
 const LOCK = "writer";
 const WANTING = 3;
 
@@ -27,7 +23,7 @@ const BLOWS = [
   { what: "raft lock, stopped", places: [0], signal: "SIGSTOP" },
 ] as const;
 
-export const measure: Measure = {
+export const measure = campaign({
   name: "lock",
   title: "kill -9 around a program under raft lock: two at once, entries after its lock was lost",
   unit: "kills",
@@ -35,131 +31,90 @@ export const measure: Measure = {
   demand: "never two, no such entry",
   minutes: 4,
   unavailable: () => (process.platform === "linux" ? null : "needs /proc"),
-  run,
-};
-
-interface Tally {
-  holders: number;
-  entries: number;
-}
-
-async function run(budget: Budget): Promise<Figure> {
-  const campaign = new Campaign(budget);
-  const tally: Tally = { holders: 0, entries: 0 };
-  const lanes = Math.min(LANES, Math.ceil(budget.target / 10));
-  await campaign.run(lanes, (seed) => round(campaign, seed, tally));
-  return campaign.figure(
-    "lock",
-    `${campaign.violations.length} broken promises in ${grouped(campaign.done)} kills; ` +
-      `${grouped(tally.holders)} had the lock, ${grouped(tally.entries)} entries were added under it`,
-  );
-}
-
-function round(campaign: Campaign, seed: number, tally: Tally): Promise<RoundReport> {
-  const plan = { title: `lock, seed ${seed}`, seed, flags: QUICK_FLAGS, load: LOAD };
-  return runRound(plan, async (troubled) => {
-    const contest = new Contest(troubled);
-    const over = new AbortController();
-    const sending = contest.send(over.signal);
-    try {
-      for (let kills = 0; kills < KILLS_PER_ROUND && !campaign.isOver;) {
-        const more = await contest.strike();
-        kills += more;
-        campaign.count(more, "kills");
-      }
-    } finally {
-      over.abort();
-      await sending;
-      await contest.end();
-    }
-    await contest.judge(tally);
-  });
-}
-
-/** Those who want the lock. */
-class Contest {
-  readonly #troubled: Troubled;
-  #wanting: Running[] = [];
-
-  constructor(troubled: Troubled) {
-    this.#troubled = troubled;
-  }
-
-  get #tokens(): readonly number[] {
-    return tokensOf(this.#troubled.nodes.world, LOCK);
-  }
-
-  /** Whoever wrote last, if it runs. Others take the places of those who have ended. */
-  #holder(): Running | undefined {
-    this.#wanting = this.#wanting.filter((one) => one.isRunning);
-    while (this.#wanting.length < WANTING)
-      this.#wanting.push(startWriter(this.#troubled.nodes.world, LOCK));
-    const yours = `is yours (token ${this.#tokens.at(-1)})`;
-    return this.#wanting.find(({ lines }) => lines.some((line) => line.includes(yours)));
-  }
-
-  /** Hits nodes, or whoever has the lock, or both, and waits until all goes on. How many hits. */
-  async strike(): Promise<number> {
-    const { random } = this.#troubled;
-    const holder = await until("somebody has the lock", () => this.#holder(), GOES_ON_MS_MAX);
-    const sinceNs = nowNs();
-    const dice = random();
-    const nodes = dice < 0.5 ? await this.#killNodes() : 0;
-    if (dice > 0.25) await this.#hit(holder);
-    await mustGoOn(this.#troubled, sinceNs, "a kill");
-    return nodes + (dice > 0.25 ? 1 : 0);
-  }
-
-  /** The leader or all of them; they start again at once. */
-  async #killNodes(): Promise<number> {
-    const { nodes, random } = this.#troubled;
-    const ids = random() < 0.5 ? nodes.ids : [nodes.leader()?.id ?? 1];
-    await Promise.all(ids.map((id) => nodes.kill(id)));
-    for (const id of ids) nodes.start(id);
-    return ids.length;
-  }
-
-  async #hit(holder: Running): Promise<void> {
-    const { what, places, signal } = pick(this.#troubled.random, BLOWS);
-    const token = this.#tokens.at(-1) ?? 0;
-    const chain = chainOf(holder.pid);
-    const hit = places.flatMap((place) => chain[place] ?? []);
-    signalAll(hit, signal);
-    const isNext = (): boolean => (this.#tokens.at(-1) ?? 0) > token;
-    await until(`another one writes after ${what} was hit`, isNext, GOES_ON_MS_MAX);
-    if (signal === "SIGSTOP") await holder.kill();
-  }
-
-  /** Like a machine that stood still and does not know yet that its lock is lost. */
-  async send(over: AbortSignal): Promise<void> {
-    const { nodes, recorder } = this.#troubled;
+  lanes: [4, 10],
+  perRound: 60,
+  load: { clients: 1, sendersPerClient: 1, readersPerClient: 1, restMsMax: 50 },
+  tally: () => ({ holders: 0, entries: 0 }),
+  text: ({ broken, done }, { holders, entries }) =>
+    `${broken} broken promises in ${done} kills; ${grouped(holders)} had the lock, ` +
+    `${grouped(entries)} entries were added under it`,
+  async trouble(troubled, tally) {
+    const { nodes, recorder, random, defer } = troubled;
     const client = await nodes.client();
-    for (let number = 0; !over.aborted; number++) {
-      const token = this.#tokens.at(-1) ?? 1;
-      const options = { lock: { name: LOCK, token }, timeoutMs: 2_000 };
-      await recorder.send(client, "holder", [`under ${token}: ${number}`], options);
-      await sleep(20);
-    }
-  }
+    const tokens = () => tokensOf(nodes, LOCK);
+    const last = () => tokens().at(-1) ?? 0;
 
-  async end(): Promise<void> {
-    await Promise.all(this.#wanting.map((one) => one.kill()));
-  }
+    // Judged when all who want the lock have ended.
+    defer(async () => {
+      const written = tokens();
+      const fallen = written.find((token, at) => token < (written[at - 1] ?? 0));
+      if (fallen !== undefined) throw new Error(`${fallen} wrote beside a later holder`);
+      tally.holders += new Set(written).size;
+      let held = 0;
+      for await (const entry of client.log({ all: true, timeoutMs: GOES_ON_MS_MAX })) {
+        if (entry.change !== undefined) held = entry.change.type === "claim" ? entry.index : 0;
+        const [, token] = /^under (\d+):/.exec(new TextDecoder().decode(entry.bytes)) ?? [];
+        if (token === undefined) continue;
+        if (Number(token) !== held) throw new Error(`entry ${entry.index} is under a lost lock`);
+        tally.entries++;
+      }
+    });
 
-  /** Throws what must never be. */
-  async judge(tally: Tally): Promise<void> {
-    const tokens = this.#tokens;
-    const fallen = tokens.find((token, at) => token < (tokens[at - 1] ?? 0));
-    if (fallen !== undefined) throw new Error(`${fallen} wrote beside a later holder`);
-    tally.holders += new Set(tokens).size;
-    const client = await this.#troubled.nodes.client();
-    let held = 0;
-    for await (const entry of client.log({ all: true, timeoutMs: GOES_ON_MS_MAX })) {
-      if (entry.change !== undefined) held = entry.change.type === "claim" ? entry.index : 0;
-      const [, token] = /^under (\d+):/.exec(new TextDecoder().decode(entry.bytes)) ?? [];
-      if (token === undefined) continue;
-      if (Number(token) !== held) throw new Error(`entry ${entry.index} is under a lost lock`);
-      tally.entries++;
-    }
-  }
-}
+    let wanting: Running[] = [];
+    defer(() => Promise.all(wanting.map((one) => one.kill())));
+    /** Whoever wrote last, if it runs. Others take the places of those who have ended. */
+    const findHolder = (): Running | undefined => {
+      wanting = wanting.filter((one) => one.isRunning);
+      while (wanting.length < WANTING) wanting.push(startWriter(nodes, LOCK));
+      const yours = `is yours (token ${last()})`;
+      return wanting.find(({ lines }) => lines.some((line) => line.includes(yours)));
+    };
+
+    /** Like a machine that stood still and does not know yet that its lock is lost. */
+    const state = { isOver: false };
+    const sending = (async () => {
+      for (let number = 0; !state.isOver; number++) {
+        const token = last() || 1;
+        const options = { lock: { name: LOCK, token }, timeoutMs: 2_000 };
+        await recorder.send(client, "holder", [`under ${token}: ${number}`], options);
+        await sleep(20);
+      }
+    })();
+    defer(() => {
+      state.isOver = true;
+      return sending;
+    });
+
+    /** Hits nodes, or whoever has the lock, or both, and waits until all goes on. */
+    return async () => {
+      const holder = await until("somebody has the lock", findHolder, GOES_ON_MS_MAX);
+      const sinceNs = nowNs();
+      const dice = random();
+      let hits = 0;
+      if (dice < 0.5) {
+        const ids = random() < 0.5 ? nodes.ids : [lastLeader([nodes])?.id ?? 1];
+        await Promise.all(ids.map((id) => nodes.node(id).kill()));
+        for (const id of ids) nodes.again(id);
+        hits += ids.length;
+      }
+      if (dice > 0.25) {
+        const { what, places, signal } = pick(random, BLOWS);
+        const token = last();
+        const chain = chainOf(holder.pid);
+        signalAll(
+          places.flatMap((place) => chain[place] ?? []),
+          signal,
+        );
+        await until(
+          `another one writes after ${what} was hit`,
+          () => last() > token,
+          GOES_ON_MS_MAX,
+        );
+        if (signal === "SIGSTOP") await holder.kill();
+        hits += 1;
+      }
+      await mustGoOn(troubled, sinceNs, "a kill");
+      return hits;
+    };
+  },
+});

@@ -4,7 +4,7 @@
  *  gone, and everything after it fails with EIO, as on a disk that died. Mounting it again is the
  *  machine that starts again. Linux, root, `mount` and `mkfs.ext4`. */
 import { dlopen, FFIType } from "bun:ffi";
-import { spawn, spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import {
   closeSync,
   constants,
@@ -21,8 +21,9 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import type { Random } from "../../src/base/random.ts";
-import { sleep } from "../e2e/world.ts";
+import { atTheEnd, until } from "../e2e/world.ts";
 
 /** `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;
@@ -33,24 +34,17 @@ const SECTOR_BYTES = 512;
 /** Whatever was written longer ago has been synced. */
 const RECENT_MS = 2_000;
 /** A process that has just ended may hold the mount for a moment. */
-const UNMOUNT_TRIES = 300;
-const UNMOUNT_RETRY_MS = 50;
+const UNMOUNT_MS = 15_000;
 
+/** Nothing stays mounted when this process ends. */
 const mounted = new Set<LoopDisk>();
-let watching = false;
+const removeAll = () => mounted.forEach((disk) => disk.removeNow());
 
-function loadLibc() {
-  return dlopen("libc.so.6", {
+/** Loaded where it is used: others than Linux have no such file. */
+const libc = () =>
+  dlopen("libc.so.6", {
     ioctl: { args: [FFIType.i32, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
   }).symbols;
-}
-
-let libcLoaded: ReturnType<typeof loadLibc> | undefined;
-
-function libc(): ReturnType<typeof loadLibc> {
-  libcLoaded ??= loadLibc();
-  return libcLoaded;
-}
 
 /** Why no loop disk can be made here, or null. Tries it: a container may forbid any step. */
 export function loopDisksUnavailable(directory: string): string | null {
@@ -60,17 +54,15 @@ export function loopDisksUnavailable(directory: string): string | null {
   if (Bun.which("mount") === null || Bun.which("losetup") === null)
     return "needs mount and losetup (apt-get install mount)";
   const place = join(directory, `raft-try-loop-${process.pid}`);
+  let disk: LoopDisk | undefined;
   try {
-    const disk = LoopDisk.create(place, 16);
-    try {
-      disk.cut();
-    } finally {
-      disk.removeNow();
-    }
+    disk = LoopDisk.create(place, 16);
+    disk.cut();
     return null;
   } catch (error) {
-    return `loop devices cannot be mounted here (${error instanceof Error ? error.message : String(error)})`;
+    return `loop devices cannot be mounted here (${String(error)})`;
   } finally {
+    disk?.removeNow();
     rmSync(place, { recursive: true, force: true });
   }
 }
@@ -110,12 +102,12 @@ export class LoopDisk {
   /** The machine starts again. Whoever had files open here must have ended. */
   async restart(): Promise<void> {
     this.#release();
-    for (let tries = 1; ; tries++) {
-      const refusal = (await run("umount", [this.path])) ?? (await this.#mountAgain());
-      if (refusal === null) return;
-      if (tries === UNMOUNT_TRIES) throw new Error(`${this.path}: ${refusal}`);
-      await sleep(UNMOUNT_RETRY_MS);
-    }
+    let refusal: string | null = "";
+    const isThere = async (): Promise<boolean> => {
+      refusal = (await run("umount", [this.path])) ?? (await this.#mountAgain());
+      return refusal === null;
+    };
+    await until(() => `${this.path}: ${refusal}`, isThere, UNMOUNT_MS);
   }
 
   /** A mount namespace that somebody made meanwhile keeps the dead file system alive for as long as
@@ -149,7 +141,7 @@ export class LoopDisk {
   }
 
   #mounted(): void {
-    watchForTheEnd();
+    atTheEnd(removeAll);
     mounted.add(this);
     this.#descriptor = openSync(this.path, constants.O_RDONLY | constants.O_DIRECTORY);
   }
@@ -202,22 +194,6 @@ export function keepSomeSectors(
   return { lost, kept };
 }
 
-/** Nothing stays mounted when this process ends, by itself or by a signal. */
-function watchForTheEnd(): void {
-  if (watching) return;
-  watching = true;
-  const removeAll = () => {
-    for (const disk of mounted) disk.removeNow();
-  };
-  process.on("exit", removeAll);
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-    process.once(signal, () => {
-      removeAll();
-      process.kill(process.pid, signal);
-    });
-  }
-}
-
 function must(command: string, args: readonly string[]): void {
   const ran = spawnSync(command, args, { encoding: "utf8" });
   if (ran.status !== 0) throw new Error(`${command}: ${ran.stderr.trim() || ran.error?.message}`);
@@ -225,11 +201,5 @@ function must(command: string, args: readonly string[]): void {
 
 /** Null when it went well, else what it said. */
 function run(command: string, args: readonly string[]): Promise<string | null> {
-  return new Promise((resolve) => {
-    const child = spawn(command, args, { stdio: ["ignore", "ignore", "pipe"] });
-    let said = "";
-    child.stderr.setEncoding("utf8").on("data", (text: string) => (said += text));
-    child.once("error", (error) => resolve(`${command}: ${error.message}`));
-    child.once("close", (code) => resolve(code === 0 ? null : `${command}: ${said.trim()}`));
-  });
+  return promisify(execFile)(command, args).then(() => null, String);
 }

@@ -6,139 +6,103 @@
  *  is left is compared with what there was without loss just before and just after, as disks and
  *  processors change their pace; the median of these ratios is the figure, and the middle half of
  *  them stands beside it. */
-import { type Lan, type Machine, buildLan, noLanReason } from "../e2e/lan.ts";
+import { buildLan, found, type Machine, noLanReason } from "../e2e/lan.ts";
 import { median, quantile } from "../quantile.ts";
-import type { Budget, Figure, Measure } from "./measure.ts";
+import { type Figure, grouped, type Measure, trySeeds } from "./measure.ts";
 
 const OUTSTANDING = [64, 1_000] as const;
-const NODES = 3;
-const READY_MS = 60_000;
-/** Of one level. */
-const SECONDS = 1;
+/** Of one load at most. */
+const SECONDS_MAX = 1;
 /** What is kept, in parts of the throughput without loss. */
 const KEPT_AT_10 = 0.6;
 const KEPT_AT_30 = { ci: 0.2, hour: 0.3 } as const;
-const CI_ROUNDS = 2;
 const HOUR_ROUNDS = 12;
 
 interface Round {
   readonly outstanding: number;
   /** Entries a second without loss. */
   readonly clean: number;
-  /** What is kept of it, as a part. */
-  readonly kept: { readonly at10: number; readonly at30: number };
-  /** Times that another node led at 10% and at 30%. */
-  readonly moves: { readonly at10: number; readonly at30: number };
+  /** At 10% and at 30%: what is kept of it, as a part, and how often another node led. */
+  readonly kept: readonly [at10: number, at30: number];
+  readonly moves: readonly [at10: number, at30: number];
 }
 
 export const measure: Measure = {
   name: "loss",
   title: "throughput left when 10% and 30% of all datagrams between nodes are lost",
   unit: "rounds",
-  targets: { ci: CI_ROUNDS, hour: HOUR_ROUNDS },
+  targets: { ci: 2, hour: HOUR_ROUNDS },
   demand: "60% and 30% (CI: 20%) of what it is without loss, no leader change at 10%",
   minutes: 4,
   unavailable: () => noLanReason,
-  run,
+  async run(budget) {
+    const rounds: Round[] = [];
+    const lan = buildLan(4);
+    try {
+      await found(lan.machines.slice(0, 3));
+      const tried = await trySeeds(budget, measure, 1, async () => {
+        for (const outstanding of OUTSTANDING)
+          rounds.push(
+            await measureRound(lan.machines, outstanding, Math.min(SECONDS_MAX, budget.seconds)),
+          );
+        return null;
+      });
+      return tried.bad > 0
+        ? { ...tried, text: "it broke off" }
+        : { ...tried, ...judge(rounds, budget.target >= HOUR_ROUNDS) };
+    } finally {
+      await lan.end();
+    }
+  },
 };
 
-async function run(budget: Budget): Promise<Figure> {
-  const endMs = performance.now() + budget.seconds * 1_000;
-  const rounds: Round[] = [];
-  const failures: string[] = [];
-  let done = 0;
-  const lan = buildLan(NODES + 1);
-  try {
-    const nodes = lan.machines.slice(0, NODES).map((machine, at) => machine.up(at + 1));
-    await Promise.all(nodes.map((node) => node.waitForLine(/\bready:/, READY_MS)));
-    while (done < budget.target && (done === 0 || performance.now() < endMs)) {
-      for (const outstanding of OUTSTANDING) {
-        const round = await measureRound(lan, outstanding);
-        rounds.push(round);
-        const { at10, at30 } = round.kept;
-        budget.progress(`${outstanding} outstanding: ${percent(at10)} / ${percent(at30)}`);
-      }
-      done += 1;
-    }
-  } catch (error) {
-    failures.push(String(error));
-  } finally {
-    await lan.end();
+async function measureRound(
+  machines: readonly Machine[],
+  outstanding: number,
+  seconds: number,
+): Promise<Round> {
+  const nodes = machines.slice(0, 3);
+  const load = ["bench", "--outstanding", String(outstanding), "--seconds", String(seconds)];
+  const rates: number[] = [];
+  const moves: number[] = [];
+  for (const percentLost of [0, 10, 0, 30, 0]) {
+    for (const machine of nodes) machine.lose(percentLost, nodes);
+    const answer = await machines[3]!.must([...load, "--yes", "--json"], { timeoutMs: 60_000 });
+    const told = JSON.parse(answer) as { entriesPerSecond: number; leaderMoves: number };
+    rates.push(told.entriesPerSecond);
+    moves.push(told.leaderMoves);
   }
-  return judge(rounds, done, failures, budget.target >= HOUR_ROUNDS);
-}
-
-async function measureRound({ machines }: Lan, outstanding: number): Promise<Round> {
-  const nodes = machines.slice(0, NODES);
-  const client = machines[NODES] as Machine;
-  const load = ["bench", "--outstanding", String(outstanding), "--seconds", String(SECONDS)];
-  const run = async (lossPercent: number) => {
-    for (const machine of nodes) machine.lose(lossPercent, nodes);
-    const answer = await client.must([...load, "--yes", "--json"], { timeoutMs: READY_MS });
-    return JSON.parse(answer) as { entriesPerSecond: number; leaderMoves: number };
-  };
-  const before = (await run(0)).entriesPerSecond;
-  const at10 = await run(10);
-  const between = (await run(0)).entriesPerSecond;
-  const at30 = await run(30);
-  const after = (await run(0)).entriesPerSecond;
+  const kept = (at: number) => rates[at]! / ((rates[at - 1]! + rates[at + 1]!) / 2);
   return {
     outstanding,
-    clean: median([before, between, after]),
-    kept: {
-      at10: at10.entriesPerSecond / ((before + between) / 2),
-      at30: at30.entriesPerSecond / ((between + after) / 2),
-    },
-    moves: { at10: at10.leaderMoves, at30: at30.leaderMoves },
+    clean: median([0, 2, 4].map((at) => rates[at]!)),
+    kept: [kept(1), kept(3)],
+    moves: [moves[1]!, moves[3]!],
   };
 }
 
 function judge(
   rounds: readonly Round[],
-  done: number,
-  broken: readonly string[],
   isHour: boolean,
-): Figure {
-  const failures = [...broken];
-  const texts: string[] = [];
-  const least30 = isHour ? KEPT_AT_30.hour : KEPT_AT_30.ci;
-  for (const outstanding of OUTSTANDING) {
+): Pick<Figure, "text" | "fallsShort" | "failures"> {
+  const failures: string[] = [];
+  const least = [KEPT_AT_10, isHour ? KEPT_AT_30.hour : KEPT_AT_30.ci];
+  const texts = OUTSTANDING.map((outstanding) => {
     const own = rounds.filter((round) => round.outstanding === outstanding);
-    if (own.length === 0) continue;
-    const all10 = own.map(({ kept }) => kept.at10);
-    const all30 = own.map(({ kept }) => kept.at30);
-    const [at10, at30] = [median(all10), median(all30)];
-    const clean = Math.round(median(own.map((round) => round.clean))).toLocaleString("en");
-    texts.push(
-      `${outstanding} outstanding: ${spread(all10)} at 10% loss and ${spread(all30)} at 30%, ` +
-        `of ${clean} entries/s`,
-    );
-    if (at10 < KEPT_AT_10)
-      failures.push(`${outstanding} outstanding: ${percent(at10)} kept at 10% loss`);
-    if (at30 < least30)
-      failures.push(`${outstanding} outstanding: ${percent(at30)} kept at 30% loss`);
-  }
-  const changes10 = rounds.reduce((sum, { moves }) => sum + moves.at10, 0);
-  const changes30 = rounds.reduce((sum, { moves }) => sum + moves.at30, 0);
-  if (changes10 > 0) failures.push(`${changes10} leader changes at 10% loss`);
-  texts.push(
-    `leader changes: ${changes10} and ${changes30}; in brackets the middle half of the rounds`,
-  );
-  const replay = "npm run prove -- --only loss";
-  return {
-    done,
-    bad: broken.length,
-    fallsShort: broken.length === 0 && failures.length > 0,
-    text: texts.join("; "),
-    ok: failures.length === 0 && done > 0,
-    failures: failures.map((failure) => `${failure} (${replay})`),
-  };
-}
-
-/** "61% (58% to 64%)": the median, and where the middle half lies. */
-function spread(parts: readonly number[]): string {
-  const [low, middle, high] = [0.25, 0.5, 0.75].map((part) => percent(quantile(parts, part)));
-  return `${middle} (${low} to ${high})`;
+    const spreads = [10, 30].map((lost, at) => {
+      const all = own.map(({ kept }) => kept[at]!);
+      const [low, middle, high] = [0.25, 0.5, 0.75].map((part) => quantile(all, part));
+      if (middle! < least[at]!)
+        failures.push(`${outstanding} outstanding: ${percent(middle!)} kept at ${lost}% loss`);
+      return `${percent(middle!)} (${percent(low!)} to ${percent(high!)}) at ${lost}%`;
+    });
+    const clean = grouped(Math.round(median(own.map((round) => round.clean))));
+    return `${outstanding} outstanding: ${spreads.join(" loss and ")}, of ${clean} entries/s`;
+  });
+  const [at10, at30] = [0, 1].map((at) => rounds.reduce((sum, { moves }) => sum + moves[at]!, 0));
+  if (at10! > 0) failures.push(`${at10} leader changes at 10% loss`);
+  texts.push(`leader changes: ${at10} and ${at30}; in brackets the middle half of the rounds`);
+  return { text: texts.join("; "), fallsShort: failures.length > 0, failures };
 }
 
 function percent(part: number): string {

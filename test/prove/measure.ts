@@ -9,8 +9,8 @@ export interface Budget {
   readonly seconds: number;
   /** Every random choice follows from it. */
   readonly seed: number;
-  /** A line for a person who waits; at most about one a second. */
-  readonly progress: (text: string) => void;
+  /** A line for a person who waits; asked for now and then, however often it is offered. */
+  readonly progress: (text: () => string) => void;
 }
 
 /** What was reached. */
@@ -22,9 +22,6 @@ export interface Figure {
   /** The figure as a person reads it: "0 of 1,204 kills", "p50 412 ms, p99 903 ms". Where nothing
    *  bad was seen the scoreboard adds the upper bound 3/N itself. */
   readonly text: string;
-  /** True when what was measured meets the measure's demand (a target that was not reached for
-   *  want of time is not a failure: `done` says how far it went). */
-  readonly ok: boolean;
   /** Nothing broke, but a time or a rate missed its demand. Such a figure depends on the machine
    *  and its neighbours, so it is shown and fails nothing. */
   readonly fallsShort?: boolean;
@@ -46,6 +43,40 @@ export interface Measure {
   /** How much of an hour it gets; of a shorter run the same share. */
   readonly minutes: number;
   /** Why it cannot run on this machine ("needs root", "apt-get install strace"), or null. */
-  readonly unavailable: () => string | null;
+  readonly unavailable?: () => string | null;
   readonly run: (budget: Budget) => Promise<Figure>;
+}
+
+/** 12345 as "12,345". */
+export function grouped(count: number): string {
+  return count.toLocaleString("en");
+}
+
+/** Tries one seed after the other, so many at once, until enough were tried or the time is over.
+ *  `attempt`: what broke, or null. The first one is always tried. */
+export async function trySeeds(
+  { target, seconds, seed: first, progress }: Budget,
+  { name, unit }: Pick<Measure, "name" | "unit">,
+  lanes: number,
+  attempt: (seed: number, lane: number) => Promise<string | null>,
+): Promise<Pick<Figure, "done" | "bad" | "failures">> {
+  const endMs = performance.now() + seconds * 1_000;
+  const failures: string[] = [];
+  let [begun, done] = [0, 0];
+  const work = async (lane: number): Promise<void> => {
+    while (begun < target && (begun === 0 || performance.now() < endMs)) {
+      const seed = first + begun++;
+      const broken = await attempt(seed, lane).catch((error: unknown) => String(error));
+      done++;
+      if (broken !== null) failures.push(`seed ${seed}: ${broken}${replay(name, seed)}`);
+      progress(() => `${done} ${unit}, ${failures.length} broken`);
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(lanes, target) }, (_, lane) => work(lane)));
+  return { done, bad: failures.length, failures };
+}
+
+/** How a failure is seen again. */
+export function replay(name: string, seed: number): string {
+  return ` (npm run prove -- --only ${name} --seed ${seed})`;
 }

@@ -8,7 +8,6 @@ import { measure as founding } from "./founding.ts";
 import { measure as fuzz } from "./fuzz.ts";
 import { measure as kill } from "./kill.ts";
 import { measure as linearizable } from "./linearizable.ts";
-import { measure as liveness } from "./liveness.ts";
 import { measure as identity } from "./identity.ts";
 import { measure as lock } from "./lock.ts";
 import { measure as loss } from "./loss.ts";
@@ -17,7 +16,7 @@ import { measure as partial } from "./partial.ts";
 import { measure as pause } from "./pause.ts";
 import { measure as planted } from "./planted.ts";
 import { measure as powerCuts } from "./power-cuts.ts";
-import { measure as simulated } from "./simulated.ts";
+import { liveness, simulated } from "./simulated.ts";
 
 /** One after the other: their figure is a time or a rate, or they keep both cores busy. */
 export const ALONE: readonly Measure[] = [planted, partial, loss, linearizable, failover, kill];

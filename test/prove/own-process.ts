@@ -3,7 +3,7 @@
  *  but the evidence of broken promises. */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { sleep } from "../e2e/world.ts";
@@ -34,11 +34,11 @@ export class OwnProcess {
    *  file that follows `--figure`. */
   constructor(name: string, script: string, args: readonly string[]) {
     this.name = name;
-    mkdirSync(this.#temporary);
+    const place = { TMPDIR: this.#directory, TEMP: this.#directory, TMP: this.#directory };
     this.#child = spawn(process.execPath, [script, "--figure", this.#figureFile, ...args], {
       stdio: ["ignore", "inherit", "inherit"],
       detached: true,
-      env: { ...process.env, ...temporaryDirectories(this.#temporary) },
+      env: { ...process.env, ...place },
     });
     this.#exited = new Promise((resolve) => {
       this.#child.once("error", () => resolve(null));
@@ -80,10 +80,6 @@ export class OwnProcess {
     setTimeout(() => this.#signal("SIGKILL"), GRACE_MS).unref();
   }
 
-  get #temporary(): string {
-    return join(this.#directory, "tmp");
-  }
-
   get #figureFile(): string {
     return join(this.#directory, "figure.json");
   }
@@ -101,20 +97,14 @@ export class OwnProcess {
   async #clear(): Promise<void> {
     const deadlineMs = performance.now() + GONE_MS_MAX;
     while (this.#signal("SIGKILL") && performance.now() < deadlineMs) await sleep(20);
-    const evidence = readdirSync(this.#temporary).filter((name) => name.startsWith(EVIDENCE));
-    const rest = evidence.length === 0 ? [this.#directory] : this.#besides(evidence);
-    for (const path of rest) rmSync(path, { recursive: true, force: true, maxRetries: 5 });
+    const names = readdirSync(this.#directory);
+    const rest = names.filter((name) => !name.startsWith(EVIDENCE));
+    const paths =
+      rest.length < names.length
+        ? rest.map((name) => join(this.#directory, name))
+        : [this.#directory];
+    for (const path of paths) rmSync(path, { recursive: true, force: true, maxRetries: 5 });
   }
-
-  #besides(evidence: readonly string[]): readonly string[] {
-    const names = readdirSync(this.#temporary).filter((name) => !evidence.includes(name));
-    const files = [this.#figureFile, progressFile(this.#figureFile)];
-    return [...files, ...names.map((name) => join(this.#temporary, name))];
-  }
-}
-
-function temporaryDirectories(directory: string): Record<string, string> {
-  return { TMPDIR: directory, TEMP: directory, TMP: directory };
 }
 
 function textOf(file: string): string {

@@ -8,18 +8,13 @@
  *  time its receive buffer is filled with garbage as soon as it sleeps: then the elections pass it
  *  by, and the first that it hears are readers. */
 import { createSocket } from "node:dgram";
-import { seededRandom, type Random } from "../../src/base/random.ts";
-import type { Address, NodeId, RaftClient } from "../../src/index.ts";
+import type { Address } from "../../src/index.ts";
 import { sleep } from "../e2e/world.ts";
-import { Campaign, grouped } from "./campaign.ts";
-import type { Budget, Figure, Measure } from "./measure.ts";
-import { QUICK_ELECTION_MAX_MS, QUICK_FLAGS } from "./nodes.ts";
-import { nowNs, type Recorder } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, runRound, type RoundReport, type Troubled } from "./round.ts";
+import { campaign } from "./campaign.ts";
+import { grouped } from "./measure.ts";
+import { nowNs } from "./recorder.ts";
+import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS } from "./round.ts";
 
-/** With more of them elections time out, and fewer pauses get done. */
-const LANES = 3;
-const PAUSES_PER_ROUND = 25;
 const TIMEOUTS_MIN = 2;
 const TIMEOUTS_MAX = 20;
 const BURST = 8;
@@ -36,9 +31,8 @@ const GARBAGE = [
 ] as const;
 /** A read that waits before a sleeping node must outlast its sleep. */
 const PATIENCE_MS = QUICK_ELECTION_MAX_MS * TIMEOUTS_MAX + 2_000;
-const LOAD = { clients: 2, sendersPerClient: 3, readersPerClient: 1, restMsMax: 10 } as const;
 
-export const measure: Measure = {
+export const measure = campaign({
   name: "pause",
   title:
     "SIGSTOP of the leader for 2 to 20 election timeouts: stale reads, double acknowledgements",
@@ -47,143 +41,72 @@ export const measure: Measure = {
   demand: "0 stale reads, 0 double acknowledgements",
   minutes: 5,
   unavailable: () => (process.platform === "win32" ? "needs SIGSTOP" : null),
-  run,
-};
-
-interface Tally {
-  /** Pauses in which another leader acknowledged something. */
-  overtaken: number;
-  /** Operations before the door of a leader that slept, and just after it woke up. */
-  before: number;
-}
-
-async function run(budget: Budget): Promise<Figure> {
-  const campaign = new Campaign(budget);
-  const tally: Tally = { overtaken: 0, before: 0 };
-  const lanes = Math.min(LANES, Math.ceil(budget.target / 4));
-  await campaign.run(lanes, (seed) => round(campaign, seed, tally));
-  return campaign.figure(
-    "pause",
-    `${campaign.violations.length} violations in ${grouped(campaign.done)} pauses, in ` +
-      `${grouped(tally.overtaken)} of which another leader acknowledged entries; ` +
-      `${grouped(tally.before)} reads and sends went to the paused leader itself, ` +
-      `${grouped(campaign.sums.operations)} operations in all`,
-  );
-}
-
-function round(campaign: Campaign, seed: number, tally: Tally): Promise<RoundReport> {
-  const plan = { title: `pause, seed ${seed}`, seed, flags: QUICK_FLAGS, load: LOAD };
-  return runRound(plan, async (troubled) => {
-    const client = await troubled.nodes.client();
-    const random = seededRandom(seed + 1_000_000);
-    const asking = new AbortController();
-    const askers = troubled.nodes.ids.flatMap((node) =>
-      Array.from({ length: ASKERS_PER_NODE }, () => ask(client, troubled, node, asking.signal)),
-    );
-    try {
-      for (let number = 0; number < PAUSES_PER_ROUND && !campaign.isOver; number++) {
-        await pauseLeader(troubled, new Door(client, troubled.recorder, number), random, tally);
-        campaign.count(1, "pauses");
+  // With more of them elections time out, and fewer pauses get done.
+  lanes: [3, 4],
+  perRound: 25,
+  load: { clients: 2, sendersPerClient: 3, readersPerClient: 1, restMsMax: 10 },
+  /** Pauses in which another leader acknowledged something; operations before the door of a leader
+   *  that slept, and just after it woke up. */
+  tally: () => ({ overtaken: 0, before: 0 }),
+  text: ({ broken, done, operations }, { overtaken, before }) =>
+    `${broken} violations in ${done} pauses, in ${grouped(overtaken)} of which another leader ` +
+    `acknowledged entries; ${grouped(before)} reads and sends went to the paused leader itself, ` +
+    `${operations} operations in all`,
+  async trouble({ nodes, recorder, random, defer }, tally) {
+    const client = await nodes.client();
+    const state = { isOver: false };
+    /** Reads the last known entry at one node, whether it leads, follows or sleeps. */
+    const ask = async (node: number): Promise<void> => {
+      while (!state.isOver) {
+        const from = Math.max(1, recorder.highestIndex);
+        await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
+        await sleep(ASKER_REST_MS);
       }
-    } finally {
-      asking.abort();
-      await Promise.all(askers);
-    }
-  });
-}
+    };
+    const askers = nodes.ids.flatMap((id) =>
+      Array.from({ length: ASKERS_PER_NODE }, () => ask(id)),
+    );
+    defer(() => {
+      state.isOver = true;
+      return Promise.all(askers);
+    });
 
-/** Reads the last known entry at one node, whether it leads, follows or sleeps. */
-async function ask(
-  client: RaftClient,
-  { recorder }: Troubled,
-  node: NodeId,
-  until: AbortSignal,
-): Promise<void> {
-  while (!until.aborted) {
-    const from = Math.max(1, recorder.highestIndex);
-    await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
-    await sleep(ASKER_REST_MS);
-  }
-}
+    let sent = 0;
+    const send = () =>
+      recorder.send(client, "door", [`door ${sent++}`], { timeoutMs: PATIENCE_MS });
+    const read = (node: number, from: number) =>
+      recorder.read(client, "door", { from, node, timeoutMs: PATIENCE_MS });
+    const burst = <T>(one: (at: number) => Promise<T>) =>
+      Array.from({ length: BURST }, (_, at) => one(at));
 
-async function pauseLeader(
-  { nodes, recorder }: Troubled,
-  door: Door,
-  random: Random,
-  tally: Tally,
-): Promise<void> {
-  const leader = await nodes.leaderAfter(0);
-  // The client must believe in this leader, so that its requests lie there.
-  const address = await door.knows(leader.id);
-  await nodes.pause(leader.id);
-  const pausedNs = nowNs();
-  if (random() < 0.5 && address !== null) await fillEars(address);
-  const timeouts = TIMEOUTS_MIN * (TIMEOUTS_MAX / TIMEOUTS_MIN) ** random();
-  const pauseMs = timeouts * QUICK_ELECTION_MAX_MS;
-  const overtaken = recorder.nextSend(({ term }) => (term ?? 0) > leader.term, pauseMs);
-  door.sends();
-  // A leader that hears nobody steps down by itself soon after its successor was elected.
-  await (random() < 0.5 ? overtaken : sleep(pauseMs));
-  nodes.resume(leader.id);
-  door.reads(leader.id);
-  door.sends();
-  if ((await overtaken) !== null) tally.overtaken++;
-  tally.before += await door.closed();
-  await mustGoOn({ recorder }, pausedNs, "a pause");
-}
-
-/** Operations addressed to one node, whether it sleeps or not. */
-class Door {
-  readonly #client: RaftClient;
-  readonly #recorder: Recorder;
-  readonly #number: number;
-  #sent = 0;
-  readonly #operations: Promise<unknown>[] = [];
-
-  constructor(client: RaftClient, recorder: Recorder, number: number) {
-    this.#client = client;
-    this.#recorder = recorder;
-    this.#number = number;
-  }
-
-  /** Until the node has answered a read and somebody a send. The address of the node if it
-   *  leads. */
-  async knows(node: number): Promise<Address | null> {
-    const from = this.#recorder.highestIndex + 1;
-    const request = { from, node, timeoutMs: PATIENCE_MS };
-    await this.#recorder.read(this.#client, "door", request);
-    await this.#send();
-    const leader = await this.#client.leader({ wait: true, timeoutMs: GOES_ON_MS_MAX });
-    return leader.id === node ? leader.address : null;
-  }
-
-  /** Linearizable reads at the node, of what must be there and of what is not there yet. */
-  reads(node: number): void {
-    const { highestIndex } = this.#recorder;
-    for (let at = 0; at < BURST; at++) {
-      const from = Math.max(1, highestIndex + 1 - at);
-      const request = { from, node, timeoutMs: PATIENCE_MS };
-      this.#operations.push(this.#recorder.read(this.#client, "door", request));
-    }
-  }
-
-  /** To whoever is believed to lead; they stay outstanding until somebody answers. */
-  sends(): void {
-    for (let at = 0; at < BURST; at++) this.#operations.push(this.#send());
-  }
-
-  /** Until all have ended. Says how many they were. */
-  async closed(): Promise<number> {
-    await Promise.all(this.#operations);
-    return this.#operations.length;
-  }
-
-  #send(): Promise<unknown> {
-    const entry = `door ${this.#number}.${this.#sent++}`;
-    const settings = { timeoutMs: PATIENCE_MS };
-    return this.#recorder.send(this.#client, "door", [entry], settings);
-  }
-}
+    return async () => {
+      const { id, term } = await nodes.leader();
+      // The client must believe in this leader, so that its requests lie there.
+      await read(id, recorder.highestIndex + 1);
+      await send();
+      const believed = await client.leader({ wait: true, timeoutMs: GOES_ON_MS_MAX });
+      await nodes.node(id).pause();
+      const pausedNs = nowNs();
+      if (random() < 0.5 && believed.id === id && believed.address !== null)
+        await fillEars(believed.address);
+      const timeouts = TIMEOUTS_MIN * (TIMEOUTS_MAX / TIMEOUTS_MIN) ** random();
+      const pauseMs = timeouts * QUICK_ELECTION_MAX_MS;
+      const overtaken = recorder.nextSend((one) => (one.term ?? 0) > term, pauseMs);
+      // To whoever is believed to lead; they stay outstanding until somebody answers.
+      const operations: Promise<unknown>[] = burst(send);
+      // A leader that hears nobody steps down by itself soon after its successor was elected.
+      await (random() < 0.5 ? overtaken : sleep(pauseMs));
+      nodes.node(id).resume();
+      // Linearizable reads there, of what must be there and of what is not there yet.
+      const next = recorder.highestIndex + 1;
+      operations.push(...burst((at) => read(id, Math.max(1, next - at))), ...burst(send));
+      if ((await overtaken) !== null) tally.overtaken++;
+      tally.before += (await Promise.all(operations)).length;
+      await mustGoOn({ recorder }, pausedNs, "a pause");
+      return 1;
+    };
+  },
+});
 
 /** Nothing more fits into the socket's buffer afterwards. */
 async function fillEars({ host, port }: Address): Promise<void> {

@@ -16,11 +16,10 @@ export const measure: Measure = {
   targets: { ci: BUGS.length, hour: BUGS.length },
   demand: "each is found by all suites that must find it",
   minutes: 5,
-  unavailable: () => null,
   run: async ({ seconds, seed, progress }) => {
     const from = Math.floor(seed / DAY_SEEDS) % BUGS.length;
     const bugs = [...BUGS.slice(from), ...BUGS.slice(0, from)];
-    const rows = await showAll(bugs, seconds, (row) => progress(rowText(row).slice(0, 100)));
+    const rows = await showAll(bugs, seconds, (row) => progress(() => rowText(row).slice(0, 100)));
     return plantedFigure(rows);
   },
 };
@@ -33,7 +32,6 @@ export function plantedFigure(rows: readonly Row[]): Figure {
     done: rows.length,
     bad: missed.length,
     text: `${rows.length - missed.length} of ${rows.length}, by ${suites} runs of suites`,
-    ok: missed.length === 0,
     failures: missed.map(
       (row) => `${rowText(row)}: bun test/planted/run.ts --only ${row.bug.name}`,
     ),

@@ -1,12 +1,12 @@
 /** What the scripts that prove answer to a person: to mistakes, to Ctrl-C, and to the history that
  *  test/README.md shows. */
 import { spawn } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { until } from "../e2e/world.ts";
+import { Running } from "../e2e/world.ts";
+import { temporaryFolder } from "../folder.ts";
 import { ALONE, BESIDE, MEASURES } from "./measures.ts";
 import { OwnProcess } from "./own-process.ts";
 import { verdictOf } from "./scoreboard.ts";
@@ -16,43 +16,18 @@ const PROVE = "test/prove/prove.ts";
 const RUN = "test/sim/run.ts";
 const CHECK = "test/prove/check-history.ts";
 const PLANTED = "test/planted/run.ts";
-/** A script starts within a second, also on a machine that is busy. */
-const STARTED_MS = 60_000;
 
-/** The history that test/README.md shows. */
-const shown = readFileSync(join(root, "test/README.md"), "utf8")
-  .split("\n")
-  .filter((line) => line.startsWith('    {"kind":'))
-  .map((line) => line.trim());
-
-function temporary(): string {
-  const directory = mkdtempSync(join(tmpdir(), "raft-typed-"));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-  return directory;
-}
-
-function start(args: readonly string[], environment: Record<string, string> = {}) {
-  const child = spawn(process.execPath, args, {
-    cwd: root,
-    env: { ...process.env, ...environment },
-    stdio: ["ignore", "pipe", "pipe"],
-  });
-  onTestFinished(() => void child.kill("SIGKILL"));
-  const said = { out: "", error: "" };
-  child.stdout.on("data", (chunk: Buffer) => (said.out += chunk.toString()));
-  child.stderr.on("data", (chunk: Buffer) => (said.error += chunk.toString()));
-  const code = new Promise<number | null>((resolve) => void child.once("close", resolve));
-  return { child, said, code };
+function start(args: readonly string[], environment: Record<string, string> = {}): Running {
+  const env = { ...process.env, ...environment };
+  const running = new Running(spawn(process.execPath, args, { cwd: root, env, stdio: "pipe" }));
+  onTestFinished(() => running.kill());
+  return running;
 }
 
 async function typed(...args: string[]) {
-  const { said, code } = start(args);
-  return { code: await code, ...said };
-}
-
-/** The whole answer to a mistake: a sentence, where to read more, and no stack. */
-function mistake(sentence: string) {
-  return { code: 2, out: "", error: `${sentence}\n--help tells what may be asked.\n` };
+  const running = start(args);
+  const { code } = await running.exited;
+  return { code, out: running.stdoutLines.join("\n"), errors: running.stderrLines };
 }
 
 describe("a mistake on the command line is a sentence and exit code 2", () => {
@@ -67,98 +42,98 @@ describe("a mistake on the command line is a sentence and exit code 2", () => {
     ],
     [[CHECK, "no/such"], "no/such: there is no such file"],
   ])("%j", async (args, sentence) => {
-    expect(await typed(...args)).toEqual(mistake(sentence));
+    const errors = [sentence, "--help tells what may be asked."];
+    expect(await typed(...args)).toEqual({ code: 2, out: "", errors });
   });
 });
 
 describe("prove", () => {
   it("--help names every measure and every flag", async () => {
-    const { code, out, error } = await typed(PROVE, "--help");
-    expect([code, error.replace(/^skipped: .*\n/gm, "")]).toEqual([0, ""]);
-    for (const { name } of MEASURES) expect(out).toMatch(new RegExp(`^    ${name} +`, "m"));
-    for (const { title } of MEASURES) expect(out).toContain(title);
+    const { code, out } = await typed(PROVE, "--help");
+    expect(code).toBe(0);
+    const words = out.replace(/ +/g, " ");
+    for (const { name, title } of MEASURES) expect(words).toContain(`\n ${name} ${title}`);
     for (const flag of ["only", "seconds", "seed", "minutes", "ci", "json"])
       expect(out).toContain(`--${flag}`);
   });
 
   it("says after Ctrl-C how far it got, and leaves nothing", async () => {
-    const place = temporary();
+    const place = temporaryFolder("typed");
     const asked = ["--only", "founding,kill", "--seconds", "120"];
-    const { child, said, code } = start([PROVE, ...asked], { TMPDIR: place });
-    await until("a first line", () => said.error.includes("  kill: "), STARTED_MS);
-    child.kill("SIGINT");
-    expect(await code).toBe(130);
-    expect(said.out).toMatch(/^stopped {7}kill -9, .*: \d+ of 5,000 kills, 0 broken promises$/m);
-    expect(said.out).toMatch(
+    const running = start([PROVE, ...asked], { TMPDIR: place });
+    await running.waitForLine(/^ {2}kill: /, 60_000);
+    expect(await running.stop("SIGINT", 30_000)).toBe(130);
+    const said = running.stdoutLines.join("\n");
+    expect(said).toMatch(/^stopped {7}kill -9, .*: \d+ of 5,000 kills, 0 broken promises$/m);
+    expect(said).toMatch(
       /^interrupted by SIGINT after \d+ s: 0 measures done, 1 stopped, 1 not begun; no page is written$/m,
     );
     expect(readdirSync(place)).toEqual([]);
   });
 
   it("shares out an hour, and as much in each of the lists that run side by side", () => {
-    for (const list of BESIDE) {
-      const all = [...ALONE, ...list].map(({ minutes }) => minutes);
-      expect(all.reduce((sum, each) => sum + each)).toBe(60);
-    }
+    const sums = BESIDE.map((list) =>
+      [...ALONE, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
+    );
+    expect(sums).toEqual([60, 60]);
   });
 
   it("ends a measure that never ends by itself", async () => {
-    const script = join(temporary(), "endless.ts");
+    const script = join(temporaryFolder("typed"), "endless.ts");
     writeFileSync(script, "for (;;);");
     expect(await new OwnProcess("endless", script, []).figure(1)).toBe(
       "endless ended with a signal: it had not come to an end after 1 s",
     );
   });
 
-  it("does not call it ok when nothing was tried", () => {
-    const [measure] = MEASURES;
-    if (measure === undefined) throw new Error("there is no measure");
-    const figure = { done: 0, bad: 0, ok: true, text: "", failures: [] };
-    const line = { measure, target: 0, seconds: 1, tookSeconds: 1, seed: 1 };
-    expect(verdictOf({ ...line, figure })).toBe("nothing tried");
-    expect(verdictOf({ ...line, figure: { ...figure, done: 1 } })).toBe("ok");
-    expect(verdictOf({ ...line, figure: { ...figure, failures: ["one"], ok: false } })).toBe(
-      "BROKEN",
-    );
-    const slow = { ...figure, done: 1, ok: false, fallsShort: true, failures: ["slow"] };
-    expect(verdictOf({ ...line, figure: slow })).toBe("falls short");
-    expect(verdictOf({ ...line, figure: { ...slow, bad: 1 } })).toBe("BROKEN");
+  it.each([
+    ["nothing tried", { done: 0 }],
+    ["ok", { done: 1 }],
+    ["ok so far", { done: 1 }, 2],
+    ["falls short", { done: 1, fallsShort: true, failures: ["slow"] }],
+    ["BROKEN", { done: 1, fallsShort: true, failures: ["slow"], bad: 1 }],
+  ])("calls it %s: %j", (verdict, changes, target = 1) => {
+    const figure = { bad: 0, text: "", failures: [], ...changes };
+    const line = { measure: MEASURES[0]!, seconds: 1, tookSeconds: 1, seed: 1 };
+    expect(verdictOf({ ...line, target, figure })).toBe(verdict);
   });
 });
 
-describe("the simulator by hand", () => {
-  it("ends with a verdict", async () => {
-    const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
-    expect(out).toMatch(
-      /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
-    );
-    expect(code).toBe(0);
-  });
+it("the simulator by hand ends with a verdict", async () => {
+  const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
+  expect(out).toMatch(
+    /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
+  );
+  expect(code).toBe(0);
 });
 
 describe("check-history", () => {
-  async function judged(lines: readonly string[]) {
-    const file = join(temporary(), "history.jsonl");
-    writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
-    const { code, out, error } = await typed(CHECK, file);
-    return { code, said: (out + error).split("\n")[0]?.replace(`${file}: `, "") };
-  }
-
-  it("finds the history of test/README.md right", async () => {
-    expect(shown).toHaveLength(5);
-    expect(await judged(shown)).toEqual({ code: 0, said: "linearizable, everything exactly once" });
-  });
+  /** The history that test/README.md shows. */
+  const shown = readFileSync(join(root, "test/README.md"), "utf8").match(
+    /(?<=^ {4}){"kind":.*$/gm,
+  )!;
 
   it.each([
-    ["an empty file", [], "there are no operations in it: nothing is proved"],
-    ["what is not JSON", ["hello"], "line 1 is not JSON: hello"],
-    ["another kind", ['{"kind":"x"}'], "line 1 has the kind x, not send, read or final"],
     [
-      "a field that is missing",
+      "finds the history of test/README.md right",
+      shown,
+      0,
+      "linearizable, everything exactly once",
+    ],
+    ["judges no empty file", [], 2, "there are no operations in it: nothing is proved"],
+    ["judges nothing that is not JSON", ["hello"], 2, "line 1 is not JSON: hello"],
+    ["judges no other kind", ['{"kind":"x"}'], 2, "line 1 has the kind x, not send, read or final"],
+    [
+      "judges nothing that lacks a field",
       shown.map((line) => line.replace('"count":3,', "")),
+      2,
       "line 2 (read) lacks the field count",
     ],
-  ])("does not judge %s", async (_, lines, sentence) => {
-    expect(await judged(lines)).toEqual({ code: 2, said: sentence });
+  ])("%s", async (_, lines, code, sentence) => {
+    const file = join(temporaryFolder("typed"), "history.jsonl");
+    writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
+    const judged = await typed(CHECK, file);
+    const said = [judged.out, ...judged.errors].find((line) => line !== "");
+    expect([judged.code, said]).toEqual([code, code === 0 ? sentence : `${file}: ${sentence}`]);
   });
 });

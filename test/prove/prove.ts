@@ -17,11 +17,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { commitHere } from "../bench/machine.ts";
 import type { Figure, Measure } from "./measure.ts";
 import { ALONE, BESIDE, MEASURES } from "./measures.ts";
 import { OwnProcess, progressFile } from "./own-process.ts";
 import {
-  commitHere,
   figureText,
   renderScoreboard,
   VERDICTS,
@@ -37,8 +37,9 @@ const CI_MINUTES = 9;
 const LATE_SECONDS_MAX = 180;
 const SELF = fileURLToPath(import.meta.url);
 const PAGE = fileURLToPath(new URL("../SCOREBOARD.md", import.meta.url));
-/** A person is told this often how far a measure is. */
-const PROGRESS_EVERY_MS = 5_000;
+/** How often it is noted how far a measure is, and how often a person is told. */
+const WRITTEN_EVERY_MS = 1_000;
+const SAID_EVERY_MS = 5_000;
 /** What a shell calls the end by these signals. */
 const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
 
@@ -53,67 +54,59 @@ interface Asked {
   readonly small: boolean;
   /** Writes the page, or only these lines of it anew. */
   readonly page: "whole" | "again" | null;
-  readonly json: string | null;
+  readonly json?: string;
+  readonly figure?: string;
+  readonly target?: string;
 }
 
 await answer(
   import.meta.url,
-  async () => {
-    const { values } = parseArgs({
-      options: {
-        minutes: { type: "string" },
-        ci: { type: "boolean", default: false },
-        only: { type: "string" },
-        again: { type: "boolean", default: false },
-        seconds: { type: "string" },
-        seed: { type: "string" },
-        json: { type: "string" },
-        /** Used by this program itself: run one measure and write its figure there. */
-        figure: { type: "string" },
-        target: { type: "string" },
-      },
-    });
-    const asked = typed(values);
-    const { figure, target } = values;
-    if (figure === undefined) return await new Proof(asked).run();
-    return await runOne(asked, figure, lengthOf("--target", target ?? ""));
+  () => {
+    const asked = typed();
+    const { figure, target } = asked;
+    if (figure === undefined) return new Proof(asked).run();
+    return runOne(asked, figure, lengthOf("--target", target ?? ""));
   },
   () => `\nThe measures:\n\n${MEASURES.map(renderMeasure).join("\n")}`,
 );
 
-function typed(values: {
-  readonly minutes?: string;
-  readonly ci: boolean;
-  readonly only?: string;
-  readonly again: boolean;
-  readonly seconds?: string;
-  readonly seed?: string;
-  readonly json?: string;
-}): Asked {
-  const { ci, only, again, json } = values;
+function typed(): Asked {
+  const { values } = parseArgs({
+    options: {
+      minutes: { type: "string" },
+      ci: { type: "boolean", default: false },
+      only: { type: "string" },
+      again: { type: "boolean", default: false },
+      seconds: { type: "string" },
+      seed: { type: "string" },
+      json: { type: "string" },
+      /** Used by this program itself: run one measure and write its figure there. */
+      figure: { type: "string" },
+      target: { type: "string" },
+    },
+  });
+  const { ci, only, again, seed } = values;
   const known = MEASURES.map(({ name }) => name);
   const names = only === undefined ? known : namesOf("--only", only, known);
   const minutes = values.minutes === undefined ? null : lengthOf("--minutes", values.minutes);
   const seconds = values.seconds === undefined ? null : lengthOf("--seconds", values.seconds);
   const fewest = minutes ?? (ci ? CI_MINUTES : seconds === null ? HOUR_MINUTES : null);
+  // Another seed each day: what was tried yesterday need not be tried again.
+  const today = Math.floor(Date.now() / 86_400_000) * 1_000_000;
   return {
+    ...values,
     wanted: MEASURES.filter(({ name }) => names.includes(name)),
     minutes: fewest,
     seconds,
-    // Another seed each day: what was tried yesterday need not be tried again.
-    seed:
-      values.seed === undefined
-        ? Math.floor(Date.now() / 86_400_000) * 1_000_000
-        : wholeOf("--seed", values.seed),
+    seed: seed === undefined ? today : wholeOf("--seed", seed),
     small: ci || (fewest !== null && fewest <= CI_MINUTES),
     // CI's share, and a part, are no news for the page.
     page: again ? "again" : only === undefined && !ci ? "whole" : null,
-    json: json ?? null,
   };
 }
 
 function renderMeasure({ name, title, unavailable }: Measure): string {
-  const reason = unavailable();
+  const reason = unavailable?.() ?? null;
   return `    ${name.padEnd(14)} ${title}${reason === null ? "" : ` (not here: ${reason})`}`;
 }
 
@@ -145,7 +138,7 @@ class Proof {
       (a, b) => MEASURES.indexOf(a.measure) - MEASURES.indexOf(b.measure),
     );
     tell(lines);
-    if (json !== null) writeFileSync(json, asJson(lines));
+    if (json !== undefined) writeFileSync(json, asJson(lines));
     if (this.#signal !== null) return this.#tellInterrupted(this.#signal);
     if (page !== null) {
       const took = Math.round((performance.now() - this.#startedMs) / 60_000);
@@ -192,7 +185,7 @@ class Proof {
     const { seed, small } = this.#asked;
     const target = small ? measure.targets.ci : measure.targets.hour;
     this.#begun += 1;
-    const reason = measure.unavailable();
+    const reason = measure.unavailable?.() ?? null;
     const startedMs = performance.now();
     const add = (figure: Figure | string): void => {
       const tookSeconds = (performance.now() - startedMs) / 1_000;
@@ -253,25 +246,28 @@ function asJson(lines: readonly Line[]): string {
 }
 
 function broken(what: string): Figure {
-  return { done: 0, bad: 1, ok: false, text: what, failures: [what] };
+  return { done: 0, bad: 1, text: what, failures: [what] };
 }
 
 /** In the measure's own process. */
-async function runOne({ wanted, seconds, seed }: Asked, file: string, target: number) {
+async function runOne(
+  { wanted, seconds, seed }: Asked,
+  file: string,
+  target: number,
+): Promise<number> {
   const [measure] = wanted;
   if (measure === undefined || seconds === null) throw new Error("no measure, or no time for it");
-  let saidMs = -Infinity;
-  const figure = await measure.run({
-    target,
-    seconds,
-    seed,
-    progress: (text) => {
-      writeFileSync(progressFile(file), text);
-      if (performance.now() - saidMs < PROGRESS_EVERY_MS) return;
-      saidMs = performance.now();
-      console.error(`  ${measure.name}: ${text}`);
-    },
-  });
+  let [writtenMs, saidMs] = [-Infinity, -Infinity];
+  const progress = (text: () => string): void => {
+    const nowMs = performance.now();
+    if (nowMs - writtenMs < WRITTEN_EVERY_MS) return;
+    writtenMs = nowMs;
+    writeFileSync(progressFile(file), text());
+    if (nowMs - saidMs < SAID_EVERY_MS) return;
+    saidMs = nowMs;
+    console.error(`  ${measure.name}: ${text()}`);
+  };
+  const figure = await measure.run({ target, seconds, seed, progress });
   writeFileSync(file, JSON.stringify(figure));
   // A campaign may leave timers behind; what it found is written.
   return process.exit(0);

@@ -1,5 +1,5 @@
 /** Writes down what clients do and are told, in the format of test/sim/history.ts. */
-import { appendFileSync, readFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { type LogEntry, type RaftClient, RaftError, type SendOptions } from "../../src/index.ts";
 import { payloadHash } from "../sim/disks.ts";
 import {
@@ -10,9 +10,6 @@ import {
   type ReadOperation,
   type SendOperation,
 } from "../sim/history.ts";
-
-/** Lines are written together, in characters. */
-const BUFFER_CHARS = 1 << 18;
 
 export interface ReadFrom {
   readonly from: number;
@@ -30,7 +27,7 @@ export class Recorder {
   highestIndex = 0;
   /** What went wrong in a way that no promise allows, such as an undocumented error. */
   readonly surprises: string[] = [];
-  #buffer = "";
+  readonly #lines: string[] = [];
   readonly #watchers = new Set<(send: SendOperation) => void>();
 
   constructor(path: string) {
@@ -48,35 +45,27 @@ export class Recorder {
     entries: readonly string[],
     options: SendOptions = {},
   ): Promise<SendOperation> {
-    const called = {
-      kind: "send",
-      client: name,
-      node: null,
-      callNs: nowNs(),
+    const callNs = nowNs();
+    const given = options.requestId ?? null;
+    let told: Pick<SendOperation, "outcome" | "requestId" | "index" | "term" | "lastUser">;
+    try {
+      const { index, term, count } = await client.send(entries, options);
+      if (count !== entries.length)
+        this.surprises.push(`${name} sent ${entries.length} entries, ${count} acknowledged`);
+      told = { outcome: "ok", requestId: given, index, term };
+    } catch (error) {
+      const outcome = this.#outcomeOf(error, name);
+      const isTold = error instanceof RaftError;
+      const lastUser = isTold ? error.lastIndex : null;
+      const requestId = given ?? (isTold ? error.requestId : null);
+      told = { outcome, requestId, index: null, term: null, lastUser };
+    }
+    const operation: SendOperation = {
+      ...{ kind: "send", client: name, node: null, callNs, returnNs: nowNs(), ...told },
       ifLast: options.ifLast ?? null,
       count: entries.length,
       payloads: entries.map((entry) => payloadHash(entry)),
-    } as const;
-    const told = await client.send(entries, options).then(
-      ({ index, term, count }) => {
-        if (count !== entries.length)
-          this.surprises.push(`${name} sent ${entries.length} entries, ${count} acknowledged`);
-        return { outcome: "ok", requestId: options.requestId ?? null, index, term } as const;
-      },
-      (error: unknown) => {
-        const { requestId, lastIndex } =
-          error instanceof RaftError ? error : { requestId: null, lastIndex: null };
-        const outcome = this.#outcomeOf(error, name);
-        return {
-          outcome,
-          lastUser: lastIndex,
-          requestId: options.requestId ?? requestId,
-          index: null,
-          term: null,
-        } as const;
-      },
-    );
-    const operation: SendOperation = { ...called, ...told, returnNs: nowNs() };
+    };
     this.#take(operation);
     return operation;
   }
@@ -120,7 +109,7 @@ export class Recorder {
   }
 
   final(entry: FinalEntry): void {
-    this.#write(encodeLine(entry));
+    this.#lines.push(encodeLine(entry));
   }
 
   /** The next acknowledged send that satisfies `wanted`; null when the time is over. */
@@ -142,10 +131,11 @@ export class Recorder {
     });
   }
 
-  /** Everything written so far. */
+  /** Everything so far, which is in the file as well from then on. */
   text(): string {
-    this.#flush();
-    return readFileSync(this.path, "utf8");
+    const text = this.#lines.map((line) => `${line}\n`).join("");
+    writeFileSync(this.path, text);
+    return text;
   }
 
   #take(operation: Operation): void {
@@ -158,7 +148,7 @@ export class Recorder {
       this.entriesAcknowledged += operation.count;
       for (const watch of [...this.#watchers]) watch(operation);
     }
-    this.#write(encodeLine(operation));
+    this.#lines.push(encodeLine(operation));
   }
 
   /** What a client may say of a call that failed: see RaftError.exitCode. */
@@ -169,16 +159,6 @@ export class Recorder {
     }
     if (error.exitCode === 7) this.surprises.push(`${name}: ${error.message}`);
     return error.exitCode === 5 || error.exitCode === 7 ? "unknown" : "refused";
-  }
-
-  #write(line: string): void {
-    this.#buffer += `${line}\n`;
-    if (this.#buffer.length >= BUFFER_CHARS) this.#flush();
-  }
-
-  #flush(): void {
-    if (this.#buffer !== "") appendFileSync(this.path, this.#buffer);
-    this.#buffer = "";
   }
 }
 

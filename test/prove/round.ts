@@ -5,39 +5,50 @@ import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
-import type { RaftClient } from "../../src/index.ts";
+import { DEFAULT_TIMINGS, type NodeId, type RaftClient } from "../../src/index.ts";
 import { checkHistoryText } from "../sim/linearizability.ts";
-import { sleep } from "../e2e/world.ts";
+import { sleep, World } from "../e2e/world.ts";
 import { independentVerdict } from "./check-history.ts";
-import { Nodes, type NodesOptions } from "./nodes.ts";
 import { Recorder } from "./recorder.ts";
-import { Workload, type WorkloadOptions } from "./workload.ts";
+import { type Load, Workload } from "./workload.ts";
+
+/** Where a node has its data, and what it is started by there. */
+export type Home = (id: NodeId) => {
+  readonly directory: string;
+  readonly within: readonly string[];
+};
 
 export interface RoundPlan {
   /** Names the round where it is told of: "kill, seed 12". */
   readonly title: string;
   readonly seed: number;
+  /** More flags of `raft up`; none: the default settings. */
   readonly flags: readonly string[];
-  readonly load: Omit<WorkloadOptions, "seed">;
-  readonly homeOf?: NodesOptions["homeOf"];
+  readonly load: Load;
+  readonly home?: Home;
+  /** How nodes may end that nobody told to. */
+  readonly excused?: RegExp;
 }
 
 /** What trouble has to work with. */
 export interface Troubled {
-  readonly nodes: Nodes;
+  readonly nodes: World;
   readonly recorder: Recorder;
   readonly random: Random;
+  /** What is to be done when the trouble is over, however it went; the last one first. */
+  readonly defer: (end: () => unknown) => void;
 }
 
-export interface RoundReport {
-  readonly violations: readonly string[];
-  /** What clients were told. */
-  readonly operations: number;
-  readonly entriesAcknowledged: number;
-  readonly unknown: number;
-  readonly reads: number;
-  readonly kills: number;
-}
+/** Short elections: campaigns that count faults, not milliseconds, get through more of them. */
+const QUICK_ELECTION_MS = 150;
+export const QUICK_FLAGS = ["--heartbeat", "25ms", "--election", `${QUICK_ELECTION_MS}ms`] as const;
+/** The longest election timeout under QUICK_FLAGS, ms. */
+export const QUICK_ELECTION_MAX_MS = electionMaxMs(QUICK_ELECTION_MS);
+
+/** How a node ends whose disk has failed. A call that strace lets go of in the midst of its fault
+ *  comes back with ENOSYS. */
+export const DISK_FAILED =
+  /^ended with 7: .*the disk of .* failed: .*(EIO|ENOSPC|ENOSYS).*nothing acknowledged is lost/;
 
 /** With a majority running again, something must be acknowledged within this time, ms. */
 export const GOES_ON_MS_MAX = 60_000;
@@ -45,36 +56,49 @@ export const GOES_ON_MS_MAX = 60_000;
 const FINAL_READ_MS = 60_000;
 const READ_ATTEMPT_MS = 5_000;
 
-/** Founds a cluster, loads it, lets `trouble` have its way, and judges. Never leaves a process. */
+/** Founds a cluster, loads it, lets `trouble` have its way, and judges: what clients were told, and
+ *  which promises broke. Never leaves a process. */
 export async function runRound(
   plan: RoundPlan,
   trouble: (troubled: Troubled) => Promise<void>,
-): Promise<RoundReport> {
-  const { flags, homeOf } = plan;
-  const nodes = await Nodes.found({ flags, ...(homeOf && { homeOf }) });
+): Promise<{ readonly recorder: Recorder; readonly violations: readonly string[] }> {
+  const { title, seed, flags, load, home, excused = /$^/ } = plan;
+  const nodes = new World();
   try {
-    const recorder = new Recorder(join(nodes.world.directory, "history.jsonl"));
-    const workload = await Workload.start(nodes, recorder, { ...plan.load, seed: plan.seed });
-    const troubled = { nodes, recorder, random: seededRandom(plan.seed) };
+    for (const id of [1, 2, 3]) {
+      const { directory, within = [] } = home?.(id) ?? {};
+      const place = directory === undefined ? [] : ["--data-dir", directory];
+      nodes.start(["up", "--id", String(id), ...flags, ...place], { within });
+    }
+    await nodes.ready();
+    const recorder = new Recorder(join(nodes.directory, "history.jsonl"));
+    const workload = await Workload.start(nodes, recorder, load, seed);
     const violations: string[] = [];
-    await trouble(troubled).catch((error: unknown) => void violations.push(String(error)));
-    nodes.heal();
+    const ends: (() => unknown)[] = [];
+    const defer = (end: () => unknown) => void ends.unshift(end);
+    const note = (error: unknown) => void violations.push(String(error));
+    await trouble({ nodes, recorder, random: seededRandom(seed), defer }).catch(note);
+    for (const end of ends) await (async () => end())().catch(note);
+    for (const id of nodes.ids) {
+      nodes.node(id).resume();
+      if (!nodes.node(id).isRunning) nodes.again(id);
+    }
     await workload.stop();
-    violations.push(...(await readAll(nodes, recorder)));
-    violations.push(...(await nodes.verify()));
-    violations.push(...recorder.surprises, ...nodes.accidents, ...judge(recorder.text()));
+    violations.push(...(await readAll(nodes, recorder)), ...(await verify(nodes)));
+    const accidents = nodes.starts.flatMap(({ id, running: { accident } }) =>
+      accident === null || excused.test(accident) ? [] : [`node ${id} ${accident}`],
+    );
+    violations.push(...recorder.surprises, ...accidents, ...judge(recorder.text()));
     const kept = violations.length === 0 ? "" : ` (kept in ${keep(nodes)})`;
-    return {
-      violations: violations.map((violation) => `${plan.title}: ${violation}${kept}`),
-      operations: recorder.operations,
-      entriesAcknowledged: recorder.entriesAcknowledged,
-      unknown: recorder.counts.unknown,
-      reads: recorder.counts.reads,
-      kills: nodes.kills,
-    };
+    return { recorder, violations: violations.map((each) => `${title}: ${each}${kept}`) };
   } finally {
     await nodes.end();
   }
+}
+
+/** The longest election timeout of a node that was told `--election` so many ms. */
+export function electionMaxMs(electionMs: number): number {
+  return (electionMs * DEFAULT_TIMINGS.electionMaxMs) / DEFAULT_TIMINGS.electionMinMs;
 }
 
 /** Throws unless something that was called after `sinceNs` is acknowledged in time: what happens to
@@ -90,13 +114,13 @@ export async function mustGoOn(
 }
 
 /** Every node's whole log becomes a read of the history, the last one the final log. */
-async function readAll(nodes: Nodes, recorder: Recorder): Promise<readonly string[]> {
+async function readAll(nodes: World, recorder: Recorder): Promise<readonly string[]> {
   const client = await nodes.client();
-  for (const [at, node] of nodes.ids.entries()) {
+  for (const node of nodes.ids) {
     const saw = await readWhole(client, recorder, node);
     if (saw === null)
       return [`node ${node} did not show its log within ${FINAL_READ_MS / 1_000} s of peace`];
-    if (at < nodes.ids.length - 1) continue;
+    if (node !== nodes.ids.at(-1)) continue;
     for (const [position, payload] of saw.entries())
       recorder.final({ kind: "final", node, index: position + 1, payload });
   }
@@ -106,7 +130,7 @@ async function readAll(nodes: Nodes, recorder: Recorder): Promise<readonly strin
 async function readWhole(
   client: RaftClient,
   recorder: Recorder,
-  node: number,
+  node: NodeId,
 ): Promise<readonly (string | null)[] | null> {
   const deadlineMs = performance.now() + FINAL_READ_MS;
   while (performance.now() < deadlineMs) {
@@ -118,6 +142,17 @@ async function readWhole(
   return null;
 }
 
+/** Stops all nodes and has every byte that they hold checked. What is unsound, in sentences. */
+async function verify(nodes: World): Promise<readonly string[]> {
+  await Promise.all(nodes.nodes.map((node) => node.stop()));
+  const verified = await Promise.all(
+    nodes.ids.map((id) => nodes.run(["verify", nodes.dataOf(id)], { timeoutMs: 120_000 })),
+  );
+  return verified.flatMap(({ code, stdout, stderr }) =>
+    code === 0 ? [] : [`raft verify ended with ${code}: ${stdout}${stderr}`],
+  );
+}
+
 /** Both checkers' words; that they disagree would be worth as much. */
 function judge(text: string): readonly string[] {
   const ours = checkHistoryText(text);
@@ -127,9 +162,9 @@ function judge(text: string): readonly string[] {
 }
 
 /** Everything that is needed to look into it: directories, history, what the nodes printed. */
-function keep(nodes: Nodes): string {
+function keep(nodes: World): string {
   const directory = mkdtempSync(join(tmpdir(), "raft-broken-"));
-  cpSync(nodes.world.directory, directory, { recursive: true });
+  cpSync(nodes.directory, directory, { recursive: true });
   writeFileSync(join(directory, "printed.txt"), nodes.printed());
   return directory;
 }

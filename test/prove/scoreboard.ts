@@ -1,7 +1,6 @@
 /** The scoreboard as text: what was demanded, what was reached, where, and how to see it again. */
 
-import { execFileSync } from "node:child_process";
-import { cpus, release, totalmem, type as systemName } from "node:os";
+import { machineText } from "../bench/machine.ts";
 import type { Figure, Measure } from "./measure.ts";
 
 /** One line: a measure and what became of it. */
@@ -35,8 +34,8 @@ export function renderScoreboard({ commit, minutes, lines }: Scoreboard): string
     "`all take 2 h`: so long would all that was asked take on this machine. An outcome is unknown when a",
     "client was told neither yes nor no: its entry may be in the log once, or not at all.",
     "",
-    `Commit ${commit}, ${new Date().toISOString().slice(0, 10)}, ${machine()},`,
-    `Bun ${Bun.version}; ${minutes} minutes in all.`,
+    `Commit ${commit}, ${new Date().toISOString().slice(0, 10)}, ${machineText()};`,
+    `${minutes} minutes in all.`,
     "",
     "| measure | demand | asked | reached | verdict |",
     "|---|---|---|---|---|",
@@ -85,9 +84,9 @@ export const VERDICTS = {
 
 export function verdictOf({ figure, target }: Line): keyof typeof VERDICTS {
   if (typeof figure === "string") return "not measured";
-  if (figure.bad === 0 && figure.done === 0 && figure.failures.length === 0) return "nothing tried";
-  if (figure.bad === 0 && figure.fallsShort === true) return "falls short";
-  if (!figure.ok || figure.bad > 0) return "BROKEN";
+  if (figure.bad > 0) return "BROKEN";
+  if (figure.done === 0) return "nothing tried";
+  if (figure.fallsShort === true) return "falls short";
   return figure.done >= target ? "ok" : "ok so far";
 }
 
@@ -133,24 +132,4 @@ function round(count: number): string {
 
 function cell(text: string): string {
   return text.replaceAll("|", "\\|").replaceAll("\n", " ");
-}
-
-/** What is checked out now, and whether it was changed. */
-export function commitHere(): string {
-  try {
-    const hash = execFileSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).trim();
-    const changes = execFileSync("git", ["status", "--porcelain", "--untracked-files=no"], {
-      encoding: "utf8",
-    });
-    return changes.trim() === "" ? hash : `${hash} with changes`;
-  } catch {
-    return "unknown";
-  }
-}
-
-function machine(): string {
-  const processors = cpus();
-  const gib = Math.round(totalmem() / 2 ** 30);
-  const model = processors[0]?.model.trim() ?? "processor unknown";
-  return `${processors.length} x ${model}, ${gib} GiB, ${systemName()} ${release()}`;
 }

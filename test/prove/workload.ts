@@ -5,12 +5,10 @@
 import { seededRandom, type Random } from "../../src/base/random.ts";
 import type { RaftClient } from "../../src/index.ts";
 import type { SendOperation } from "../sim/history.ts";
-import { sleep } from "../e2e/world.ts";
-import type { Nodes } from "./nodes.ts";
+import { sleep, type World } from "../e2e/world.ts";
 import type { Recorder } from "./recorder.ts";
 
-export interface WorkloadOptions {
-  readonly seed: number;
+export interface Load {
   readonly clients: number;
   readonly sendersPerClient: number;
   readonly readersPerClient: number;
@@ -31,34 +29,33 @@ const SUFFIX_MAX = 64;
 const WHOLE_LOG_MAX = 4_000;
 
 export class Workload {
-  readonly #nodes: Nodes;
+  readonly #nodes: World;
   readonly #recorder: Recorder;
-  readonly #options: WorkloadOptions;
-  #workers: Promise<void>[] = [];
+  readonly #restMsMax: number;
+  readonly #workers: Promise<void>[] = [];
   #isOver = false;
 
-  private constructor(nodes: Nodes, recorder: Recorder, options: WorkloadOptions) {
+  private constructor(nodes: World, recorder: Recorder, { restMsMax }: Load) {
     this.#nodes = nodes;
     this.#recorder = recorder;
-    this.#options = options;
+    this.#restMsMax = restMsMax;
   }
 
   static async start(
-    nodes: Nodes,
+    nodes: World,
     recorder: Recorder,
-    options: WorkloadOptions,
+    load: Load,
+    seed: number,
   ): Promise<Workload> {
-    const workload = new Workload(nodes, recorder, options);
-    const { clients, sendersPerClient, readersPerClient, seed } = options;
-    for (let at = 0; at < clients; at++) {
+    const workload = new Workload(nodes, recorder, load);
+    for (let at = 0; at < load.clients; at++) {
       const client = await nodes.client();
-      for (let worker = 0; worker < sendersPerClient + readersPerClient; worker++) {
+      for (let worker = 0; worker < load.sendersPerClient + load.readersPerClient; worker++) {
         const name = `c${at + 1}`;
         const random = seededRandom(seed * 1_000 + at * 100 + worker);
-        const unique = `${name}.${worker}`;
         workload.#workers.push(
-          worker < sendersPerClient
-            ? workload.#sends(client, name, unique, random)
+          worker < load.sendersPerClient
+            ? workload.#sends(client, name, `${name}.${worker}`, random)
             : workload.#reads(client, name, random),
         );
       }
@@ -129,7 +126,7 @@ export class Workload {
 
   #rest(random: Random): Promise<void> {
     // Refusals that come at once must not keep this process from its timers.
-    return sleep(random() * this.#options.restMsMax);
+    return sleep(random() * this.#restMsMax);
   }
 }
 

@@ -10,13 +10,7 @@ describe("check-quorum", () => {
   it("a learner's answers do not keep a leader", () => {
     const solo = new Solo({ voters: [1, 2], learners: [3] }).lead();
     for (let i = 0; i < 13; i++) {
-      solo.step(3, {
-        type: "heartbeatReply",
-        term: 1,
-        round: solo.lastRound(),
-        durableIndex: 0,
-        commitIndex: 0,
-      });
+      solo.answerHeartbeat(3);
       solo.pass(50);
     }
     expect(solo.core.role).toBe("follower");
@@ -30,13 +24,7 @@ describe("check-quorum", () => {
     const heartbeats = (4 * TIMINGS.electionMaxMs) / TIMINGS.heartbeatMs;
     for (let i = 0; i < heartbeats; i++) {
       expect(solo.core.role).toBe("leader");
-      solo.step(2, {
-        type: "heartbeatReply",
-        term: 1,
-        round: solo.lastRound(),
-        durableIndex: 0,
-        commitIndex: 0,
-      });
+      solo.answerHeartbeat(2);
       solo.pass(50);
     }
     expect(solo.core.role).toBe("follower");

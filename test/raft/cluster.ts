@@ -6,23 +6,16 @@ import type {
   AppendOrder,
   Configuration,
   Core,
-  Member,
   MembershipChange,
   OwnRecord,
   RaftMessage,
   Ready,
 } from "../../src/raft/types.ts";
+import { coreEventLine } from "../../src/node/events.ts";
 import { Oracle } from "./oracle.ts";
-import { renderEvent, renderMessage } from "./render.ts";
-import {
-  createNodeCore,
-  createTestNode,
-  outlineOf,
-  readRecords,
-  RECORD_BYTES,
-  TIMINGS,
-} from "./test-node.ts";
-import type { ClusterOptions, Envelope, TestNode } from "./test-node.ts";
+import { renderMessage } from "./render.ts";
+import { membersOf, readRecords, RECORD_BYTES, TestNode, TIMINGS } from "./test-node.ts";
+import type { ClusterOptions, Envelope, LogRecord } from "./test-node.ts";
 
 export class Cluster {
   readonly nodes = new Map<NodeId, TestNode>();
@@ -37,18 +30,11 @@ export class Cluster {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
-    const learners = options.learners ?? [];
-    const members = [...options.voters, ...learners]
-      .sort((a, b) => a - b)
-      .map((id): Member => ({
-        id,
-        incarnation: `i${id}`,
-        role: learners.includes(id) ? "learner" : "voter",
-      }));
+    const members = membersOf(options.voters, options.learners);
     this.#founding = { index: 0, members };
     this.oracle = new Oracle();
     for (const id of [...members.map((m) => m.id), ...(options.outsiders ?? [])]) {
-      this.nodes.set(id, createTestNode(id, options, this.#founding, this.nowMs));
+      this.nodes.set(id, new TestNode(id, options, this.#founding, this.nowMs));
     }
   }
 
@@ -67,6 +53,26 @@ export class Cluster {
     return this.node(id).log.flatMap((r) =>
       Array<Term>(r.lastIndex - r.firstIndex + 1).fill(r.term),
     );
+  }
+
+  /** Those that believe to lead, the earliest term first. */
+  leaders(): readonly TestNode[] {
+    return this.#running()
+      .filter(({ core }) => core.role === "leader")
+      .sort((a, b) => a.core.term - b.core.term);
+  }
+
+  /** A line for each node. */
+  describe(): readonly string[] {
+    return [...this.nodes.values()].map((node) => {
+      if (!node.up) return `${node.id} is down`;
+      const { role, term, votedFor, leader, commitIndex, durableIndex } = node.core.status();
+      const gone = node.base.lastIndex === 0 ? "" : `behind ${node.base.lastIndex} `;
+      return (
+        `${node.id} ${role} term ${term} vote ${votedFor?.id ?? "-"} leader ${leader ?? "-"} ` +
+        `log ${gone}[${this.terms(node.id).join(" ")}] durable ${durableIndex} commit ${commitIndex}`
+      );
+    });
   }
 
   // -- what a script does -----------------------------------------------------------------------
@@ -199,23 +205,16 @@ export class Cluster {
   /** Ends the log write under way, and begins the next. */
   finishLogWrite(id: NodeId): void {
     const node = this.node(id);
-    const write = node.logWrite;
-    if (write === null) return;
-    keepWrite(node, write);
+    if (!this.#endLogWrite(node)) return;
     this.#trace(`${id} log durable through ${node.durableLog.at(-1)?.lastIndex ?? 0}`);
-    node.core.writeDone(write.id, this.nowMs);
     if (!this.takesMore()) this.pump(node);
   }
 
   finishHardWrite(id: NodeId): void {
     const node = this.node(id);
-    const write = node.hardWrite;
-    if (write === null) return;
-    node.hard = write.hardState;
-    node.hardWrite = null;
-    const { term, votedFor } = write.hardState;
+    if (!this.#endHardWrite(node)) return;
+    const { term, votedFor } = node.hard;
     this.#trace(`${id} durable: term ${term}, vote ${votedFor?.id ?? "-"}`);
-    node.core.hardStateDone(write.id, this.nowMs);
     if (!this.takesMore()) this.pump(node);
   }
 
@@ -237,15 +236,7 @@ export class Cluster {
   restart(id: NodeId): void {
     const node = this.node(id);
     if (node.up) this.crash(id);
-    node.boots += 1;
-    node.identity = { ...node.identity, bootId: `b${id}.${node.boots}` };
-    node.log = [...node.durableLog];
-    node.base = node.durableBase;
-    const lastTerm = node.log.at(-1)?.term ?? node.base.lastTerm;
-    if (lastTerm > node.hard.term) node.hard = { term: lastTerm, votedFor: null };
-    node.commitIndex = node.base.lastIndex;
-    node.core = createNodeCore(node, this.#options, this.nowMs);
-    node.up = true;
+    node.restart(this.nowMs);
     this.#trace(`${id} restarted`);
     for (const other of this.#running()) {
       if (other.id !== id) other.core.peerBooted(node.identity, this.nowMs);
@@ -306,8 +297,8 @@ export class Cluster {
         return;
       }
       if (!node.autoDisk) continue;
-      if (node.hardWrite !== null) this.#autoFinishHard(node);
-      if (node.logWrite !== null) this.#autoFinishLog(node);
+      this.#endHardWrite(node);
+      this.#endLogWrite(node);
     }
     throw new Error(`node ${node.id} is never done`);
   }
@@ -316,7 +307,7 @@ export class Cluster {
     if (ready.own !== null) this.#appendOwn(node, ready.own);
     for (const event of ready.events) {
       node.events.push(event);
-      this.#trace(`${node.id} ${renderEvent(event)}`);
+      this.#trace(`${node.id} ${coreEventLine(event)}`);
       if (event.type === "role" && event.role === "leader") this.oracle.elected(node, event.term);
     }
     if (ready.hardState !== null) {
@@ -326,7 +317,7 @@ export class Cluster {
     if (ready.committed !== null) {
       this.#trace(`${node.id} commit ${ready.committed}`);
       node.commitIndex = ready.committed;
-      this.oracle.committed(node, this.nodes);
+      this.oracle.commits(node, this.nodes);
     }
     for (const read of ready.reads) {
       node.reads.set(read.readId, read.index);
@@ -335,11 +326,11 @@ export class Cluster {
       );
     }
     for (const { to, replyTo, message } of ready.messages) {
-      this.network.push({ from: node.identity, to, replyTo, message, records: [] });
+      this.network.push({ from: node.identity, to, replyTo, message });
     }
     for (const { to, term, round } of ready.snapshots) {
       const message: RaftMessage = { type: "installSnapshot", term, round, ...node.base };
-      this.network.push({ from: node.identity, to, message, records: [] });
+      this.network.push({ from: node.identity, to, message });
     }
     for (const order of ready.sends) {
       if (node.core.term !== order.term) continue;
@@ -355,9 +346,9 @@ export class Cluster {
         prevIndex,
         prevTerm: node.core.termAt(prevIndex) ?? -1,
         commitIndex: order.commitIndex,
-        records: records.map(outlineOf),
+        records,
       };
-      this.network.push({ from: node.identity, to: order.to, message, records });
+      this.network.push({ from: node.identity, to: order.to, message });
       const lastIndex = records.at(-1)?.lastIndex ?? prevIndex;
       const bytes = records.length * RECORD_BYTES;
       node.core.sent(order.to, order.term, prevIndex, lastIndex, bytes, this.nowMs);
@@ -376,8 +367,9 @@ export class Cluster {
       this.#trace(`${node.id} truncates from ${truncateFrom}`);
       node.log = node.log.filter((record) => record.lastIndex < truncateFrom);
     }
-    if (appendFrom === null) return;
-    const records = envelope.records.filter((record) => record.firstIndex >= appendFrom);
+    if (appendFrom === null || envelope.message.type !== "append") return;
+    const all = envelope.message.records as readonly LogRecord[];
+    const records = all.filter((record) => record.firstIndex >= appendFrom);
     node.log.push(...records);
     this.#trace(`${node.id} appends ${appendFrom}..${records.at(-1)?.lastIndex}`);
   }
@@ -392,19 +384,21 @@ export class Cluster {
     return true;
   }
 
-  #autoFinishHard(node: TestNode): void {
+  #endHardWrite(node: TestNode): boolean {
     const write = node.hardWrite;
-    if (write === null) return;
+    if (write === null) return false;
     node.hard = write.hardState;
     node.hardWrite = null;
     node.core.hardStateDone(write.id, this.nowMs);
+    return true;
   }
 
-  #autoFinishLog(node: TestNode): void {
+  #endLogWrite(node: TestNode): boolean {
     const write = node.logWrite;
-    if (write === null) return;
+    if (write === null) return false;
     keepWrite(node, write);
     node.core.writeDone(write.id, this.nowMs);
+    return true;
   }
 
   #running(): readonly TestNode[] {

@@ -1,7 +1,8 @@
 /** Commitment by the sentences of §5.3, §5.4.2 and §8, and bounds on what is uncommitted. */
 
 import { describe, expect, it } from "vitest";
-import { append, heartbeat, identityOf, Solo } from "./solo.ts";
+import { append, heartbeat, Solo, vote } from "./solo.ts";
+import { identityOf } from "./test-node.ts";
 
 describe("§5.4.2 commitment", () => {
   it("entries of earlier terms are never committed by counting, only with one of the own term", () => {
@@ -107,21 +108,9 @@ describe("divergence on committed ground", () => {
       { result: "diverged", matchIndex: 2 },
     ]);
     solo.nowMs += 1000;
-    expect(
-      solo.step(3, { type: "vote", term: 9, round: 1, lastIndex: 9, lastTerm: 9, ordered: false }),
-    ).toMatchObject([{ answer: "refused" }]);
+    expect(solo.step(3, vote(9, 9, 9))).toMatchObject([{ answer: "refused" }]);
     const leader = new Solo().lead();
-    leader.step(2, {
-      type: "appendReply",
-      term: 1,
-      round: leader.lastRound(),
-      result: "diverged",
-      prevIndex: 0,
-      matchIndex: 1,
-      hintIndex: 0,
-      hintTerm: 0,
-      durableIndex: 1,
-    });
+    leader.ack(2, 1, { result: "diverged" });
     expect(leader.core.status().peers[0]?.state).toBe("diverged");
     expect(leader.events).toContainEqual({ type: "diverged", peer: 2, index: 1 });
   });

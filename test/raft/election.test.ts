@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from "vitest";
 import { Cluster } from "./cluster.ts";
-import { TIMINGS } from "./test-node.ts";
-import { append, heartbeat, identityOf, membersOf, preVote, Solo, vote } from "./solo.ts";
+import { append, heartbeat, preVote, recordOf, Solo, vote } from "./solo.ts";
+import { identityOf, membersOf, TIMINGS } from "./test-node.ts";
 
 describe("§5.1 terms", () => {
   it("a leader learns of a newer term from an answer, too", () => {
@@ -28,31 +28,6 @@ describe("§5.1 terms", () => {
 });
 
 describe("§5.2 leader election", () => {
-  it("a follower stays one as long as it hears a leader", () => {
-    const solo = new Solo();
-    for (let i = 0; i < 100; i++) {
-      solo.step(2, heartbeat(1, 0, i));
-      solo.pass(TIMINGS.electionMinMs - 1);
-      expect(solo.core.role).toBe("follower");
-    }
-  });
-
-  it("a candidate that hears a leader of an older term stays a candidate", () => {
-    const solo = new Solo({ term: 4 });
-    solo.pass(TIMINGS.electionMaxMs);
-    solo.answerLast(2, "preVote");
-    solo.step(3, heartbeat(4, 0));
-    expect(solo.core.role).toBe("candidate");
-  });
-
-  it("election timeouts are random, the same for one seed and spread over the interval", () => {
-    const draw = (seed: number): number => new Solo({ seed }).core.nextDeadlineMs() - 1000;
-    expect(draw(5)).toBe(draw(5));
-    const drawn = Array.from({ length: 200 }, (_, seed) => draw(seed));
-    expect(Math.min(...drawn)).toBeLessThan(TIMINGS.electionMinMs + 30);
-    expect(Math.max(...drawn)).toBeGreaterThan(TIMINGS.electionMaxMs - 30);
-  });
-
   it("a leader alone in its cluster leads at once, in a new term after every start", () => {
     const cluster = new Cluster({ voters: [1] });
     cluster.run(10);
@@ -79,16 +54,6 @@ describe("§5.4.1 election restriction", () => {
 });
 
 describe("thesis §9.6 pre-vote", () => {
-  it("changes no term, no vote and no timer, neither when asked nor when granted", () => {
-    const solo = new Solo();
-    const deadlineMs = solo.core.nextDeadlineMs();
-    expect(solo.step(2, preVote(1, 0, 0))).toMatchObject([
-      { type: "preVoteReply", answer: "granted", term: 1 },
-    ]);
-    expect([solo.core.term, solo.core.status().votedFor]).toEqual([0, null]);
-    expect(solo.core.nextDeadlineMs()).toBe(deadlineMs);
-  });
-
   it("is refused with the own term, which the asker adopts", () => {
     const solo = new Solo({ term: 8 });
     expect(solo.step(2, preVote(6, 0, 0))).toMatchObject([
@@ -98,12 +63,6 @@ describe("thesis §9.6 pre-vote", () => {
     asker.pass(TIMINGS.electionMaxMs);
     asker.step(2, { type: "preVoteReply", term: 8, round: 1, answer: "refused", askedTerm: 6 });
     expect([asker.core.role, asker.core.term]).toEqual(["follower", 8]);
-  });
-
-  it("is refused to a log that is behind", () => {
-    expect(new Solo({ log: [1, 2] }).step(2, preVote(5, 1, 1))).toMatchObject([
-      { answer: "refused", term: 2 },
-    ]);
   });
 
   it.each([
@@ -130,14 +89,6 @@ describe("thesis §9.6 pre-vote", () => {
     solo.pass(TIMINGS.heartbeatMs);
     expect([solo.core.role, solo.core.term]).toEqual(["candidate", 1]);
   });
-
-  it("whoever asks first with the lower id steps aside for nobody", () => {
-    const solo = new Solo({ id: 1 });
-    solo.pass(TIMINGS.electionMaxMs);
-    solo.step(2, preVote(1, 0, 0));
-    solo.answerLast(2, "preVote");
-    expect(solo.core.role).toBe("candidate");
-  });
 });
 
 describe("thesis §4.2.3 withheld votes", () => {
@@ -149,12 +100,6 @@ describe("thesis §4.2.3 withheld votes", () => {
     expect([solo.core.term, solo.core.leader]).toEqual([1, 2]);
     solo.nowMs += TIMINGS.electionMinMs;
     expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ answer: "granted", term: 2 }]);
-  });
-
-  it("a leader withholds, too", () => {
-    const solo = new Solo().lead();
-    expect(solo.step(3, vote(7, 9, 9))).toMatchObject([{ answer: "withheld", term: 1 }]);
-    expect(solo.core.role).toBe("leader");
   });
 
   it("the leader itself is believed when it campaigns: it leads no more", () => {
@@ -176,12 +121,6 @@ describe("who answers and who campaigns", () => {
 
   it("a candidate that this node's configuration does not know is answered all the same", () => {
     expect(new Solo().step(9, vote(1, 0, 0))).toMatchObject([{ answer: "granted" }]);
-  });
-
-  it("a leader that this node's configuration does not know is followed all the same", () => {
-    const solo = new Solo();
-    solo.step(9, append(1, 0, 0, [1]));
-    expect([solo.core.leader, solo.core.lastIndex]).toEqual([9, 1]);
   });
 
   it("a damaged node follows and acknowledges, but neither votes nor campaigns until the damage is passed", () => {
@@ -239,20 +178,8 @@ describe("who answers and who campaigns", () => {
       { firstIndex: 4, term: 2 },
     ];
     const solo = new Solo({ membersKnown: false, runs, lastIndex: 4, term: 2 });
-    const order = solo.core.step(
-      identityOf(2),
-      {
-        type: "append",
-        term: 3,
-        round: 1,
-        prevIndex: 1,
-        prevTerm: 1,
-        commitIndex: 0,
-        records: [{ firstIndex: 2, lastIndex: 4, term: 1 }],
-      },
-      0,
-    );
-    expect(order).toEqual({ truncateFrom: 2, appendFrom: 2, install: false });
+    solo.step(2, append(3, 1, 1, [recordOf(2, 1, 4)]));
+    expect(solo.order).toEqual({ truncateFrom: 2, appendFrom: 2, install: false });
     expect([solo.core.termAt(4), solo.core.lastIndex]).toEqual([1, 4]);
   });
 

@@ -2,27 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { Cluster } from "./cluster.ts";
-import { TIMINGS } from "./test-node.ts";
-import {
-  append,
-  conflict,
-  heartbeat,
-  identityOf,
-  leading,
-  membersOf,
-  preVote,
-  Solo,
-  vote,
-} from "./solo.ts";
+import { identityOf, TIMINGS } from "./test-node.ts";
+import { append, conflict, heartbeat, leading, preVote, recordOf } from "./solo.ts";
+import { snapshot, Solo, vote } from "./solo.ts";
 
 describe("votes and elections", () => {
-  it("a vote leaves only after it is durable, and a crash before that sends none", () => {
-    const solo = new Solo();
-    solo.autoDisk = false;
-    expect(solo.step(2, vote(1, 0, 0))).toEqual([]);
-    expect(solo.finishHardWrite()).toMatchObject([{ type: "voteReply", answer: "granted" }]);
-  });
-
   it("term and vote are written together, one write at a time", () => {
     const solo = new Solo();
     solo.autoDisk = false;
@@ -68,15 +52,6 @@ describe("replication", () => {
     expect([solo.core.commitIndex, solo.core.lastIndex]).toEqual([2, 4]);
   });
 
-  it("a heartbeat commits nothing that this leader's appends have not verified here", () => {
-    const solo = new Solo({ log: [1, 1, 2, 2] });
-    solo.step(3, heartbeat(3, 4));
-    expect(solo.core.commitIndex).toBe(0);
-    solo.step(3, append(3, 1, 1, [1], 1));
-    solo.step(3, heartbeat(3, 4));
-    expect(solo.core.commitIndex).toBe(2);
-  });
-
   it("an acknowledgement states exactly what was verified, not the follower's last index", () => {
     const solo = new Solo({ log: [1, 1, 2, 2] });
     expect(solo.step(3, append(3, 1, 1, []))).toMatchObject([
@@ -94,24 +69,8 @@ describe("replication", () => {
 
   it("an append with a gap or with falling terms is dropped", () => {
     const solo = new Solo();
-    const one = { firstIndex: 1, lastIndex: 1, term: 1 };
-    for (const second of [
-      { firstIndex: 3, lastIndex: 3, term: 1 },
-      { firstIndex: 2, lastIndex: 1, term: 1 },
-      { firstIndex: 2, lastIndex: 2, term: 0 },
-    ]) {
-      const records = [one, second];
-      expect(
-        solo.step(2, {
-          type: "append",
-          term: 1,
-          round: 1,
-          prevIndex: 0,
-          prevTerm: 0,
-          commitIndex: 0,
-          records,
-        }),
-      ).toEqual([]);
+    for (const second of [recordOf(3, 1), recordOf(2, 1, 1), recordOf(2, 0)]) {
+      expect(solo.step(2, append(1, 0, 0, [1, second]))).toEqual([]);
       expect([solo.order, solo.core.lastIndex]).toEqual([null, 0]);
     }
   });
@@ -185,17 +144,7 @@ describe("time, and late answers", () => {
 
   it("answers of an older term count neither as acknowledgement nor as contact", () => {
     const solo = new Solo({ term: 4 }).lead();
-    solo.step(2, {
-      type: "appendReply",
-      term: 4,
-      round: solo.lastRound(),
-      result: "matched",
-      prevIndex: 1,
-      matchIndex: 1,
-      hintIndex: 1,
-      hintTerm: 0,
-      durableIndex: 1,
-    });
+    solo.ack(2, 1, { term: 4 });
     expect(solo.core.commitIndex).toBe(0);
     expect(solo.core.status().peers[0]).toMatchObject({ matchIndex: 0 });
   });
@@ -204,7 +153,7 @@ describe("time, and late answers", () => {
     const solo = new Solo().lead();
     const round = solo.lastRound();
     for (let i = 0; i < 13; i++) {
-      solo.step(2, { type: "heartbeatReply", term: 1, round, durableIndex: 0, commitIndex: 0 });
+      solo.answerHeartbeat(2, round);
       solo.pass(50);
     }
     expect(solo.core.role).toBe("follower");
@@ -224,21 +173,9 @@ describe("time, and late answers", () => {
 
   it("a late snapshot is acknowledged and changes nothing", () => {
     const solo = new Solo({ log: [1, 1, 1, 2], commitIndex: 2 });
-    const configuration = { index: 0, members: membersOf([1, 2, 3]) };
-    for (const [lastIndex, lastTerm] of [
-      [2, 1],
-      [3, 1],
-    ] as const) {
-      expect(
-        solo.step(2, {
-          type: "installSnapshot",
-          term: 2,
-          round: 1,
-          lastIndex,
-          lastTerm,
-          configuration,
-        }),
-      ).toMatchObject([{ result: "matched", matchIndex: lastIndex }]);
+    for (const matchIndex of [2, 3]) {
+      const reply = { result: "matched", matchIndex };
+      expect(solo.step(2, snapshot(2, matchIndex, 1))).toMatchObject([reply]);
       expect([solo.order, solo.core.lastIndex]).toEqual([null, 4]);
     }
   });

@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../src/base/types.ts";
 import type { RaftMessage } from "../../src/raft/types.ts";
 import { Cluster } from "./cluster.ts";
-import { append, heartbeat, identityOf, preVote, Solo, vote } from "./solo.ts";
-import { TIMINGS } from "./test-node.ts";
+import { append, heartbeat, preVote, snapshot, Solo, vote } from "./solo.ts";
+import { identityOf, TIMINGS } from "./test-node.ts";
 
 /** A leader of three in term 1 to which node 2 acknowledged entry 1 and perhaps entry 2. */
 function leaderWith(matchIndex: LogIndex): Solo {
@@ -95,9 +95,7 @@ describe("the leader", () => {
   });
 
   it("takes a snapshot on its way to a disk, which replaces the log there, for no loss", () => {
-    const members = [1, 2, 3].map((id) => ({ id, incarnation: `i${id}`, role: "voter" as const }));
-    const base = { baseIndex: 5, baseTerm: 1, configurations: [{ index: 0, members }] };
-    const solo = new Solo({ ...base, log: [1, 1], term: 1 }).lead();
+    const solo = new Solo({ baseIndex: 5, baseTerm: 1, log: [1, 1] }).lead();
     solo.ack(3, 3, { hintIndex: 3 });
     expect([solo.snapshotsTo, solo.core.status().peers[1]?.state]).toEqual([[3], "snapshot"]);
     solo.pass(50);
@@ -155,10 +153,7 @@ describe("a member that is told", () => {
     expect(solo.step(1, append(2, 3, 1, [2]))).toMatchObject([refusal]);
     expect(solo.step(3, append(3, 3, 1, [2, 2]))).toMatchObject([{ term: 3, ...refusal }]);
     expect([solo.order, solo.core.lastIndex]).toEqual([null, 3]);
-    const members = solo.core.configuration.members;
-    const snapshot = { lastIndex: 9, lastTerm: 2, configuration: { index: 0, members } };
-    const install = { type: "installSnapshot", term: 3, round: 4, ...snapshot } as const;
-    expect(solo.step(3, install)).toMatchObject([refusal]);
+    expect(solo.step(3, snapshot(3, 9, 2))).toMatchObject([refusal]);
     expect(solo.core.lastIndex).toBe(3);
     expect(solo.step(3, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply" }]);
   });
@@ -207,9 +202,7 @@ describe("a member that is told wrongly", () => {
   it("goes on while the head of a snapshot that holds it is being written", () => {
     const solo = follower();
     solo.autoDisk = false;
-    const { members } = solo.core.configuration;
-    const at = { lastIndex: 9, lastTerm: 2, configuration: { index: 0, members } };
-    solo.step(1, { type: "installSnapshot", term: 2, round: 3, ...at });
+    solo.step(1, snapshot(2, 9, 2));
     expect(solo.core.durableIndex).toBe(3);
     solo.step(1, told(5));
     expectHonest(solo);
@@ -248,12 +241,8 @@ describe("a cluster", () => {
     cluster.transfer(1, 3);
     cluster.run(1_000);
     expect(cluster.core(3).role).toBe("leader");
-    expect(
-      cluster
-        .core(3)
-        .status()
-        .peers.find(({ id }) => id === 2)?.state,
-    ).toBe("lost data");
+    const { peers } = cluster.core(3).status();
+    expect(peers.find(({ id }) => id === 2)?.state).toBe("lost data");
     expect(cluster.core(2).lastIndex).toBe(0);
   });
 });

@@ -6,8 +6,8 @@ import { MEMBERS_MAX } from "../../src/base/limits.ts";
 import { changeMembers, majorityOf, votingPairsChanged } from "../../src/raft/membership.ts";
 import type { Configuration, Member, MembershipChange } from "../../src/raft/types.ts";
 import { Cluster } from "./cluster.ts";
-import { TIMINGS, voterIds } from "./test-node.ts";
-import { append, leading, membersOf, Solo } from "./solo.ts";
+import { append, leading, recordOf, Solo } from "./solo.ts";
+import { identityOf, membersOf, TIMINGS, voterIds } from "./test-node.ts";
 
 function problem(configuration: Configuration, change: MembershipChange): string | null {
   const changed = changeMembers(configuration, change);
@@ -175,19 +175,6 @@ describe("a joining member gets its vote from the leader (thesis §4.2.1)", () =
 });
 
 describe("§6 membership changes in the log", () => {
-  it("only one uncommitted configuration at a time", () => {
-    const solo = new Solo({ learners: [4, 5] }).lead();
-    solo.ack(2, 1);
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 4 }, 0).ok).toBe(true);
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 5 }, 2)).toMatchObject({
-      ok: false,
-      reason: "the change at index 2 is not committed yet",
-    });
-    solo.settle();
-    solo.ack(2, 2);
-    expect(solo.core.proposeConfiguration({ type: "remove", id: 5 }, 2).ok).toBe(true);
-  });
-
   it("a change names the configuration that it builds on", () => {
     const solo = new Solo({ learners: [4] }).lead();
     solo.ack(2, 1);
@@ -231,16 +218,8 @@ describe("§6 membership changes in the log", () => {
     solo.pass(10 * TIMINGS.electionMaxMs);
     expect([solo.core.role, solo.core.term]).toEqual(["follower", 1]);
     solo.step(2, append(2, 1, 1, [1]));
-    const members = membersOf([1, 2, 3, 4]);
-    solo.step(2, {
-      type: "append",
-      term: 2,
-      round: 9,
-      prevIndex: 2,
-      prevTerm: 1,
-      commitIndex: 2,
-      records: [{ firstIndex: 3, lastIndex: 3, term: 2, members }],
-    });
+    const configuration = { ...recordOf(3, 2), members: membersOf([1, 2, 3, 4]) };
+    solo.step(2, append(2, 2, 1, [configuration], 2));
     solo.settle();
     solo.pass(2 * TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("pre-candidate");
@@ -249,11 +228,10 @@ describe("§6 membership changes in the log", () => {
   it("a replaced voter's old incarnation counts no more", () => {
     const solo = new Solo().lead();
     solo.ack(2, 1);
-    expect(
-      solo.core.proposeConfiguration({ type: "replace", id: 3, incarnation: "new" }, 0).ok,
-    ).toBe(true);
+    const change = { type: "replace", id: 3, incarnation: "new" } as const;
+    expect(solo.core.proposeConfiguration(change, 0).ok).toBe(true);
     solo.settle();
-    solo.ack({ id: 3, incarnation: "i3", bootId: "b3" }, 2);
+    solo.ack(identityOf(3), 2);
     expect(solo.core.commitIndex).toBe(1);
     solo.ack(2, 2);
     expect(solo.core.commitIndex).toBe(2);

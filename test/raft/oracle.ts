@@ -6,17 +6,10 @@ import type { LogRecord, TestNode } from "./test-node.ts";
 
 export class Oracle {
   readonly #leaderOf = new Map<Term, NodeId>();
-  /** Every record that any node has seen committed, by its last index, and one flat list by
-   *  index. */
-  readonly #committed = new Map<LogIndex, LogRecord>();
+  /** By each index the record that any node has seen committed there. */
+  readonly committed = new Map<LogIndex, LogRecord>();
   readonly #checked = new Map<string, LogIndex>();
-  #highest: LogIndex = 0;
   readonly #seen = new Map<string, { commitIndex: LogIndex; term: Term }>();
-
-  /** The highest index that was ever committed. */
-  get highest(): LogIndex {
-    return this.#highest;
-  }
 
   /** Election Safety and Leader Completeness. */
   elected(node: TestNode, term: Term): void {
@@ -25,7 +18,7 @@ export class Oracle {
       throw new Error(`nodes ${other} and ${node.id} both lead in term ${term}`);
     }
     this.#leaderOf.set(term, node.id);
-    for (const [index, record] of this.#committed) {
+    for (const [index, record] of this.committed) {
       const own = recordAt(node.log, index);
       if (index > node.base.lastIndex && !isSame(own, record))
         throw new Error(`leader ${node.id} of term ${term} misses committed entry ${index}`);
@@ -33,17 +26,17 @@ export class Oracle {
   }
 
   /** State Machine Safety, and that a leader commits only what a majority of disks holds. */
-  committed(node: TestNode, nodes: ReadonlyMap<NodeId, TestNode>): void {
+  commits(node: TestNode, nodes: ReadonlyMap<NodeId, TestNode>): void {
     const { bootId } = node.identity;
     const from = Math.max(this.#checked.get(bootId) ?? 0, node.base.lastIndex) + 1;
     for (let index = from; index <= node.commitIndex; index++) {
       const own = recordAt(node.log, index);
       if (own === undefined)
         throw new Error(`node ${node.id} committed ${index} which it does not hold`);
-      const known = this.#committed.get(index);
+      const known = this.committed.get(index);
       if (known === undefined) {
         this.#mustBeDurable(node, own, index, nodes);
-        this.#committed.set(index, own);
+        this.committed.set(index, own);
       } else if (!isSame(known, own)) {
         throw new Error(
           `entry ${index} is "${known.payload}" and "${own.payload}" on node ${node.id}`,
@@ -51,7 +44,6 @@ export class Oracle {
       }
     }
     this.#checked.set(bootId, node.commitIndex);
-    this.#highest = Math.max(this.#highest, node.commitIndex);
   }
 
   /** The commit index and the term of a process never fall. */

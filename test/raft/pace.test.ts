@@ -3,21 +3,20 @@
 import { describe, expect, it } from "vitest";
 import { CatchUpPace } from "../../src/raft/progress.ts";
 import { conflict, Solo } from "./solo.ts";
+import { LIMITS } from "./test-node.ts";
 
 const ENTRY_BYTES = 100;
 const UNUSED_MS = 64;
 const OLD_ENTRIES = 2_000;
-const LIMITS = {
-  inflightBytesMax: 1_000_000,
-  appendBytesMax: 400,
-  uncommittedBytesMax: 1_000_000,
-  uncommittedEntriesMax: 10_000,
-};
+const MANY = { inflightBytesMax: 1e6, uncommittedBytesMax: 1e6, uncommittedEntriesMax: 10_000 };
 
 /** A leader of three with old entries that 1 and 2 hold; 3 has none of them and may be sent `rate`
  *  bytes of them in a millisecond. Every order sends one entry. */
 class Stage {
-  readonly solo = new Solo({ log: Array<number>(OLD_ENTRIES).fill(1), limits: LIMITS }).lead();
+  readonly solo = new Solo({
+    log: Array<number>(OLD_ENTRIES).fill(1),
+    limits: { ...LIMITS, ...MANY },
+  }).lead();
   /** How often each index was sent to 3. */
   readonly sentTo3 = new Map<number, number>();
   #last2 = 0;

@@ -4,10 +4,9 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import { checkHistory } from "../sim/linearizability.ts";
 import type { MembershipChange, RaftMessage } from "../../src/raft/types.ts";
 import { Cluster } from "./cluster.ts";
-import { PhaseClients } from "./phase-clients.ts";
+import { Clients } from "./clients.ts";
 import { TIMINGS } from "./test-node.ts";
 import type { Envelope } from "./test-node.ts";
 
@@ -15,7 +14,7 @@ import type { Envelope } from "./test-node.ts";
  *  majority, so a leader that counted itself by mistake would be caught with one other. */
 const CLUSTER = { voters: [1, 2, 3, 4], learners: [5], outsiders: [6] };
 
-const PHASES: Readonly<Record<string, (cluster: Cluster, clients: PhaseClients) => void>> = {
+const PHASES: Readonly<Record<string, (cluster: Cluster, clients: Clients) => void>> = {
   "just elected": (cluster) => {
     cluster.timeout(1);
     cluster.deliverAll(is("append"));
@@ -91,7 +90,7 @@ function finish(cluster: Cluster, change: MembershipChange): void {
 }
 
 /** Asks node 1, or whoever is asked; the answer. */
-function ask(cluster: Cluster, clients: PhaseClients, what: string): string {
+function ask(cluster: Cluster, clients: Clients, what: string): string {
   if (what === "write") return clients.write(1);
   if (what === "read") return clients.read(1);
   if (what === "hand over") return cluster.transfer(1, null);
@@ -106,7 +105,7 @@ describe("a leader", () => {
     const answers = Object.entries(PHASES).flatMap(([phase, enter]) => {
       const asked = ASKS.map((what) => {
         const cluster = new Cluster(CLUSTER);
-        const clients = new PhaseClients(cluster);
+        const clients = new Clients(cluster);
         enter(cluster, clients);
         return [ask(cluster, clients, what), what] as const;
       });
@@ -196,7 +195,7 @@ describe("a leader", () => {
 
 function play(phase: string, what: string, arrived: number, cut: string): void {
   const cluster = new Cluster({ ...CLUSTER, seed: arrived + 1 });
-  const clients = new PhaseClients(cluster);
+  const clients = new Clients(cluster);
   PHASES[phase]!(cluster, clients);
   const isCut = ({ from, to }: Envelope): boolean => CUTS[cut]!(from.id, to);
   ask(cluster, clients, what);
@@ -206,7 +205,5 @@ function play(phase: string, what: string, arrived: number, cut: string): void {
     clients.askLeaders();
     clients.run(100, isCut);
   }
-  const lastIndex = clients.heal();
-  const found = checkHistory(clients.operations(), clients.finalLog(lastIndex));
-  if (found.length > 0) throw new Error(found.join("\n"));
+  clients.judge();
 }

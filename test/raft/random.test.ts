@@ -1,11 +1,12 @@
 /** Random networks, disks and crashes under a seed; in half of the runs logs begin above 1. The
  *  oracle of the cluster throws when a property of Figure 3 breaks; a run that was healed must
- *  elect and commit. */
+ *  elect and commit, and clients must have been told the truth. */
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Random } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
+import { Clients } from "./clients.ts";
 import { Cluster } from "./cluster.ts";
 import { roleIn } from "./test-node.ts";
 import type { Envelope, TestNode } from "./test-node.ts";
@@ -38,6 +39,7 @@ describe("random faults", () => {
 class Run {
   readonly #random: Random;
   readonly #cluster: Cluster;
+  readonly #clients: Clients;
   /** How likely each kind of trouble is in this run. */
   readonly #loss: number;
   readonly #doubling: number;
@@ -49,11 +51,6 @@ class Run {
   readonly #forgets: boolean;
   /** Some appends and snapshots that were sent, to be delivered much later, perhaps once more. */
   readonly #old = new Map<number, Envelope>();
-  readonly #reads = new Map<
-    number,
-    { readonly node: NodeId; readonly boots: number; readonly atLeast: number }
-  >();
-  #nextRead = 1;
   #cut: ReadonlySet<NodeId> = new Set();
   /** Whose process stands still: it does nothing, and what is sent to it is lost. */
   #still: NodeId | null = null;
@@ -72,6 +69,7 @@ class Run {
     if (this.#forgets) this.#crashes = this.#pick([0.01, 0.03]);
     const outsiders = this.#changes ? [size + 1, size + 2] : [];
     this.#cluster = new Cluster({ voters, outsiders, seed });
+    this.#clients = new Clients(this.#cluster);
     for (const node of this.#cluster.nodes.values()) node.autoDisk = this.#slowDisk === 0;
     const together = this.#pick([0, 0.5]);
     this.#cluster.takesMore = () => this.#random() < together;
@@ -80,7 +78,7 @@ class Run {
   play(): number {
     for (let i = 0; i < STEPS; i++) this.#step();
     this.#heal();
-    return this.#cluster.oracle.highest;
+    return this.#cluster.oracle.committed.size;
   }
 
   #step(): void {
@@ -102,7 +100,7 @@ class Run {
     for (const node of cluster.nodes.values()) if (node.up) cluster.pump(node);
     cluster.pass(this.#pick([1, 5, 10, 30]));
     if (this.#random() < 0.3) this.#act();
-    this.#checkReads();
+    this.#clients.hear();
   }
 
   #deliverSome(): void {
@@ -131,7 +129,8 @@ class Run {
   #standStill(): void {
     const still = this.#still;
     this.#still = still === null ? this.#leaderOrAny().id : null;
-    if (still !== null && this.#random() < 0.5) this.#read(this.#cluster.node(still));
+    if (still !== null && this.#random() < 0.5 && this.#cluster.node(still).up)
+      this.#clients.read(still);
   }
 
   #crashOrRestart(): void {
@@ -163,9 +162,9 @@ class Run {
     const what = this.#random();
     if (node.core.role !== "leader" && what < 0.99) return;
     if (what < 0.7) {
-      this.#cluster.propose(node.id, this.#pick([1, 1, 2, 5]));
+      this.#clients.write(node.id, this.#pick([1, 1, 2, 5]));
     } else if (what < 0.9) {
-      this.#read(node);
+      this.#clients.read(node.id);
     } else if (what < 0.93) {
       this.#cluster.transfer(node.id, null);
     } else if (this.#changes) {
@@ -175,16 +174,9 @@ class Run {
 
   /** Where two nodes hold themselves for the leader, the earlier one is asked. */
   #doubt(): void {
-    const [first, second] = this.#leaders();
-    if (first !== undefined && second !== undefined && first.id !== this.#still) this.#read(first);
-  }
-
-  #read(node: TestNode): void {
-    if (!node.up || node.core.role !== "leader") return;
-    const readId = this.#nextRead++;
-    const atLeast = this.#cluster.oracle.highest;
-    if (this.#cluster.read(node.id, readId))
-      this.#reads.set(readId, { node: node.id, boots: node.boots, atLeast });
+    const [first, second] = this.#cluster.leaders();
+    if (first !== undefined && second !== undefined && first.id !== this.#still)
+      this.#clients.read(first.id);
   }
 
   #changeMembers(leader: TestNode): void {
@@ -201,17 +193,6 @@ class Run {
     }
   }
 
-  /** Linearizable: a read sees at least what anybody knew committed when it began. */
-  #checkReads(): void {
-    for (const [readId, read] of this.#reads) {
-      const node = this.#cluster.node(read.node);
-      const index = node.boots === read.boots ? node.reads.get(readId) : null;
-      if (index === undefined) continue;
-      this.#reads.delete(readId);
-      if (index !== null) expect(index).toBeGreaterThanOrEqual(read.atLeast);
-    }
-  }
-
   #heal(): void {
     const cluster = this.#cluster;
     cluster.takesMore = () => false;
@@ -221,52 +202,21 @@ class Run {
       cluster.finishHardWrite(node.id);
       cluster.finishLogWrite(node.id);
     }
-    cluster.run(8000);
+    this.#clients.run(8_000);
+    this.#clients.judge();
     // No disk of these runs forgets what it synced.
     const events = [...cluster.nodes.values()].flatMap((node) => node.events);
     expect(events.filter(({ type }) => type === "lostData")).toEqual([]);
-    const leader = this.#leaders().at(-1);
-    if (leader === undefined)
-      throw new Error(`nobody leads after the faults ended${this.#describe()}`);
-    const index = cluster.propose(leader.id);
-    cluster.run(1000);
-    for (const member of leader.core.configuration.members) {
-      expect(member.role, `role of node ${member.id}`).not.toBe("joining");
-      const node = cluster.node(member.id);
-      expect(node.core.commitIndex, `commit index of node ${node.id}`).toBeGreaterThanOrEqual(
-        index ?? Infinity,
-      );
-    }
-    cluster.oracle.logsMatch(cluster.nodes.values());
-  }
-
-  /** What a person needs to see of a run that failed. */
-  #describe(): string {
-    return [...this.#cluster.nodes.values()]
-      .map(({ id, core }) => {
-        const { role, term, votedFor, lastIndex, durableIndex, commitIndex, configuration, mute } =
-          core.status();
-        const members = configuration.members
-          .map((m) => `${m.id}${m.role === "voter" ? "" : "L"}`)
-          .join(",");
-        return (
-          `\n  ${id} ${role} term ${term} vote ${votedFor?.id ?? "-"} last ${lastIndex}/${core.termAt(lastIndex)} ` +
-          `durable ${durableIndex} commit ${commitIndex} members ${members}@${configuration.index} ${mute ?? ""}`
-        );
-      })
-      .join("");
-  }
-
-  /** Those that believe to lead, the earliest term first. */
-  #leaders(): readonly TestNode[] {
-    return [...this.#cluster.nodes.values()]
-      .filter(({ up, core }) => up && core.role === "leader")
-      .sort((a, b) => a.core.term - b.core.term);
+    const roles = cluster
+      .leaders()
+      .at(-1)
+      ?.core.configuration.members.map(({ role }) => role);
+    expect(roles).not.toContain("joining");
   }
 
   /** Half the time one that believes to lead. */
   #leaderOrAny(): TestNode {
-    const leaders = this.#leaders();
+    const leaders = this.#cluster.leaders();
     return leaders.length > 0 && this.#random() < 0.5 ? this.#pick(leaders) : this.#anyNode();
   }
 

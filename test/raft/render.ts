@@ -1,6 +1,6 @@
-/** How messages and events are written in transcripts. */
+/** How messages are written in transcripts: with all that decides, unlike what `--trace` shows. */
 
-import type { CoreEvent, RaftMessage } from "../../src/raft/types.ts";
+import type { RaftMessage } from "../../src/raft/types.ts";
 
 /** One message on one line. */
 export function renderMessage(m: RaftMessage): string {
@@ -32,29 +32,5 @@ export function renderMessage(m: RaftMessage): string {
       return head;
     case "installSnapshot":
       return `${head} last ${m.lastIndex}/${m.lastTerm}`;
-  }
-}
-
-/** One event on one line. */
-export function renderEvent(event: CoreEvent): string {
-  switch (event.type) {
-    case "role": {
-      const votes = event.votes.length > 0 ? ` (votes: ${event.votes.join(", ")})` : "";
-      return `${event.role} in term ${event.term}: ${event.reason}${votes}`;
-    }
-    case "leader":
-      return `leader ${event.leader ?? "-"} in term ${event.term}`;
-    case "configuration": {
-      const members = event.configuration.members.map(
-        (m) => `${m.id}${m.role === "voter" ? "" : ` (${m.role})`}`,
-      );
-      return `configuration ${event.configuration.index} ${event.reason}: ${members.join(", ")}`;
-    }
-    case "transfer":
-      return `transfer to ${event.to} ${event.outcome}`;
-    case "lostData":
-      return `peer ${event.peer} lost data: ${event.durableIndex} of ${event.matchIndex} is left`;
-    case "diverged":
-      return `diverged from ${event.peer} at ${event.index}`;
   }
 }

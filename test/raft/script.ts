@@ -105,7 +105,8 @@ class Script {
       case "release":
         return this.#carry(cluster, command, words);
       case "status":
-        return this.#status(cluster);
+        this.#lines.push(...cluster.describe());
+        return;
       case "disk":
         cluster.node(id).autoDisk = words[1] === "fast";
         return;
@@ -176,21 +177,6 @@ class Script {
 
   #isCut(envelope: Envelope): boolean {
     return this.#cuts.some((link) => filterOf([link])(envelope));
-  }
-
-  #status(cluster: Cluster): void {
-    for (const node of cluster.nodes.values()) {
-      if (!node.up) {
-        this.#lines.push(`${node.id} is down`);
-        continue;
-      }
-      const { role, term, votedFor, leader, commitIndex, durableIndex } = node.core.status();
-      const gone = node.base.lastIndex === 0 ? "" : `behind ${node.base.lastIndex} `;
-      this.#lines.push(
-        `${node.id} ${role} term ${term} vote ${votedFor?.id ?? "-"} leader ${leader ?? "-"} ` +
-          `log ${gone}[${cluster.terms(node.id).join(" ")}] durable ${durableIndex} commit ${commitIndex}`,
-      );
-    }
   }
 }
 

@@ -8,15 +8,13 @@ import type {
   CoreEvent,
   CoreOptions,
   HardState,
-  Member,
   OutgoingMessage,
   RaftMessage,
   RecordOutline,
   SendOrder,
-  TermRun,
   Vote,
 } from "../../src/raft/types.ts";
-import { TIMINGS } from "./test-node.ts";
+import { identityOf, LIMITS, membersOf, runsOf, TIMINGS } from "./test-node.ts";
 
 export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardState">> {
   readonly id?: NodeId;
@@ -29,38 +27,9 @@ export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardSta
   readonly votedFor?: Vote | null;
 }
 
-export function identityOf(id: NodeId, incarnation = `i${id}`, bootId = `b${id}`): NodeIdentity {
-  return { id, incarnation, bootId };
-}
-
-export function membersOf(
-  voters: readonly NodeId[],
-  learners: readonly NodeId[] = [],
-  joining: readonly NodeId[] = [],
-): readonly Member[] {
-  const inRole = (ids: readonly NodeId[], role: Member["role"]): readonly Member[] =>
-    ids.map((id) => ({ id, incarnation: `i${id}`, role }));
-  return [
-    ...inRole(voters, "voter"),
-    ...inRole(learners, "learner"),
-    ...inRole(joining, "joining"),
-  ].sort((a, b) => a.id - b.id);
-}
-
-/** Term runs of a log given as one term per entry behind `baseIndex`. */
-export function runsOf(terms: readonly Term[], baseIndex: LogIndex = 0): readonly TermRun[] {
-  return terms.flatMap((term, at) =>
-    at > 0 && terms[at - 1] === term ? [] : [{ firstIndex: baseIndex + at + 1, term }],
-  );
-}
-
-/** Records of one entry each, from `firstIndex` on. */
-export function recordsOf(firstIndex: LogIndex, terms: readonly Term[]): readonly RecordOutline[] {
-  return terms.map((term, at) => ({
-    firstIndex: firstIndex + at,
-    lastIndex: firstIndex + at,
-    term,
-  }));
+/** A record of one entry, or of all up to `lastIndex`. */
+export function recordOf(firstIndex: LogIndex, term: Term, lastIndex = firstIndex): RecordOutline {
+  return { firstIndex, lastIndex, term };
 }
 
 export class Solo {
@@ -77,36 +46,23 @@ export class Solo {
   order: AppendOrder | null = null;
 
   constructor(options: SoloOptions = {}) {
-    const id = options.id ?? 1;
-    const log = options.log ?? [];
-    const baseIndex = options.baseIndex ?? 0;
-    const founding: Configuration = {
-      index: 0,
-      members: membersOf(options.voters ?? [1, 2, 3], options.learners, options.joining),
-    };
+    const { id = 1, voters = [1, 2, 3], learners, joining, log = [], votedFor = null } = options;
+    const { baseIndex = 0, baseTerm = 0, term = log.at(-1) ?? baseTerm } = options;
     this.core = new Core({
       self: identityOf(id),
-      hardState: {
-        term: options.term ?? log.at(-1) ?? options.baseTerm ?? 0,
-        votedFor: options.votedFor ?? null,
-      },
+      hardState: { term, votedFor },
       baseIndex,
-      baseTerm: options.baseTerm ?? 0,
-      runs: options.runs ?? runsOf(log, baseIndex),
-      lastIndex: options.lastIndex ?? baseIndex + log.length,
-      configurations: options.configurations ?? [founding],
-      commitIndex: options.commitIndex ?? baseIndex,
-      voteFromCommitIndex: options.voteFromCommitIndex ?? 0,
-      membersKnown: options.membersKnown ?? true,
-      timings: options.timings ?? TIMINGS,
-      limits: options.limits ?? {
-        inflightBytesMax: 1000,
-        appendBytesMax: 400,
-        uncommittedBytesMax: 10_000,
-        uncommittedEntriesMax: 100,
-      },
-      seed: options.seed ?? 7,
+      baseTerm,
+      runs: runsOf(log.map((each, at) => recordOf(baseIndex + 1 + at, each))),
+      lastIndex: baseIndex + log.length,
+      configurations: [{ index: 0, members: membersOf(voters, learners, joining) }],
+      commitIndex: baseIndex,
+      voteFromCommitIndex: 0,
+      timings: TIMINGS,
+      limits: { ...LIMITS, uncommittedBytesMax: 10_000, uncommittedEntriesMax: 100 },
+      seed: 7,
       nowMs: this.nowMs,
+      ...options,
     });
   }
 
@@ -136,7 +92,7 @@ export class Solo {
       out.push(...ready.messages);
       this.sends.push(...ready.sends);
       this.events.push(...ready.events);
-      this.snapshotsTo.push(...ready.snapshots.map((snapshot) => snapshot.to));
+      this.snapshotsTo.push(...ready.snapshots.map(({ to }) => to));
       for (const read of ready.reads) this.reads.set(read.readId, read.index);
       if (ready.hardState !== null) this.hardWrites.push(ready.hardState);
       if (!this.autoDisk) break;
@@ -194,10 +150,9 @@ export class Solo {
     return orders;
   }
 
-  /** The follower `id` answers the newest heartbeat: it holds, and knows committed, the first
-   *  entry. */
-  answerHeartbeat(id: NodeId): readonly RaftMessage[] {
-    const round = this.lastRound();
+  /** The follower `id` answers a heartbeat, the newest one: it holds, and knows committed, the
+   *  first entry. */
+  answerHeartbeat(id: NodeId, round = this.lastRound()): readonly RaftMessage[] {
     const { term } = this.core;
     return this.step(id, { type: "heartbeatReply", term, round, durableIndex: 1, commitIndex: 1 });
   }
@@ -264,16 +219,29 @@ export function heartbeat(term: Term, commitIndex: LogIndex, round = 1): RaftMes
   return { type: "heartbeat", term, round, commitIndex };
 }
 
+/** `entries`: the term of each, or whole records. */
 export function append(
   term: Term,
   prevIndex: LogIndex,
   prevTerm: Term,
-  terms: readonly Term[],
+  entries: readonly (Term | RecordOutline)[],
   commitIndex: LogIndex = 0,
   round = 1,
 ): RaftMessage {
-  const records = recordsOf(prevIndex + 1, terms);
+  const records = entries.map((entry, at) =>
+    typeof entry === "number" ? recordOf(prevIndex + 1 + at, entry) : entry,
+  );
   return { type: "append", term, round, prevIndex, prevTerm, commitIndex, records };
+}
+
+/** The head of a log that begins behind `lastIndex`. */
+export function snapshot(
+  term: Term,
+  lastIndex: LogIndex,
+  lastTerm: Term,
+  configuration: Configuration = { index: 0, members: membersOf([1, 2, 3]) },
+): RaftMessage {
+  return { type: "installSnapshot", term, round: 1, lastIndex, lastTerm, configuration };
 }
 
 /** A leader of three whose no-op is committed, with `entries` more that nobody acknowledged. */
@@ -295,15 +263,6 @@ export function conflict(
   hintIndex: LogIndex,
   hintTerm: Term,
 ): void {
-  solo.step(from, {
-    type: "appendReply",
-    term: solo.core.term,
-    round,
-    result: "conflict",
-    prevIndex,
-    matchIndex: 0,
-    hintIndex,
-    hintTerm,
-    durableIndex: hintIndex,
-  });
+  const hint = { hintIndex, hintTerm, durableIndex: hintIndex };
+  solo.ack(from, 0, { result: "conflict", round, prevIndex, ...hint });
 }

@@ -34,33 +34,6 @@ export interface Envelope {
   /** Another process of that id does not get it. */
   readonly replyTo?: NodeIdentity | null;
   readonly message: RaftMessage;
-  readonly records: readonly LogRecord[];
-}
-
-export interface TestNode {
-  readonly id: NodeId;
-  identity: NodeIdentity;
-  core: Core;
-  up: boolean;
-  boots: number;
-  /** In memory; what a crash leaves of it is `durableLog`. */
-  log: LogRecord[];
-  base: Base;
-  durableLog: LogRecord[];
-  durableBase: Base;
-  logWrite: {
-    readonly id: WriteId;
-    readonly log: readonly LogRecord[];
-    readonly base: Base;
-  } | null;
-  hard: HardState;
-  hardWrite: { readonly id: WriteId; readonly hardState: HardState } | null;
-  /** Writes end by themselves when true. */
-  autoDisk: boolean;
-  commitIndex: LogIndex;
-  reads: Map<number, LogIndex | null>;
-  events: CoreEvent[];
-  voteFromCommitIndex: LogIndex;
 }
 
 export interface ClusterOptions {
@@ -69,91 +42,121 @@ export interface ClusterOptions {
   /** Nodes that run but are not members. */
   readonly outsiders?: readonly NodeId[];
   readonly seed?: number;
-  readonly timings?: RaftTimings;
-  readonly limits?: Partial<RaftLimits>;
   /** The term of each entry that a node starts with. */
   readonly logs?: Readonly<Record<number, readonly Term[]>>;
   readonly terms?: Readonly<Record<number, Term>>;
-  readonly voteFromCommitIndex?: Readonly<Record<number, LogIndex>>;
   readonly trace?: (line: string) => void;
 }
 
 export const TIMINGS: RaftTimings = { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 };
-const LIMITS: RaftLimits = {
+export const LIMITS: RaftLimits = {
   inflightBytesMax: 1000,
   appendBytesMax: 400,
   uncommittedBytesMax: 100_000,
   uncommittedEntriesMax: 1000,
 };
 
+export function identityOf(id: NodeId, incarnation = `i${id}`, bootId = `b${id}`): NodeIdentity {
+  return { id, incarnation, bootId };
+}
+
+export function membersOf(
+  voters: readonly NodeId[],
+  learners: readonly NodeId[] = [],
+  joining: readonly NodeId[] = [],
+): readonly Member[] {
+  const inRole = (ids: readonly NodeId[], role: Member["role"]): readonly Member[] =>
+    ids.map((id) => ({ id, incarnation: `i${id}`, role }));
+  return [
+    ...inRole(voters, "voter"),
+    ...inRole(learners, "learner"),
+    ...inRole(joining, "joining"),
+  ].sort((a, b) => a.id - b.id);
+}
+
+/** Where the terms of a log begin. */
+export function runsOf(records: readonly RecordOutline[]): readonly TermRun[] {
+  return records
+    .filter(({ term }, at) => records[at - 1]?.term !== term)
+    .map(({ firstIndex, term }) => ({ firstIndex, term }));
+}
+
 /** Bytes that each test record is said to have. */
 export const RECORD_BYTES = 100;
 
-/** A node as it starts for the first time. */
-export function createTestNode(
-  id: NodeId,
-  options: ClusterOptions,
-  founding: Configuration,
-  nowMs: MonotonicMs,
-): TestNode {
-  const terms = options.logs?.[id] ?? [];
-  const log = terms.map((term, at): LogRecord => {
-    return { firstIndex: at + 1, lastIndex: at + 1, term, payload: `old ${at + 1}.${term}` };
-  });
-  const term = options.terms?.[id] ?? terms.at(-1) ?? 0;
-  const identity: NodeIdentity = { id, incarnation: `i${id}`, bootId: `b${id}.1` };
-  const base: Base = { lastIndex: 0, lastTerm: 0, configuration: founding };
-  const unborn = {
-    id,
-    identity,
-    up: true,
-    boots: 1,
-    log,
-    base,
-    durableLog: [...log],
-    durableBase: base,
-    logWrite: null,
-    hard: { term, votedFor: null },
-    hardWrite: null,
-    autoDisk: true,
-    commitIndex: 0,
-    reads: new Map<number, LogIndex | null>(),
-    events: [],
-    voteFromCommitIndex: options.voteFromCommitIndex?.[id] ?? 0,
-  };
-  return { ...unborn, core: createNodeCore(unborn, options, nowMs) };
-}
+export class TestNode {
+  readonly id: NodeId;
+  identity: NodeIdentity;
+  core: Core;
+  up = true;
+  boots = 1;
+  /** In memory; what a crash leaves of it is `durableLog`. */
+  log: LogRecord[];
+  base: Base;
+  durableLog: readonly LogRecord[];
+  durableBase: Base;
+  logWrite: {
+    readonly id: WriteId;
+    readonly log: readonly LogRecord[];
+    readonly base: Base;
+  } | null = null;
+  hard: HardState;
+  hardWrite: { readonly id: WriteId; readonly hardState: HardState } | null = null;
+  /** Writes end by themselves when true. */
+  autoDisk = true;
+  commitIndex: LogIndex = 0;
+  readonly reads = new Map<number, LogIndex | null>();
+  readonly events: CoreEvent[] = [];
+  readonly #seed: number;
 
-/** The core of a node that goes on from its disk. */
-export function createNodeCore(
-  node: Omit<TestNode, "core">,
-  options: ClusterOptions,
-  nowMs: MonotonicMs,
-): Core {
-  const base = node.durableBase;
-  const runs: TermRun[] = [];
-  for (const record of node.durableLog) {
-    if (runs.at(-1)?.term !== record.term)
-      runs.push({ firstIndex: record.firstIndex, term: record.term });
+  constructor(id: NodeId, options: ClusterOptions, founding: Configuration, nowMs: MonotonicMs) {
+    const terms = options.logs?.[id] ?? [];
+    this.id = id;
+    this.identity = identityOf(id, `i${id}`, `b${id}.1`);
+    this.durableLog = terms.map((term, at) => {
+      return { firstIndex: at + 1, lastIndex: at + 1, term, payload: `old ${at + 1}.${term}` };
+    });
+    this.log = [...this.durableLog];
+    this.base = this.durableBase = { lastIndex: 0, lastTerm: 0, configuration: founding };
+    this.hard = { term: options.terms?.[id] ?? terms.at(-1) ?? 0, votedFor: null };
+    this.#seed = (options.seed ?? 1) * 1000 + id * 10;
+    this.core = this.#startCore(nowMs);
   }
-  const configurations = node.durableLog.flatMap((record): Configuration[] =>
-    record.members === undefined ? [] : [{ index: record.firstIndex, members: record.members }],
-  );
-  return new Core({
-    self: node.identity,
-    hardState: node.hard,
-    baseIndex: base.lastIndex,
-    baseTerm: base.lastTerm,
-    runs,
-    lastIndex: node.durableLog.at(-1)?.lastIndex ?? base.lastIndex,
-    configurations: [base.configuration, ...configurations],
-    commitIndex: base.lastIndex,
-    voteFromCommitIndex: node.voteFromCommitIndex,
-    timings: options.timings ?? TIMINGS,
-    limits: { ...LIMITS, ...options.limits },
-    seed: (options.seed ?? 1) * 1000 + node.id * 10 + node.boots,
-    nowMs,
-  });
+
+  /** Another process goes on from the disk. */
+  restart(nowMs: MonotonicMs): void {
+    this.boots += 1;
+    this.identity = { ...this.identity, bootId: `b${this.id}.${this.boots}` };
+    this.log = [...this.durableLog];
+    this.base = this.durableBase;
+    const lastTerm = this.log.at(-1)?.term ?? this.base.lastTerm;
+    if (lastTerm > this.hard.term) this.hard = { term: lastTerm, votedFor: null };
+    this.commitIndex = this.base.lastIndex;
+    this.core = this.#startCore(nowMs);
+    this.up = true;
+  }
+
+  #startCore(nowMs: MonotonicMs): Core {
+    const { lastIndex: baseIndex, lastTerm: baseTerm, configuration } = this.durableBase;
+    const configurations = this.durableLog.flatMap(({ firstIndex: index, members }) =>
+      members === undefined ? [] : [{ index, members }],
+    );
+    return new Core({
+      self: this.identity,
+      hardState: this.hard,
+      baseIndex,
+      baseTerm,
+      runs: runsOf(this.durableLog),
+      lastIndex: this.durableLog.at(-1)?.lastIndex ?? baseIndex,
+      configurations: [configuration, ...configurations],
+      commitIndex: baseIndex,
+      voteFromCommitIndex: 0,
+      timings: TIMINGS,
+      limits: LIMITS,
+      seed: this.#seed + this.boots,
+      nowMs,
+    });
+  }
 }
 
 /** Whole records from the one that contains `from`, at least one, up to `bytesMax`. */
@@ -165,12 +168,6 @@ export function readRecords(
   const at = log.findIndex((record) => record.lastIndex >= from);
   if (at < 0) return [];
   return log.slice(at, at + Math.max(1, Math.floor(bytesMax / RECORD_BYTES)));
-}
-
-/** What the core sees of a record. */
-export function outlineOf(record: LogRecord): RecordOutline {
-  const { firstIndex, lastIndex, term, members } = record;
-  return { firstIndex, lastIndex, term, ...(members === undefined ? {} : { members }) };
 }
 
 /** The voters of the configuration that a node holds in force. */

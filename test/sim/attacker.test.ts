@@ -30,6 +30,5 @@ test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))(
     expect(stage.entries(leader.id)).toEqual(entries);
     expect(cluster.faults.get("handshake by way of a stranger")).toBeGreaterThan(0);
     expect(cluster.faults.get("data by way of a stranger")).toBeUndefined();
-    cluster.end();
   },
 );

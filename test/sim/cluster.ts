@@ -1,7 +1,7 @@
 /** A cluster that can be troubled: its machines have disks that fail, and strangers share its
  *  network. */
 
-import type { NodeId } from "../../src/base/types.ts";
+import type { NodeId, Term } from "../../src/base/types.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { Cluster as CalmCluster, type ClusterWatcher } from "../../src/sim/cluster.ts";
 import type { MachineOptions, ProcessEnd } from "../../src/sim/machine.ts";
@@ -10,6 +10,14 @@ import { Machine } from "./machine.ts";
 import type { Plan } from "./plan.ts";
 
 export type { Customer } from "../../src/sim/cluster.ts";
+
+type Host = Pick<Machine, "host">;
+
+/** It leads, and what it committed is of its own term. */
+export function leads({ process }: Machine): boolean {
+  const core = process?.member?.core;
+  return core?.role === "leader" && core.termAt(core.commitIndex) === core.term;
+}
 
 /** What looks on while a cluster runs. */
 interface Watcher extends ClusterWatcher {
@@ -41,6 +49,40 @@ export class Cluster extends CalmCluster {
     return this.plan.timings.electionMaxMs;
   }
 
+  /** Machines whose nodes hold themselves for the leader, the earliest term first. */
+  leaders(): readonly Machine[] {
+    const termOf = ({ process }: Machine): Term => process?.member?.core.term ?? 0;
+    return [...this.machines.values()]
+      .filter(({ process }) => process?.member?.core.role === "leader")
+      .toSorted((a, b) => termOf(a) - termOf(b));
+  }
+
+  /** A line on each node, for people. */
+  describe(): string {
+    const nodes = [...this.machines.values()].map(({ id, running, process, ended }) => {
+      const core = process?.member?.core;
+      const end = ended === null ? "" : ` ended: ${JSON.stringify(ended)}`;
+      if (core === undefined) return `node ${id} ${running ? "is no member" : "is down"}${end}`;
+      const { role, term, leader, commitIndex, lastIndex, mute } = core.status();
+      const says = mute === null ? "" : ` mute: ${mute}`;
+      return `node ${id} ${role} term ${term} leader ${leader} commit ${commitIndex}/${lastIndex}${says}`;
+    });
+    return nodes.join("; ");
+  }
+
+  others(machine: Machine): readonly Machine[] {
+    return [...this.machines.values()].filter((other) => other !== machine);
+  }
+
+  /** Between these and those nothing comes through any more, or all does again. */
+  part(some: readonly Host[], others: readonly Host[], change: "cut" | "mend" = "cut"): void {
+    for (const { host: one } of some)
+      for (const { host: other } of others) {
+        this.network[change](one, other);
+        this.network[change](other, one);
+      }
+  }
+
   /** A machine that is none of this cluster's, on the same network: of another cluster, or a second
    *  one with an id of this. Nothing of it is watched but that it does not end by a bug, and what
    *  `onTurn` looks at. */
@@ -48,16 +90,17 @@ export class Cluster extends CalmCluster {
     id: NodeId,
     host: string,
     key: ClusterKey,
-    onTurn: MachineOptions["onTurn"] = () => {},
+    onTurn: (machine: Machine) => void = () => {},
   ): Machine {
     const options = this.machineOptions(id, host, key);
     const stranger = this.makeMachine({
       ...options,
-      onEvent: () => {},
-      onEnd: (from, end) => {
-        if (end.type === "bug") options.onEnd(from, end);
+      watcher: {
+        onEnd(from, end) {
+          if (end.type === "bug") options.watcher.onEnd?.(from, end);
+        },
+        onTurn,
       },
-      onTurn,
     });
     this.strangers.push(stranger);
     return stranger;

@@ -114,6 +114,26 @@ it("what is sent to a follower that pauses fits into a stock kernel's receive bu
   expect(stage.cluster.faults.get("queue full") ?? 0).toBe(0);
 });
 
+it("a reader acknowledges what arrives together in one datagram", async () => {
+  const stage = await Stage.founded({ quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 } });
+  const client = await stage.client();
+  await stage.send(client, "x".repeat(100_000));
+  const reader = await stage.client("10.0.9.9");
+  let [said, heard] = [0, 0];
+  stage.cluster.network.recorder = (from, to) => {
+    if (from.host === "10.0.9.9") said += 1;
+    if (to.host === "10.0.9.9") heard += 1;
+  };
+  const read = async (): Promise<number> => {
+    let entries = 0;
+    for await (const _ of reader.log()) entries += 1;
+    return entries;
+  };
+  expect(await stage.settled("it is read", read())).toBe(1);
+  expect(heard).toBeGreaterThan(80);
+  expect(said).toBeLessThan(heard / 2);
+});
+
 it("64 outstanding keep 85% of their rate where 10% of all datagrams are lost, and 40% at 30%", async () => {
   const clean = await rateAt(0);
   const [at10, at30] = [(await rateAt(0.1)) / clean, (await rateAt(0.3)) / clean];

@@ -26,22 +26,6 @@ function planOf(seed: number): Plan {
   });
 }
 
-const digest = ({
-  fingerprint,
-  events,
-  worldMs,
-  strikes,
-  faults,
-  violations,
-}: RunOutcome): unknown => ({
-  fingerprint,
-  events,
-  worldMs,
-  strikes: Object.fromEntries(strikes),
-  faults: Object.fromEntries(faults),
-  violations,
-});
-
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 
 describe("a seed", () => {
@@ -58,11 +42,11 @@ describe("a seed", () => {
   });
 
   it(`gives the same run twice, for ${SEEDS} seeds`, { timeout: 120_000 }, async () => {
-    const first: unknown[] = [];
-    for (let seed = 1; seed <= SEEDS; seed++) first.push(digest(await simulate(planOf(seed))));
+    const first: RunOutcome[] = [];
+    for (let seed = 1; seed <= SEEDS; seed++) first.push(await simulate(planOf(seed)));
     for (let seed = SEEDS; seed >= 1; seed--) {
-      expect(digest(await simulate(planOf(seed))), `seed ${seed}`).toEqual(first[seed - 1]);
+      expect(await simulate(planOf(seed)), `seed ${seed}`).toEqual(first[seed - 1]);
     }
-    expect(new Set(first.map((each) => JSON.stringify(each))).size).toBe(SEEDS);
+    expect(new Set(first.map(({ fingerprint }) => fingerprint)).size).toBe(SEEDS);
   });
 });

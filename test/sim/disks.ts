@@ -304,11 +304,6 @@ export interface DurableRecord {
   readonly bodyHash: string;
 }
 
-/** Equal bodies behind the same past: only the chain can differ then. */
-export function haveSameContents(a: DurableRecord, b: DurableRecord): boolean {
-  return a.bodyHash === b.bodyHash && a.before === b.before;
-}
-
 class RecordTree {
   /** Pairs that hold an entry of the same index and term and are not the same record with the same
    *  past. */
@@ -405,28 +400,17 @@ export interface Commit {
   readonly member: Member;
   readonly index: LogIndex;
   readonly term: Term;
-  readonly chain: number;
   /** The last entry of the record that holds entry `index`. */
   readonly recordEnd: LogIndex;
   /** Null: no disk ever held it. */
   readonly record: DurableRecord | null;
-  /** What was committed at `index` before, if that is something else. */
-  readonly contradicted: DurableRecord | null;
   /** Committed for the first time by this, oldest first. */
   readonly fresh: readonly DurableRecord[];
 }
 
-/** The last record committed by the end of a term. */
-interface TermTip {
-  readonly term: Term;
-  tip: DurableRecord;
-}
-
 export class CommittedLog {
-  /** `[i]`: the record that holds entry i. */
-  readonly #entries: (DurableRecord | undefined)[] = [];
-  /** Terms rise. */
-  readonly #tips: TermTip[] = [];
+  /** The last record; all others are before it. */
+  tip: DurableRecord | null = null;
   readonly #seen = new WeakMap<Core, LogIndex>();
   readonly #disks: DurableDisks;
 
@@ -434,21 +418,8 @@ export class CommittedLog {
     this.#disks = disks;
   }
 
-  get tip(): DurableRecord | null {
-    return this.#entries.at(-1) ?? null;
-  }
-
   get lastIndex(): LogIndex {
     return this.tip?.head.lastIndex ?? 0;
-  }
-
-  at(index: LogIndex): DurableRecord | null {
-    return this.#entries[index] ?? null;
-  }
-
-  /** The last record that was committed in a term below `term`. */
-  tipBefore(term: Term): DurableRecord | null {
-    return this.#tips.findLast((known) => known.term < term)?.tip ?? null;
   }
 
   /** Takes note of what a process knows committed now; null: nothing new. */
@@ -463,31 +434,19 @@ export class CommittedLog {
     if (place === undefined || term === undefined) return null;
     const { chain, lastIndex: recordEnd } = place;
     const record = this.#disks.tree.find(recordEnd, term, chain);
-    const claim = { machine, member, index: commitIndex, term, chain, recordEnd, record };
-    if (commitIndex <= this.lastIndex || record === null) {
-      const known = this.at(commitIndex);
-      const differs = known !== null && known !== record;
-      return { ...claim, contradicted: differs ? known : null, fresh: [] };
-    }
-    return { ...claim, ...this.#extend(record, core.term) };
+    const isFresh = commitIndex > this.lastIndex && record !== null;
+    const fresh = isFresh ? this.#extend(record) : [];
+    return { machine, member, index: commitIndex, term, recordEnd, record, fresh };
   }
 
-  /** Adds what leads from the tip to `record`. */
-  #extend(record: DurableRecord, term: Term): Pick<Commit, "contradicted" | "fresh"> {
-    const { tip } = this;
+  /** Adds what leads from the tip to `record`: nothing where that does not lead there. */
+  #extend(record: DurableRecord): readonly DurableRecord[] {
     const fresh: DurableRecord[] = [];
     let at: DurableRecord | null = record;
     for (; at !== null && at.head.firstIndex > this.lastIndex; at = at.before) fresh.push(at);
-    if (at !== tip) return { contradicted: tip, fresh: [] };
-    fresh.reverse();
-    while (this.#entries.length < (fresh[0]?.head.firstIndex ?? 0)) this.#entries.push(undefined);
-    for (const one of fresh) {
-      for (let count = one.head.count; count > 0; count--) this.#entries.push(one);
-    }
-    const last = this.#tips.at(-1);
-    if (last !== undefined && last.term >= term) last.tip = record;
-    else this.#tips.push({ term, tip: record });
-    return { contradicted: null, fresh };
+    if (at !== this.tip) return [];
+    this.tip = record;
+    return fresh.reverse();
   }
 }
 

@@ -3,10 +3,10 @@
 import type { LogIndex, NodeId, Term } from "../../src/base/types.ts";
 import type { Member as NodeMember, MemberSizes } from "../../src/node/member.ts";
 import type { Configuration, Member, Role, Vote } from "../../src/raft/types.ts";
-import type { Commit, DurableRecord } from "./disks.ts";
-import type { Check, Evidence, Invariant } from "./watch.ts";
-import type { Machine } from "./machine.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
+import type { Commit, DurableRecord } from "./disks.ts";
+import type { Machine } from "./machine.ts";
+import type { Check, Evidence, Invariant } from "./watch.ts";
 
 export function incarnationOf(id: NodeId): string {
   return String(id).padStart(32, "0");
@@ -33,172 +33,137 @@ export function recordOf(
   return { head, configuration, bodyHash: `${chain}`, ...nothing, ...rest };
 }
 
-export interface Looks {
-  role: Role;
-  term: Term;
-  commitIndex: LogIndex;
-  durableIndex: LogIndex;
-  firstEntry: LogIndex;
-  /** Chains of the log from entry 1 on. */
-  chains: number[];
-  termsKnown: boolean;
-  matched: Map<NodeId, LogIndex>;
-  sizes: Partial<MemberSizes>;
+/** A member, its core and its log in one: what it looks like can be changed while an invariant
+ *  watches. */
+export class DoctoredMember {
+  role: Role = "follower";
+  term: Term = 1;
+  commitIndex: LogIndex = 0;
+  durableIndex: LogIndex = 0;
+  firstEntry: LogIndex = 1;
+  /** Of the log from entry 1 on. */
+  chains: readonly number[] = [];
+  termsKnown = true;
+  sizes: Partial<MemberSizes> = {};
+  readonly matched = new Map<NodeId, LogIndex>();
+  readonly core = this;
+  readonly log = this;
+  readonly baseIndex = 0;
+  readonly damage = [];
+  readonly derivedKnown = true;
+  readonly configuration = configurationOf(0, 1, 2, 3);
+
+  constructor(looks: Partial<DoctoredMember> = {}) {
+    Object.assign(this, looks);
+  }
+
+  get asMember(): NodeMember {
+    return this as unknown as NodeMember;
+  }
+
+  get lastIndex(): LogIndex {
+    return this.chains.length;
+  }
+
+  get lastChain(): number {
+    return this.chains.at(-1) ?? 0;
+  }
+
+  chainAt(index: LogIndex): ReturnType<NodeMember["log"]["chainAt"]> {
+    const chain = this.chains[index - 1];
+    return chain === undefined ? undefined : { chain, lastIndex: index };
+  }
+
+  matchIndexOf(id: NodeId): LogIndex | null {
+    return this.matched.get(id) ?? null;
+  }
+
+  termAt(): Term {
+    return 1;
+  }
 }
 
-/** A member whose looks can be changed while an invariant watches. */
-export function doctoredMember(looks: Partial<Looks> = {}): {
-  readonly looks: Looks;
-  readonly member: NodeMember;
-} {
-  const all: Looks = {
-    role: "follower",
-    term: 1,
-    commitIndex: 0,
-    durableIndex: 0,
-    firstEntry: 1,
-    chains: [],
-    termsKnown: true,
-    matched: new Map(),
-    sizes: {},
-    ...looks,
+/** Disks by node, and the cluster around them, under the eyes of one invariant. */
+export class DoctoredWorld {
+  readonly logs = new Map<NodeId, readonly DurableRecord[]>();
+  readonly votes = new Map<NodeId, ReadonlyMap<Term, readonly Vote[]>>();
+  hardState: { readonly term: Term; readonly votedFor: Vote | null } | null = null;
+  readonly conflicts: (readonly [DurableRecord, DurableRecord])[] = [];
+  readonly configurations: DurableRecord[] = [];
+  /** The last record that is committed. */
+  tip: DurableRecord | null = null;
+  nowMs = 0;
+  breach: string | null = null;
+  readonly electionMs = 600;
+  readonly machines = new Map();
+  readonly plan = {
+    ...{ customers: 1, outstanding: 1, timings: { heartbeatMs: 50 } },
+    limits: { sessionsMax: 64, tailBytesMax: 65_536 },
   };
-  const core = {
-    get role() {
-      return all.role;
-    },
-    get term() {
-      return all.term;
-    },
-    get commitIndex() {
-      return all.commitIndex;
-    },
-    get durableIndex() {
-      return all.durableIndex;
-    },
-    get lastIndex() {
-      return all.chains.length;
-    },
-    get termsKnown() {
-      return all.termsKnown;
-    },
-    configuration: configurationOf(0, 1, 2, 3),
-    matchIndexOf: (id: NodeId) => all.matched.get(id) ?? null,
-    termAt: () => 1,
-  };
-  const log = {
-    damage: [],
-    derivedKnown: true,
-    baseIndex: 0,
-    get firstEntry() {
-      return all.firstEntry;
-    },
-    get lastIndex() {
-      return all.chains.length;
-    },
-    get lastChain() {
-      return all.chains.at(-1) ?? 0;
-    },
-    chainAt: (index: LogIndex) => {
-      const chain = all.chains[index - 1];
-      return chain === undefined ? undefined : { chain, lastIndex: index };
-    },
-  };
-  const nothing = { held: 0, waiting: 0, tailBytes: 0, sessions: 0, connections: 0 };
-  const member = {
-    core,
-    log,
-    get sizes() {
-      return { ...nothing, datagramsOut: 0, ...all.sizes };
-    },
-  };
-  return { looks: all, member: member as unknown as NodeMember };
-}
+  readonly #check: Check;
+  readonly #disks = new Map<NodeId, object>();
 
-export function doctoredMachine(id: NodeId): Machine {
-  return { id, process: null } as unknown as Machine;
-}
+  constructor(invariant: Invariant) {
+    const disks = {
+      tree: this,
+      of: ({ id }: Machine) => this.#diskOf(id),
+      had: (id: NodeId) => [this.#diskOf(id)],
+      holds: (id: NodeId, _: string, record: DurableRecord) =>
+        this.logs.get(id)?.includes(record) === true,
+    };
+    this.#check = invariant.watch({ cluster: this, disks, committed: this } as unknown as Evidence);
+  }
 
-/** Disks by node, each with the records that it holds. */
-export interface Disks {
-  readonly logs: Map<NodeId, DurableRecord[]>;
-  readonly votes: Map<NodeId, Map<Term, Vote[]>>;
-  hardState: { term: Term; votedFor: Vote | null } | null;
-  readonly conflicts: [DurableRecord, DurableRecord][];
-  readonly configurations: DurableRecord[];
-  tip: DurableRecord | null;
-  nowMs: number;
-  breach: string | null;
-}
+  get lastIndex(): LogIndex {
+    return this.tip?.head.lastIndex ?? 0;
+  }
 
-export function doctoredDisks(): Disks {
-  return {
-    logs: new Map(),
-    votes: new Map(),
-    hardState: null,
-    conflicts: [],
-    configurations: [],
-    tip: null,
-    nowMs: 0,
-    breach: null,
-  };
-}
+  /** What is said of a member after an event of its, by default on node 1. */
+  turned(member: DoctoredMember, id = 1): string | null | undefined {
+    return this.#check.turned?.(machineOf(id), member.asMember);
+  }
 
-export function watchDoctored(invariant: Invariant, disks: Disks): Check {
-  const made = new Map<NodeId, object>();
-  const diskOf = (id: NodeId): object => {
-    const known = made.get(id);
+  sampled(member: DoctoredMember): string | null | undefined {
+    return this.#check.sampled?.(machineOf(1), member.asMember);
+  }
+
+  synced(): string | null | undefined {
+    return this.#check.synced?.(machineOf(1), "");
+  }
+
+  ended(): string | null | undefined {
+    return this.#check.ended?.();
+  }
+
+  committed(commit: Partial<Commit>): string | null | undefined {
+    const member = new DoctoredMember().asMember;
+    const nothing = { index: 1, term: 1, recordEnd: 1, record: null, fresh: [] };
+    return this.#check.committed?.({ machine: machineOf(1), member, ...nothing, ...commit });
+  }
+
+  #diskOf(id: NodeId): object {
+    const known = this.#disks.get(id);
     if (known !== undefined) return known;
+    const { logs, votes } = this;
+    const hardState = () => this.hardState;
     const disk = {
       incarnation: incarnationOf(id),
       log: {
-        at: (index: LogIndex) =>
-          disks.logs.get(id)?.find(({ head }) => head.lastIndex === index) ?? null,
+        at: (index: LogIndex) => logs.get(id)?.find(({ head }) => head.lastIndex === index) ?? null,
       },
-      votes: disks.votes.get(id) ?? new Map(),
+      get votes() {
+        return votes.get(id) ?? new Map();
+      },
       get hardState() {
-        return disks.hardState === null ? null : { counter: 1, hardState: disks.hardState };
+        const held = hardState();
+        return held === null ? null : { counter: 1, hardState: held };
       },
     };
-    made.set(id, disk);
+    this.#disks.set(id, disk);
     return disk;
-  };
-  const limits = { sessionsMax: 64, tailBytesMax: 65_536 };
-  const plan = { customers: 1, outstanding: 1, limits, timings: { heartbeatMs: 50 } };
-  const evidence = {
-    cluster: {
-      plan,
-      machines: new Map(),
-      electionMs: 600,
-      get nowMs() {
-        return disks.nowMs;
-      },
-      get breach() {
-        return disks.breach;
-      },
-    },
-    disks: {
-      tree: { conflicts: disks.conflicts, configurations: disks.configurations },
-      of: ({ id }: Machine) => diskOf(id),
-      had: (id: NodeId) => [diskOf(id)],
-      holds: (id: NodeId, _incarnation: string, record: DurableRecord) =>
-        disks.logs.get(id)?.includes(record) === true,
-    },
-    committed: {
-      get tip() {
-        return disks.tip;
-      },
-      get lastIndex() {
-        return disks.tip?.head.lastIndex ?? 0;
-      },
-      tipBefore: () => disks.tip,
-    },
-  };
-  return invariant.watch(evidence as unknown as Evidence);
+  }
 }
 
-export function commitOf(member: NodeMember, commit: Partial<Commit>): Commit {
-  const machine = doctoredMachine(1);
-  const nothing = { record: null, contradicted: null, fresh: [] };
-  return { machine, member, index: 1, term: 1, chain: 0, recordEnd: 1, ...nothing, ...commit };
+function machineOf(id: NodeId): Machine {
+  return { id, process: null } as unknown as Machine;
 }

@@ -6,12 +6,13 @@ import type { LogIndex, MonotonicMs } from "../../src/base/types.ts";
 import type { Random } from "../../src/base/random.ts";
 import { majorityOf, votersOf } from "../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../src/raft/types.ts";
-import { between, pick } from "../../src/sim/chance.ts";
-import type { Cluster } from "./cluster.ts";
+import { pick } from "../../src/sim/chance.ts";
+import { type Cluster, leads } from "./cluster.ts";
 import type { Evidence } from "./watch.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import { budgetOf } from "./nemesis/budget.ts";
 import { ROT } from "./nemesis/disks.ts";
+import { shuffled } from "./nemesis/network.ts";
 import { CALM } from "../../src/sim/network.ts";
 import type { DurableRecord } from "./disks.ts";
 import type { Workload } from "./workload.ts";
@@ -128,7 +129,7 @@ export class Healer {
     for (const machine of quorum) this.#calm(machine);
     const startedMs = cluster.nowMs;
     const who = `nodes ${quorum.map(({ id }) => id).join(", ")} are healed`;
-    const isElected = (): boolean => quorum.some((machine) => this.#leads(machine));
+    const isElected = (): boolean => quorum.some(leads);
     const electedAfterMs = (await this.#until(isElected, startedMs, ELECTED_WITHIN))
       ? cluster.nowMs - startedMs
       : null;
@@ -145,7 +146,7 @@ export class Healer {
           : sent
             ? "their logs do not become equal"
             : "a send does not succeed";
-      problems.push(`liveness: ${who}, ${what}: ${this.#describe(quorum)}`);
+      problems.push(`liveness: ${who}, ${what}: ${cluster.describe()}`);
     }
     return { ok, electedAfterMs };
   }
@@ -178,7 +179,7 @@ export class Healer {
     this.heldDown.clear();
     for (const machine of cluster.machines.values()) this.#calm(machine);
     const areThere = (): boolean => this.#missing().length === 0;
-    const isLed = (): boolean => this.#members().some((machine) => this.#leads(machine));
+    const isLed = (): boolean => this.#members().some(leads);
     const areEqual = (): boolean => areThere() && isLed() && this.#areEqual(this.#members());
     const demands: readonly (readonly [demand: string, meets: () => Promise<boolean>])[] = [
       ["all are members", () => this.#soon(areThere)],
@@ -196,10 +197,8 @@ export class Healer {
       if (isMet) continue;
       const missing = this.#missing().map(({ id }) => id);
       const who = missing.length === 0 ? "" : ` (missing: ${missing.join(", ")})`;
-      const all = this.#describe([...cluster.machines.values()]);
-      problems.push(
-        `liveness: all are healed; it does not come about that ${demand}${who}: ${all}`,
-      );
+      const all = `all are healed; it does not come about that ${demand}${who}`;
+      problems.push(`liveness: ${all}: ${cluster.describe()}`);
       return;
     }
   }
@@ -208,7 +207,7 @@ export class Healer {
    *  all the same, by another leader before long. Then its machine is healed. */
   async #followsHungLeader(): Promise<boolean> {
     const cluster = this.#cluster;
-    const leader = this.#members().find((machine) => this.#leads(machine));
+    const leader = this.#members().find(leads);
     const configuration = this.#evidence.committed.tip?.configuration;
     if (leader === undefined || configuration === null || configuration === undefined) return false;
     const others = this.#wholeVoters(configuration).filter((machine) => machine !== leader);
@@ -216,9 +215,9 @@ export class Healer {
     const hungMs = cluster.electionMs * 1_000;
     leader.diskQuality = { ...FAST_DISK, syncMinMs: hungMs, syncMaxMs: hungMs };
     const taken = await this.#sends();
-    const leads = (): boolean =>
-      this.#members().some((machine) => machine !== leader && this.#leads(machine));
-    const followed = await this.#until(leads, cluster.nowMs, DEPOSED_WITHIN);
+    const isDeposed = (): boolean =>
+      this.#members().some((machine) => machine !== leader && leads(machine));
+    const followed = await this.#until(isDeposed, cluster.nowMs, DEPOSED_WITHIN);
     const goesOn = taken && followed && (await this.#sends());
     // An operator's last order may have let one of the others go.
     if (!goesOn && this.#isStillQuorum(others)) return false;
@@ -303,12 +302,6 @@ export class Healer {
     machine.start();
   }
 
-  /** It leads, and what it committed is of its own term. */
-  #leads({ process }: Machine): boolean {
-    const core = process?.member?.core;
-    return core?.role === "leader" && core.termAt(core.commitIndex) === core.term;
-  }
-
   /** Disks and commit indexes agree, up to the end, and so does where the log begins. */
   #areEqual(machines: readonly Machine[]): boolean {
     if (machines.length === 0) return false;
@@ -355,28 +348,4 @@ export class Healer {
     await cluster.run(fromMs + elections * cluster.electionMs, () => this.#stop() || holds());
     return holds();
   }
-
-  #describe(machines: readonly Machine[]): string {
-    return machines
-      .map((machine) => {
-        const member = machine.process?.member;
-        const { lastIndex } = this.#evidence.disks.of(machine).log;
-        if (member === null || member === undefined)
-          return `${machine.id} ${machine.running ? "is no member" : `is down (${JSON.stringify(machine.ended)})`}`;
-        const { role, term, leader, commitIndex, mute } = member.core.status();
-        const why = mute === null ? "" : ` mute: ${mute}`;
-        return `${machine.id} ${role} of term ${term} under ${leader ?? "nobody"}, log ${lastIndex}, committed ${commitIndex}${why}`;
-      })
-      .join("; ");
-  }
-}
-
-function shuffled<T>(random: Random, list: readonly T[]): T[] {
-  const all = [...list];
-  for (let at = all.length - 1; at > 0; at--) {
-    const other = between(random, 0, at);
-    const [a, b] = [all[at], all[other]];
-    if (a !== undefined && b !== undefined) [all[at], all[other]] = [b, a];
-  }
-  return all;
 }

@@ -119,105 +119,18 @@ export function encodeLine(line: Operation | FinalEntry): string {
   return JSON.stringify(line);
 }
 
-/** Reads one line; unknown fields are ignored. */
-function parseLine(text: string): Operation | FinalEntry | { readonly reason: string } {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return { reason: "is not JSON" };
-  }
-  if (typeof value !== "object" || value === null) return { reason: "is not an object" };
-  const fields = value as Record<string, unknown>;
-  const rules = FIELDS[String(fields["kind"])];
-  if (rules === undefined) return { reason: `has the unknown kind ${String(fields["kind"])}` };
-  for (const [name, [holds, what]] of Object.entries(rules)) {
-    if (!holds(fields[name])) return { reason: `must have ${what} as ${name}` };
-  }
-  const line = value as Operation | FinalEntry;
-  const broken = brokenAsAWhole(line);
-  return broken === null ? line : { reason: broken };
-}
-
-type FieldRule = readonly [holds: (value: unknown) => boolean, what: string];
-
-function isCount(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isIndex(value: unknown): boolean {
-  return isCount(value) && value !== 0;
-}
-
-function orNull([holds, what]: FieldRule): FieldRule {
-  return [(value) => value === null || holds(value), `${what} or null`];
-}
-
-const TEXT: FieldRule = [(value) => typeof value === "string", "a text"];
-const COUNT: FieldRule = [isCount, "a whole number"];
-const INDEX: FieldRule = [isIndex, "a whole number from 1"];
-const HASHES: FieldRule = [
-  (value) => Array.isArray(value) && value.every((hash) => typeof hash === "string"),
-  "a list of texts",
-];
-const OUTCOME: FieldRule = [
-  (value) => value === "ok" || value === "refused" || value === "unknown",
-  "ok, refused or unknown",
-];
-
-const COMMON = {
-  client: TEXT,
-  node: orNull(INDEX),
-  callNs: COUNT,
-  returnNs: orNull(COUNT),
-  outcome: OUTCOME,
-  count: COUNT,
-  term: orNull(COUNT),
-};
-
-const FIELDS: Readonly<Record<string, Readonly<Record<string, FieldRule>>>> = {
-  send: {
-    ...COMMON,
-    requestId: orNull(TEXT),
-    ifLast: orNull(COUNT),
-    lastUser: [(value) => value === undefined || value === null || isCount(value), COUNT[1]],
-    index: orNull(INDEX),
-    payloads: HASHES,
-  },
-  read: { ...COMMON, from: INDEX, index: orNull(COUNT), digest: orNull(TEXT) },
-  final: { node: orNull(INDEX), index: INDEX, payload: orNull(TEXT) },
-};
-
-/** What is wrong between fields, or null. */
-function brokenAsAWhole(line: Operation | FinalEntry): string | null {
-  if (line.kind === "final") return null;
-  const { callNs, returnNs, outcome, index, count } = line;
-  if (returnNs !== null && returnNs < callNs) return "returned before it was called";
-  if (line.kind === "send" && line.payloads.length !== count)
-    return `has ${line.payloads.length} payloads, not ${count}`;
-  if (outcome !== "ok") return null;
-  if (returnNs === null) return "is ok, but never returned";
-  if (index === null) return "is ok without an index";
-  if (line.kind === "send" && count === 0) return "is ok without an entry";
-  if (line.kind === "read" && line.digest === null) return "is ok without a digest";
-  return null;
-}
-
 /** Reads a whole file; empty lines are skipped. */
-export function parseHistory(text: string): History | { readonly reason: string } {
+export function parseHistory(text: string): History {
   const operations: Operation[] = [];
   const lines: number[] = [];
   const finals: FinalEntry[] = [];
-  let number = 0;
-  for (const line of text.split("\n")) {
-    number++;
+  for (const [at, line] of text.split("\n").entries()) {
     if (line === "") continue;
-    const parsed = parseLine(line);
-    if ("reason" in parsed) return { reason: `line ${number} ${parsed.reason}` };
+    const parsed = JSON.parse(line) as Operation | FinalEntry;
     if (parsed.kind === "final") finals.push(parsed);
     else {
       operations.push(parsed);
-      lines.push(number);
+      lines.push(at + 1);
     }
   }
   return { operations, lines, finals };

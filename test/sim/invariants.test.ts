@@ -2,319 +2,200 @@
 
 import { expect, test } from "vitest";
 import type { Vote } from "../../src/raft/types.ts";
-import {
-  boundedMemory,
-  boundedTraffic,
-  chain,
-  firstEntry,
-  knownTerms,
-  noKey,
-} from "./invariants/ours.ts";
-import {
-  committedIsDurable,
-  durableIndex,
-  durableVotes,
-  electionSafety,
-  hardState,
-  leaderAppendOnly,
-  leaderCompleteness,
-  logMatching,
-  matchIndex,
-  monotonicCommitIndex,
-  monotonicTerm,
-  oneVoter,
-  sessions,
-  stateMachineSafety,
-} from "./invariants/paper.ts";
-import {
-  commitOf,
-  configurationOf,
-  doctoredDisks,
-  doctoredMachine,
-  doctoredMember,
-  incarnationOf,
-  recordOf,
-  watchDoctored,
-} from "./doctored.ts";
-
-const one = doctoredMachine(1);
-const two = doctoredMachine(2);
+import { configurationOf, DoctoredMember, DoctoredWorld } from "./doctored.ts";
+import { incarnationOf, recordOf } from "./doctored.ts";
+import * as ours from "./invariants/ours.ts";
+import * as paper from "./invariants/paper.ts";
 
 function voteFor(id: number): Vote {
   return { id, incarnation: incarnationOf(id), bootId: "b".repeat(32) };
 }
 
-test("Election Safety: two leaders in a term are found, and one that was started again", () => {
-  const check = watchDoctored(electionSafety, doctoredDisks());
-  const { looks, member } = doctoredMember({ role: "leader" });
-  const other = doctoredMember({ role: "leader" });
-  expect(check.turned?.(one, member)).toBeNull();
-  expect(check.turned?.(one, member)).toBeNull();
-  expect(check.turned?.(two, other.member)).toContain("nodes 1 and 2 both lead in term 1");
-  expect(check.turned?.(one, other.member)).toContain("started again");
-  looks.term = 2;
-  expect(check.turned?.(one, member)).toBeNull();
+test("Figure 3: two leaders in a term are found", () => {
+  const world = new DoctoredWorld(paper.figure3);
+  expect(world.turned(new DoctoredMember({ role: "leader" }))).toBeNull();
+  const found = world.turned(new DoctoredMember({ role: "leader" }), 2);
+  expect(found).toBe("Election Safety: nodes 1 and 2 both lead in term 1");
 });
 
 test("Votes are durable: a leader by votes that are on no disk is found", () => {
-  const disks = doctoredDisks();
-  disks.votes.set(1, new Map([[1, [voteFor(1)]]]));
-  const { member } = doctoredMember({ role: "leader" });
-  expect(watchDoctored(durableVotes, disks).turned?.(one, member)).toContain(
-    "1 durable votes of 3",
-  );
-  disks.votes.set(2, new Map([[1, [voteFor(1)]]]));
-  expect(watchDoctored(durableVotes, disks).turned?.(one, member)).toBeNull();
+  const world = new DoctoredWorld(paper.durableVotes);
+  world.votes.set(1, new Map([[1, [voteFor(1)]]]));
+  expect(world.turned(new DoctoredMember({ role: "leader" }))).toContain("1 durable votes of 3");
+  world.votes.set(2, new Map([[1, [voteFor(1)]]]));
+  expect(world.turned(new DoctoredMember({ role: "leader" }))).toBeNull();
 });
 
 test("One vote a term: a second name in a term is found, and a forgotten one", () => {
-  const disks = doctoredDisks();
-  disks.votes.set(1, new Map([[3, [voteFor(1)]]]));
-  disks.hardState = { term: 3, votedFor: voteFor(1) };
-  const check = watchDoctored(hardState, disks);
-  expect(check.synced?.(one, "hardstate")).toBeNull();
-  disks.hardState = { term: 3, votedFor: null };
-  expect(check.synced?.(one, "hardstate")).toContain("forgot it");
-  disks.votes.get(1)?.set(3, [voteFor(1), voteFor(2)]);
-  expect(check.synced?.(one, "hardstate")).toContain("1 (bbbbbbbb) and 2 (bbbbbbbb) in term 3");
+  const world = new DoctoredWorld(paper.hardState);
+  world.votes.set(1, new Map([[3, [voteFor(1)]]]));
+  world.hardState = { term: 3, votedFor: voteFor(1) };
+  expect(world.synced()).toBeNull();
+  world.hardState = { term: 3, votedFor: null };
+  expect(world.synced()).toContain("forgot it");
+  world.votes.set(1, new Map([[3, [voteFor(1), voteFor(2)]]]));
+  expect(world.synced()).toContain("1 (bbbbbbbb) and 2 (bbbbbbbb) in term 3");
 });
 
-test("Leader Append-Only: an entry that a leader changed or dropped is found", () => {
-  const check = watchDoctored(leaderAppendOnly, doctoredDisks());
-  const { looks, member } = doctoredMember({ role: "leader", chains: [11, 12] });
-  expect(check.turned?.(one, member)).toBeNull();
-  looks.chains = [11, 12, 13];
-  expect(check.turned?.(one, member)).toBeNull();
-  looks.chains = [11, 12, 14];
-  expect(check.turned?.(one, member)).toContain("no longer has its entry 3");
-  looks.chains = [11, 12];
-  expect(check.turned?.(one, member)).toContain("no longer has its entry 3");
-});
+test.each([
+  ["its contents", recordOf(5, 2, 51), recordOf(5, 2, 52)],
+  ["its chain", recordOf(5, 2, 51, { bodyHash: "" }), recordOf(5, 2, 52, { bodyHash: "" })],
+  ["what is before it", recordOf(5, 2, 51), recordOf(5, 2, 51, { before: recordOf(4, 2, 42) })],
+])(
+  "Log Matching: two entries of one index and term that differ in %s are found",
+  (what, ...two) => {
+    const world = new DoctoredWorld(paper.logMatching);
+    expect(world.synced()).toBeNull();
+    world.conflicts.push(two);
+    expect(world.synced()).toBe(`two disks hold entry 5 of term 2 and differ in ${what}`);
+  },
+);
 
-test("Log Matching: two entries of one index and term with other contents are found", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(logMatching, disks);
-  expect(check.synced?.(one, "")).toBeNull();
-  disks.conflicts.push([recordOf(5, 2, 51), recordOf(5, 2, 52)]);
-  expect(check.synced?.(one, "")).toContain("entry 5 of term 2 and differ in its contents");
-});
-
-test("Log Matching: equal entries behind different logs are found", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(logMatching, disks);
-  disks.conflicts.push([
-    recordOf(5, 2, 51, { before: recordOf(4, 1, 41) }),
-    recordOf(5, 2, 51, { before: recordOf(4, 2, 42) }),
-  ]);
-  expect(check.synced?.(one, "")).toContain("differ in what is before it");
-});
-
-test("Chain: equal logs with different chains are found, and are no breach of Log Matching", () => {
-  const disks = doctoredDisks();
-  disks.conflicts.push([
-    recordOf(5, 2, 51, { bodyHash: "same" }),
-    recordOf(5, 2, 52, { bodyHash: "same" }),
-  ]);
-  expect(watchDoctored(chain, disks).synced?.(one, "")).toContain("with different chains");
-  expect(watchDoctored(logMatching, disks).synced?.(one, "")).toBeNull();
-});
-
-test("Leader Completeness: a leader without a committed entry is found", () => {
-  const disks = doctoredDisks();
-  disks.tip = recordOf(2, 1, 12);
-  const whole = doctoredMember({ role: "leader", term: 2, chains: [11, 12, 13] });
-  const short = doctoredMember({ role: "leader", term: 2, chains: [11] });
-  const other = doctoredMember({ role: "leader", term: 2, chains: [11, 99] });
-  const check = watchDoctored(leaderCompleteness, disks);
-  expect(check.turned?.(one, whole.member)).toBeNull();
-  expect(check.turned?.(one, short.member)).toContain("misses entry 2 of term 1");
-  expect(check.turned?.(one, other.member)).toContain("misses entry 2 of term 1");
-});
-
-test("State Machine Safety: another committed entry is found, and half a record", () => {
-  const check = watchDoctored(stateMachineSafety, doctoredDisks());
-  const { member } = doctoredMember();
-  expect(check.committed?.(commitOf(member, {}))).toBeNull();
-  const contradicted = recordOf(1, 3, 31);
-  expect(check.committed?.(commitOf(member, { contradicted }))).toContain(
-    "of term 3 was committed",
-  );
-  expect(check.committed?.(commitOf(member, { recordEnd: 4 }))).toContain("ends at 4");
-});
-
-test("Committed is durable: an entry on a minority of disks is found, and one on none", () => {
-  const disks = doctoredDisks();
+test("Committed is durable: an entry on a minority of disks is found, on none, and half a record", () => {
+  const world = new DoctoredWorld(paper.committedIsDurable);
   const record = recordOf(1, 1, 11);
-  const { member } = doctoredMember();
-  const commit = commitOf(member, { record, fresh: [record] });
-  const check = watchDoctored(committedIsDurable, disks);
-  disks.logs.set(1, [record]);
-  expect(check.committed?.(commit)).toContain("on 1 of 3 voters' disks");
-  disks.logs.set(3, [record]);
-  expect(check.committed?.(commit)).toBeNull();
-  expect(check.committed?.(commitOf(member, {}))).toContain("on no disk");
+  const commit = { record, fresh: [record] };
+  world.logs.set(1, [record]);
+  expect(world.committed(commit)).toContain("on 1 of 3 voters' disks");
+  world.logs.set(3, [record]);
+  expect(world.committed(commit)).toBeNull();
+  expect(world.committed({})).toContain("on no disk");
+  expect(world.committed({ ...commit, recordEnd: 4 })).toContain("ends at 4");
 });
 
 test("Durable index: what a core counts and its disk does not hold is found", () => {
-  const disks = doctoredDisks();
-  disks.logs.set(1, [recordOf(1, 1, 11)]);
-  const check = watchDoctored(durableIndex, disks);
-  const { looks, member } = doctoredMember({ durableIndex: 1, chains: [11, 12] });
-  expect(check.turned?.(one, member)).toBeNull();
-  looks.durableIndex = 2;
-  expect(check.turned?.(one, member)).toContain("its disk holds nothing there");
+  const world = new DoctoredWorld(paper.durableIndex);
+  world.logs.set(1, [recordOf(1, 1, 11)]);
+  const member = new DoctoredMember({ durableIndex: 1, chains: [11, 12] });
+  expect(world.turned(member)).toBeNull();
+  member.durableIndex = 2;
+  expect(world.turned(member)).toContain("its disk holds nothing there");
 });
 
 test("Known terms: a core that takes an entry for one of another term is found", () => {
-  const disks = doctoredDisks();
-  disks.logs.set(1, [recordOf(1, 1, 11), recordOf(2, 2, 12)]);
-  const check = watchDoctored(knownTerms, disks);
-  const { looks, member } = doctoredMember({ durableIndex: 1, chains: [11, 12] });
-  expect(check.turned?.(one, member)).toBeNull();
-  looks.durableIndex = 2;
-  expect(check.turned?.(one, member)).toBeNull();
+  const world = new DoctoredWorld(ours.knownTerms);
+  world.logs.set(1, [recordOf(1, 1, 11), recordOf(2, 2, 12)]);
+  const member = new DoctoredMember({ durableIndex: 1, chains: [11, 12] });
+  expect(world.turned(member)).toBeNull();
+  member.durableIndex = 2;
+  expect(world.turned(member)).toBeNull();
   const wrong = "node 1 takes entry 2 for one of term 1; its disk has one of term 2";
-  expect(check.sampled?.(one, member)).toBe(wrong);
-  const started = doctoredMember({ durableIndex: 2, chains: [11, 12] });
-  expect(check.turned?.(one, started.member)).toBe(wrong);
-  const guessing = doctoredMember({ durableIndex: 2, chains: [11, 12], termsKnown: false });
-  expect(check.turned?.(one, guessing.member)).toBeNull();
-  guessing.looks.termsKnown = true;
-  expect(check.turned?.(one, guessing.member)).toBe(wrong);
+  expect(world.sampled(member)).toBe(wrong);
+  const started = new DoctoredMember({ durableIndex: 2, chains: [11, 12], termsKnown: false });
+  expect(world.turned(started)).toBeNull();
+  started.termsKnown = true;
+  expect(world.turned(started)).toBe(wrong);
 });
 
-test.each([durableIndex, matchIndex, committedIsDurable])(
+test.each([paper.durableIndex, paper.matchIndex, paper.committedIsDurable])(
   "$name: an entry that cannot be read though nothing is damaged is found",
   (invariant) => {
-    const disks = doctoredDisks();
-    disks.logs.set(1, [recordOf(1, 1, 11)]);
-    const check = watchDoctored(invariant, disks);
-    const { looks, member } = doctoredMember({ role: "leader", chains: [11] });
-    looks.durableIndex = looks.commitIndex = 1;
-    looks.matched.set(1, 1);
-    expect(check.turned?.(one, member)).toBeNull();
-    looks.durableIndex = looks.commitIndex = 2;
-    looks.matched.set(1, 2);
-    expect(check.turned?.(one, member)).toContain("cannot read it, and knows of no damage");
+    const world = new DoctoredWorld(invariant);
+    world.logs.set(1, [recordOf(1, 1, 11)]);
+    const member = new DoctoredMember({ role: "leader", chains: [11] });
+    const countOn = (index: number): void => {
+      member.durableIndex = member.commitIndex = index;
+      member.matched.set(1, index);
+    };
+    countOn(1);
+    expect(world.turned(member)).toBeNull();
+    countOn(2);
+    expect(world.turned(member)).toContain("cannot read it, and knows of no damage");
   },
 );
 
 test("matchIndex: one that falls is found, and one that is not on that disk", () => {
-  const disks = doctoredDisks();
-  disks.logs.set(2, [recordOf(1, 1, 11), recordOf(2, 1, 12)]);
-  const check = watchDoctored(matchIndex, disks);
-  const { looks, member } = doctoredMember({ role: "leader", chains: [11, 12, 13] });
-  looks.matched.set(2, 2);
-  expect(check.turned?.(one, member)).toBeNull();
-  looks.matched.set(2, 3);
-  expect(check.turned?.(one, member)).toContain("whose disk does not hold it");
-  looks.matched.set(2, 1);
-  expect(check.turned?.(one, member)).toContain("from 3 to 1");
+  const world = new DoctoredWorld(paper.matchIndex);
+  world.logs.set(2, [recordOf(1, 1, 11), recordOf(2, 1, 12)]);
+  const member = new DoctoredMember({ role: "leader", chains: [11, 12, 13] });
+  member.matched.set(2, 2);
+  expect(world.turned(member)).toBeNull();
+  member.matched.set(2, 3);
+  expect(world.turned(member)).toContain("whose disk does not hold it");
+  member.matched.set(2, 1);
+  expect(world.turned(member)).toContain("from 3 to 1");
 });
 
 test("Monotonic term and commitIndex: what falls is found", () => {
-  const disks = doctoredDisks();
-  const terms = watchDoctored(monotonicTerm, disks);
-  const commits = watchDoctored(monotonicCommitIndex, disks);
-  const { looks, member } = doctoredMember({ term: 4, commitIndex: 7 });
-  expect(terms.turned?.(one, member)).toBeNull();
-  expect(commits.turned?.(one, member)).toBeNull();
-  Object.assign(looks, { term: 3, commitIndex: 6 });
-  expect(terms.turned?.(one, member)).toContain("from term 4 to 3");
-  expect(commits.turned?.(one, member)).toContain("from 7 to 6");
-  disks.hardState = { term: 4, votedFor: null };
-  expect(terms.synced?.(one, "hardstate")).toBeNull();
-  disks.hardState = { term: 3, votedFor: null };
-  expect(terms.synced?.(one, "hardstate")).toContain("from term 4 to 3");
+  const world = new DoctoredWorld(paper.monotonic);
+  const member = new DoctoredMember({ term: 4, commitIndex: 7 });
+  expect(world.turned(member)).toBeNull();
+  member.term = 3;
+  expect(world.turned(member)).toContain("from term 4 to 3");
+  member.commitIndex = 6;
+  expect(world.turned(member)).toContain("from 7 to 6");
+  world.hardState = { term: 4, votedFor: null };
+  expect(world.synced()).toBeNull();
+  world.hardState = { term: 3, votedFor: null };
+  expect(world.synced()).toContain("from term 4 to 3");
 });
 
 test("First entry: one that falls is found, and one that no committed trim names", () => {
-  const check = watchDoctored(firstEntry, doctoredDisks());
-  const { looks, member } = doctoredMember();
-  check.committed?.(commitOf(member, { fresh: [recordOf(9, 1, 9, { firstEntry: 5 })] }));
-  looks.firstEntry = 5;
-  expect(check.turned?.(one, member)).toBeNull();
-  expect(check.turned?.(two, doctoredMember().member)).toBeNull();
-  looks.firstEntry = 4;
-  expect(check.turned?.(one, member)).toContain("lowered its first entry from 5 to 4");
-  looks.firstEntry = 6;
-  expect(check.turned?.(one, member)).toContain("before 6 go; committed is 5");
+  const world = new DoctoredWorld(ours.firstEntry);
+  const member = new DoctoredMember({ firstEntry: 5 });
+  world.committed({ fresh: [recordOf(9, 1, 9, { firstEntry: 5 })] });
+  expect(world.turned(member)).toBeNull();
+  expect(world.turned(new DoctoredMember(), 2)).toBeNull();
+  member.firstEntry = 4;
+  expect(world.turned(member)).toContain("lowered its first entry from 5 to 4");
+  member.firstEntry = 6;
+  expect(world.turned(member)).toContain("before 6 go; committed is 5");
 });
 
 test("Session uniqueness: a sequence that comes twice is found, and one that is skipped", () => {
-  const { member } = doctoredMember();
-  const check = watchDoctored(sessions, doctoredDisks());
-  const say = (index: number, sequence: number): string | null | undefined =>
-    check.committed?.(commitOf(member, { fresh: [recordOf(index, 1, index, { sequence })] }));
-  expect(say(1, 1)).toBeNull();
-  expect(say(2, 2)).toBeNull();
+  const world = new DoctoredWorld(paper.sessions);
+  const say = (index: number, sequence: number) =>
+    world.committed({ fresh: [recordOf(index, 1, index, { sequence })] });
+  expect([say(1, 1), say(2, 2)]).toEqual([null, null]);
   expect(say(3, 2)).toContain("again: 3 was next");
   expect(say(4, 4)).toContain("too early: 3 was next");
 });
 
 test("One voter at a time: a larger step is found, and one that comes too early", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(oneVoter, disks);
+  const world = new DoctoredWorld(paper.oneVoter);
   const founded = recordOf(1, 2, 11, { configuration: configurationOf(0, 1, 2, 3) });
-  disks.tip = founded;
-  const next = (index: number, term: number, ...ids: number[]): string | null | undefined => {
+  world.tip = founded;
+  const next = (index: number, term: number, before: typeof founded, ...ids: number[]) => {
     const configuration = configurationOf(index, ...ids);
-    disks.configurations.push(recordOf(index, term, index, { before: founded, configuration }));
-    return check.synced?.(one, "");
+    world.configurations.push(recordOf(index, term, index, { before, configuration }));
+    return world.synced();
   };
-  expect(next(2, 2, 1, 2)).toBeNull();
-  expect(next(2, 2, 1)).toContain("changes 2 voters at once");
-  expect(next(2, 3, 1, 2)).toContain("before an entry of that term was committed");
+  expect(next(2, 2, founded, 1, 2)).toBeNull();
+  expect(next(2, 2, founded, 1)).toContain("changes 2 voters at once");
+  expect(next(2, 3, founded, 1, 2)).toContain("before an entry of that term was committed");
   const late = recordOf(2, 2, 12, { configuration: configurationOf(2, 1, 2) });
-  const after = { before: late, configuration: configurationOf(3, 1, 2, 3) };
-  disks.configurations.push(recordOf(3, 2, 13, after));
-  expect(check.synced?.(one, "")).toContain("follows 2, which is not committed");
+  expect(next(3, 2, late, 1, 2, 3)).toContain("follows 2, which is not committed");
 });
 
 test("Bounded memory: too much of anything is found", () => {
-  const check = watchDoctored(boundedMemory, doctoredDisks());
-  const { looks, member } = doctoredMember({ sizes: { sessions: 64 } });
-  expect(check.sampled?.(one, member)).toBeNull();
-  looks.sizes = { sessions: 65 };
-  expect(check.sampled?.(one, member)).toContain("65 sessions, at most 64");
-  looks.sizes = { held: 5_000 };
-  expect(check.sampled?.(one, member)).toContain("5000 requests held");
+  const world = new DoctoredWorld(ours.boundedMemory);
+  const sampled = (sizes: DoctoredMember["sizes"]) => world.sampled(new DoctoredMember({ sizes }));
+  expect(sampled({ sessions: 64 })).toBeNull();
+  expect(sampled({ sessions: 65 })).toContain("65 sessions, at most 64");
+  expect(sampled({ held: 5_000 })).toContain("5000 requests held");
 });
 
-test("Bounded traffic: a storm is found", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(boundedTraffic, disks);
-  const { looks, member } = doctoredMember({ sizes: { connections: 2 } });
-  const after = (ms: number, datagramsOut: number): string | null | undefined => {
-    disks.nowMs += ms;
-    looks.sizes = { connections: 2, datagramsOut };
-    return check.sampled?.(one, member);
+test("Bounded traffic: a storm is found, and not what a leader appended before and has under way", () => {
+  const world = new DoctoredWorld(ours.boundedTraffic);
+  const after = (member: DoctoredMember, ms: number, datagramsOut: number) => {
+    world.nowMs += ms;
+    member.sizes = { connections: 2, datagramsOut };
+    return world.sampled(member);
   };
-  expect(after(0, 0)).toBeNull();
-  expect(after(3_000, 500)).toBeNull();
-  expect(after(3_000, 100_000)).toContain("sent 99500 datagrams in 3000 ms");
-});
-
-test("Bounded traffic: what a leader appended before and has under way is no storm", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(boundedTraffic, disks);
-  const { looks, member } = doctoredMember({ role: "leader", chains: [1] });
-  const after = (ms: number, datagramsOut: number, commitIndex: number) => {
-    disks.nowMs += ms;
-    looks.commitIndex = commitIndex;
-    looks.sizes = { connections: 2, datagramsOut };
-    return check.sampled?.(one, member);
-  };
-  expect(after(0, 0, 0)).toBeNull();
-  expect(after(3_000, 6_000, 1)).toBeNull();
-  expect(after(3_000, 12_000, 1)).toContain("idle, sent 6000 datagrams");
+  const follower = new DoctoredMember();
+  expect([after(follower, 0, 0), after(follower, 3_000, 500)]).toEqual([null, null]);
+  expect(after(follower, 3_000, 100_000)).toContain("sent 99500 datagrams in 3000 ms");
+  const leader = new DoctoredMember({ role: "leader", chains: [1] });
+  expect(after(leader, 0, 0)).toBeNull();
+  leader.commitIndex = 1;
+  expect(after(leader, 3_000, 6_000)).toBeNull();
+  expect(after(leader, 3_000, 12_000)).toContain("idle, sent 6000 datagrams");
 });
 
 test("No key, no effect: what somebody without a key has achieved is found", () => {
-  const disks = doctoredDisks();
-  const check = watchDoctored(noKey, disks);
-  const { member } = doctoredMember();
-  expect([check.sampled?.(one, member), check.ended?.()]).toEqual([null, null]);
-  disks.breach = "believed";
-  expect([check.sampled?.(one, member), check.ended?.()]).toEqual(["believed", "believed"]);
+  const world = new DoctoredWorld(ours.noKey);
+  const said = () => [world.sampled(new DoctoredMember()), world.ended()];
+  expect(said()).toEqual([null, null]);
+  world.breach = "believed";
+  expect(said()).toEqual(["believed", "believed"]);
 });

@@ -33,141 +33,81 @@ export function checkHistory(
   lineOf: (position: number) => number = (position) => position + 1,
 ): readonly string[] {
   const found: string[] = [];
-  const reads: Read[] = [];
-  const refusals: Refusal[] = [];
-  for (const [position, operation] of operations.entries()) {
-    const line = lineOf(position);
-    if (operation.kind === "read" && operation.outcome === "ok")
-      reads.push({ line, read: operation });
-    if (operation.kind === "send") refusals.push(...refusalOf(operation, line));
-  }
-  const requests = requestsOf(operations, lineOf, found);
-  placeRequests(requests, finalLog, found);
-  for (const request of requests) checkAcknowledged(request, finalLog, found);
-  checkUniqueIndexes(requests, found);
-  checkConditions(requests, finalLog, found);
-  checkReads(reads, finalLog, found);
-  checkReadsEnd(requests, reads, found);
-  const refused = checkRefusals(requests, refusals, finalLog, found);
-  checkTerms(requests, reads, found);
-  checkRealTime(
-    [...requests.flatMap(happeningOfRequest), ...reads.map(happeningOfRead), ...refused],
-    found,
+  const lined = operations.map((operation, position) => ({ operation, line: lineOf(position) }));
+  const sends = lined.flatMap(({ operation, line }) =>
+    operation.kind === "send" ? [{ ...operation, line }] : [],
   );
+  const reads = lined.flatMap(({ operation, line }) =>
+    operation.kind === "read" && operation.outcome === "ok" ? [{ ...operation, line }] : [],
+  );
+  const requests = requestsOf(sends, found);
+  placeRequests(requests, finalLog, found);
+  for (const request of requests) checkPlace(request, finalLog, found);
+  const halves = halvesOf(requests);
+  checkReads(reads, halves, finalLog, found);
+  checkTerms(requests, reads, found);
+  const refusals = sends.flatMap((send) => checkRefusal(send, halves, finalLog, found));
+  const added = requests.flatMap(happeningOfRequest);
+  checkRealTime([...added, ...reads.map(happeningOfRead), ...refusals], found);
   if (found.length <= VIOLATIONS_MAX) return found;
   return [...found.slice(0, VIOLATIONS_MAX), `and ${found.length - VIOLATIONS_MAX} more`];
 }
 
-/** The same for a file as `encodeLine` writes it. What cannot be read is a violation. */
+/** The same for a file as `encodeLine` writes it. */
 export function checkHistoryText(text: string): readonly string[] {
-  const history = parseHistory(text);
-  if ("reason" in history) return [history.reason];
-  const final = joinFinals(history.finals);
+  const { operations, lines, finals } = parseHistory(text);
+  const final = joinFinals(finals);
   if ("reason" in final) return [final.reason];
-  return checkHistory(history.operations, final.log, (position) => history.lines[position] ?? 0);
+  return checkHistory(operations, final.log, (position) => lines[position] ?? 0);
 }
 
-interface Read {
-  readonly line: number;
-  readonly read: ReadOperation;
-}
-
-/** A conditional send that was told which the last user entry was: a read of that. */
-interface Refusal {
-  readonly line: number;
-  readonly callNs: number;
-  readonly returnNs: number;
-  readonly ifLast: LogIndex;
-  readonly lastUser: LogIndex;
-}
+type Read = ReadOperation & { readonly line: number };
+type Send = SendOperation & { readonly line: number };
 
 /** All sends under one request id: copies of one request. */
 interface Request {
+  /** Of its first copy. */
+  readonly line: number;
   readonly payloads: readonly string[];
   readonly ifLast: LogIndex | null;
-  /** The line that the request is called by: its first acknowledgement, else its first send. */
-  line: number;
+  /** Its acknowledgements. */
+  readonly told: Send[];
   /** The first call that may have had an effect; Infinity: all were refused. */
   callNs: number;
   /** When it was first acknowledged; Infinity: never. */
   returnNs: number;
-  /** As acknowledged. */
-  index: LogIndex | null;
-  term: number | null;
   /** Where it stands in the final log. */
   place: LogIndex | null;
 }
 
-function requestsOf(
-  operations: readonly Operation[],
-  lineOf: (position: number) => number,
-  found: string[],
-): readonly Request[] {
-  const named = new Map<string, Request>();
-  const requests: Request[] = [];
-  for (const [position, operation] of operations.entries()) {
-    if (operation.kind !== "send") continue;
-    const line = lineOf(position);
-    let request = operation.requestId === null ? undefined : named.get(operation.requestId);
-    if (request === undefined) {
-      request = freshRequest(operation, line);
-      requests.push(request);
-      if (operation.requestId !== null) named.set(operation.requestId, request);
-    } else if (request.payloads.join() !== operation.payloads.join()) {
+function requestsOf(sends: readonly Send[], found: string[]): readonly Request[] {
+  const requests = new Map<string | number, Request>();
+  for (const send of sends) {
+    const { line, payloads, ifLast, outcome } = send;
+    const fresh = { line, payloads, ifLast, told: [], place: null };
+    const id = send.requestId ?? line;
+    const request = requests.get(id) ?? { ...fresh, callNs: Infinity, returnNs: Infinity };
+    requests.set(id, request);
+    if (request.payloads.join() !== payloads.join())
       found.push(`lines ${request.line} and ${line} send different entries under one request id`);
-      continue;
+    else if (outcome !== "refused") {
+      request.callNs = Math.min(request.callNs, send.callNs);
+      if (outcome === "unknown") continue;
+      request.returnNs = Math.min(request.returnNs, send.returnNs ?? Infinity);
+      request.told.push(send);
     }
-    addCopy(request, operation, line, found);
   }
-  return requests;
+  return [...requests.values()];
 }
 
-function refusalOf(send: SendOperation, line: number): readonly Refusal[] {
-  const { outcome, callNs, ifLast } = send;
-  const lastUser = send.lastUser ?? null;
-  if (outcome !== "refused" || ifLast === null || lastUser === null) return [];
-  return [{ line, callNs, returnNs: send.returnNs ?? Infinity, ifLast, lastUser }];
-}
-
-function freshRequest({ payloads, ifLast }: SendOperation, line: number): Request {
-  const never = { callNs: Infinity, returnNs: Infinity, index: null, term: null, place: null };
-  return { payloads, ifLast, line, ...never };
-}
-
-function addCopy(request: Request, copy: SendOperation, line: number, found: string[]): void {
-  if (copy.outcome === "refused") return;
-  request.callNs = Math.min(request.callNs, copy.callNs);
-  if (copy.outcome === "unknown") return;
-  if (copy.index === null) {
-    found.push(`line ${line} is acknowledged without an index`);
-    return;
-  }
-  if (request.index !== null && request.index !== copy.index) {
-    found.push(
-      `lines ${request.line} and ${line} are one request, ` +
-        `acknowledged at ${request.index} and at ${copy.index}`,
-    );
-  }
-  const returnNs = copy.returnNs ?? Infinity;
-  if (request.index === null || returnNs < request.returnNs) {
-    Object.assign(request, { line, returnNs, index: copy.index, term: copy.term });
-  }
-}
-
-/** Finds every entry's request: nothing that nobody sent, nothing refused, each once and each
- *  request whole. */
+/** Finds every entry's request: nothing that nobody sent, nothing refused, each once. */
 function placeRequests(requests: readonly Request[], finalLog: FinalLog, found: string[]): void {
   const owners = new Map<string, { readonly request: Request; readonly offset: number }>();
   for (const request of requests) {
     for (const [offset, payload] of request.payloads.entries()) {
-      const other = owners.get(payload);
+      const other = owners.get(payload)?.request;
       if (other === undefined) owners.set(payload, { request, offset });
-      else {
-        found.push(
-          `lines ${other.request.line} and ${request.line} send equal entries, ` +
-            `which nobody can tell apart`,
-        );
-      }
+      else found.push(`lines ${other.line} and ${request.line} send equal entries`);
     }
   }
   const seenAt = new Map<string, LogIndex>();
@@ -181,150 +121,94 @@ function placeRequests(requests: readonly Request[], finalLog: FinalLog, found: 
     }
     const { request, offset } = owner;
     const before = seenAt.get(payload);
-    if (before !== undefined) {
+    if (before !== undefined)
       found.push(`the entry of line ${request.line} is in the final log at ${before} and ${index}`);
-      continue;
-    }
-    seenAt.set(payload, index);
+    seenAt.set(payload, before ?? index);
     if (request.callNs === Infinity)
       found.push(`line ${request.line} was refused, but its entry is in the final log at ${index}`);
     request.place ??= index - offset;
   }
-  for (const request of requests) {
-    const { place, payloads } = request;
+}
+
+/** What was acknowledged is there, at its index; each request stands whole, and right behind the
+ *  entry that it was to follow. */
+function checkPlace(request: Request, finalLog: FinalLog, found: string[]): void {
+  const { place, payloads, ifLast, line } = request;
+  for (const told of request.told) {
+    const is = place === null ? "is not in the final log" : `is at ${place}`;
+    if (told.index !== place)
+      found.push(`line ${told.line} was acknowledged at ${told.index}, but ${is}`);
+  }
+  if (place === null) return;
+  if (payloads.some((payload, offset) => finalLog[place - 1 + offset] !== payload))
+    found.push(
+      `line ${line} sent ${payloads.length} entries as one; ` +
+        `they do not all stand in their order from ${place} on`,
+    );
+  let before = place - 1;
+  while (before > 0 && finalLog[before - 1] === null) before--;
+  if (ifLast !== null && before !== ifLast)
+    found.push(`line ${line} was to follow entry ${ifLast} and follows entry ${before}`);
+}
+
+/** Every index at which a part of a send ends and not the whole, with the send's line. */
+function halvesOf(requests: readonly Request[]): ReadonlyMap<LogIndex, number> {
+  const halves = new Map<LogIndex, number>();
+  for (const { line, place, payloads } of requests) {
     if (place === null) continue;
-    const torn = payloads.findIndex((payload, offset) => finalLog[place - 1 + offset] !== payload);
-    if (torn >= 0) {
-      found.push(
-        `line ${request.line} sent ${payloads.length} entries as one; ` +
-          `they do not all stand in their order from ${place} on`,
-      );
-    }
-  }
-}
-
-/** What was acknowledged is there, at its index. */
-function checkAcknowledged(request: Request, finalLog: FinalLog, found: string[]): void {
-  const { index, place, line } = request;
-  if (index === null || index === place) return;
-  const is = place === null ? "it is not in the final log" : `it is at ${place}`;
-  const ends = index > finalLog.length ? `, which ends at ${finalLog.length}` : "";
-  found.push(`line ${line} was acknowledged at ${index}, but ${is}${ends}`);
-}
-
-/** No index was given to two requests. */
-function checkUniqueIndexes(requests: readonly Request[], found: string[]): void {
-  const acknowledged = requests
-    .filter(({ index }) => index !== null)
-    .toSorted((a, b) => (a.index ?? 0) - (b.index ?? 0));
-  for (const [at, request] of acknowledged.entries()) {
-    const before = acknowledged[at - 1];
-    if (before === undefined) continue;
-    const end = (before.index ?? 0) + before.payloads.length;
-    if ((request.index ?? 0) < end) {
-      found.push(`lines ${before.line} and ${request.line} were both acknowledged at ${end - 1}`);
-    }
-  }
-}
-
-/** `[i]`: the last user entry among the first i. */
-function lastUsers(finalLog: FinalLog): Float64Array {
-  const lastUser = new Float64Array(finalLog.length + 1);
-  for (const [at, payload] of finalLog.entries())
-    lastUser[at + 1] = payload === null ? (lastUser[at] ?? 0) : at + 1;
-  return lastUser;
-}
-
-/** What was to be added only behind a certain entry stands right behind it. */
-function checkConditions(requests: readonly Request[], finalLog: FinalLog, found: string[]): void {
-  const lastUser = lastUsers(finalLog);
-  for (const { place, ifLast, line } of requests) {
-    if (place === null || ifLast === null) continue;
-    const before = lastUser[place - 1] ?? 0;
-    if (before !== ifLast)
-      found.push(`line ${line} was to follow entry ${ifLast} and follows entry ${before}`);
-  }
-}
-
-/** A read saw the final log, without holes. */
-function checkReads(reads: readonly Read[], finalLog: FinalLog, found: string[]): void {
-  const prefixes = digestPrefixes(finalLog);
-  for (const { line, read } of reads) {
-    const { from, count, node } = read;
-    const index = read.index ?? 0;
-    const where = `line ${line}${node === null ? "" : ` (at node ${node})`}`;
-    if (count !== index - from + 1)
-      found.push(`${where} read ${from}..${index} and saw ${count} entries`);
-    else if (count > 0 && index > finalLog.length)
-      found.push(`${where} read up to ${index}, but the final log ends at ${finalLog.length}`);
-    else if (count > 0 && digestOfRange(prefixes, from, index) !== read.digest)
-      found.push(`${where} read ${from}..${index} and saw other entries than the final log holds`);
-  }
-}
-
-/** Every index at which a part of a send ends and not the whole. */
-function halvesOf(requests: readonly Request[]): ReadonlyMap<LogIndex, Request> {
-  const halves = new Map<LogIndex, Request>();
-  for (const request of requests) {
-    const { place, payloads } = request;
-    if (place === null) continue;
-    for (let offset = 0; offset < payloads.length - 1; offset++)
-      halves.set(place + offset, request);
+    for (let offset = 0; offset < payloads.length - 1; offset++) halves.set(place + offset, line);
   }
   return halves;
 }
 
+/** A read saw the final log, without holes, and what was sent as one as one. */
+function checkReads(
+  reads: readonly Read[],
+  halves: ReadonlyMap<LogIndex, number>,
+  finalLog: FinalLog,
+  found: string[],
+): void {
+  const prefixes = digestPrefixes(finalLog);
+  for (const { line, from, count, node, digest, ...read } of reads) {
+    const index = read.index ?? 0;
+    const where = `line ${line}${node === null ? "" : ` (at node ${node})`} read ${from}..${index}`;
+    if (count !== index - from + 1) found.push(`${where} and saw ${count} entries`);
+    else if (count === 0) continue;
+    else if (index > finalLog.length || digestOfRange(prefixes, from, index) !== digest)
+      found.push(`${where} and saw other entries than the final log holds`);
+    else if (halves.has(index))
+      found.push(`${where}, only a part of what line ${halves.get(index)} sent as one`);
+  }
+}
+
 /** What was named as the last user entry was that at some time, and was not what was asked for. */
-function checkRefusals(
-  requests: readonly Request[],
-  refusals: readonly Refusal[],
+function checkRefusal(
+  { line, outcome, callNs, returnNs, ifLast, lastUser = null }: Send,
+  halves: ReadonlyMap<LogIndex, number>,
   finalLog: FinalLog,
   found: string[],
 ): readonly Happening[] {
-  if (refusals.length === 0) return [];
-  const halves = halvesOf(requests);
-  const lastUser = lastUsers(finalLog);
-  // next[i]: the first user entry behind the first i.
-  const next = new Float64Array(finalLog.length + 1).fill(Infinity);
-  for (let at = finalLog.length - 1; at >= 0; at--)
-    next[at] = (finalLog[at] ?? null) === null ? (next[at + 1] ?? Infinity) : at + 1;
-  return refusals.flatMap(({ line, callNs, returnNs, ifLast, lastUser: told }) => {
-    if (told === ifLast)
-      found.push(`line ${line} was refused because of entry ${told}, which it was to follow`);
-    if (lastUser[told] !== told || halves.has(told)) {
-      found.push(`line ${line} was told that entry ${told} is the last one, which it never was`);
-      return [];
-    }
-    const text = `was told that entry ${told} is the last one`;
-    const first = 2 * (next[told] ?? Infinity) - 1;
-    return [{ line, text, callNs, returnNs, first, last: 2 * told + 1 }];
-  });
-}
-
-/** What was sent as one is read as one. */
-function checkReadsEnd(
-  requests: readonly Request[],
-  reads: readonly Read[],
-  found: string[],
-): void {
-  const halves = halvesOf(requests);
-  for (const { line, read } of reads) {
-    const torn = read.count > 0 ? halves.get(read.index ?? 0) : undefined;
-    if (torn !== undefined)
-      found.push(`line ${line} read only a part of what line ${torn.line} sent as one`);
+  if (outcome !== "refused" || ifLast === null || lastUser === null) return [];
+  if (lastUser === ifLast)
+    found.push(`line ${line} was refused because of entry ${lastUser}, which it was to follow`);
+  const text = `was told that entry ${lastUser} is the last one`;
+  if ((lastUser > 0 && (finalLog[lastUser - 1] ?? null) === null) || halves.has(lastUser)) {
+    found.push(`line ${line} ${text}, which it never was`);
+    return [];
   }
+  let next = lastUser;
+  while (finalLog[next] === null) next++;
+  const first = next < finalLog.length ? 2 * next + 1 : Infinity;
+  return [{ line, text, callNs, returnNs: returnNs ?? Infinity, first, last: 2 * lastUser + 1 }];
 }
 
 /** Terms rise along the log, and an entry has one. */
 function checkTerms(requests: readonly Request[], reads: readonly Read[], found: string[]): void {
-  const told: { line: number; index: LogIndex; term: number }[] = [];
-  for (const { line, index, term } of requests)
-    if (index !== null && term !== null) told.push({ line, index, term });
-  for (const { line, read } of reads) {
-    if (read.count > 0 && read.index !== null && read.term !== null)
-      told.push({ line, index: read.index, term: read.term });
-  }
-  told.sort((a, b) => a.index - b.index);
+  const told = [...requests.flatMap((request) => request.told), ...reads]
+    .flatMap(({ line, index, term }) =>
+      index === null || term === null ? [] : { line, index, term },
+    )
+    .toSorted((a, b) => a.index - b.index);
   for (const [at, { line, index, term }] of told.entries()) {
     const before = told[at - 1];
     if (before === undefined) continue;
@@ -376,16 +260,13 @@ function checkRealTime(happenings: readonly Happening[], found: string[]): void 
 
 function happeningOfRequest(request: Request): readonly Happening[] {
   const { line, callNs, returnNs, place, payloads } = request;
-  const index = request.index ?? place;
-  if (index === null || callNs === Infinity) return [];
+  if (place === null || callNs === Infinity) return [];
   const what = payloads.length === 1 ? "entry" : `${payloads.length} entries from`;
-  const text = `added ${what} ${index}`;
-  const last = 2 * (index + payloads.length - 1);
-  return [{ line, text, callNs, returnNs, first: 2 * index, last }];
+  const last = 2 * (place + payloads.length - 1);
+  return [{ line, text: `added ${what} ${place}`, callNs, returnNs, first: 2 * place, last }];
 }
 
-function happeningOfRead({ line, read }: Read): Happening {
-  const { callNs, count } = read;
+function happeningOfRead({ line, callNs, count, ...read }: Read): Happening {
   const index = read.index ?? 0;
   const position = 2 * index + 1;
   const returnNs = read.returnNs ?? Infinity;

@@ -16,10 +16,10 @@ import { between, pick } from "../../src/sim/chance.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import type { Cluster, Customer } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./disks.ts";
-import type { Operation, Outcome, SendOperation } from "./history.ts";
+import type { Operation } from "./history.ts";
 import { clockRate } from "./nemesis/processes.ts";
 import type { Evidence } from "./watch.ts";
-import { outcomeOf } from "./workload.ts";
+import { noted } from "./workload.ts";
 
 const LOCKS = ["vip", "api"];
 const PROGRAMS = 3;
@@ -184,27 +184,9 @@ export class LockUsers {
     const lock = { name, token };
     const payload = payloadHash(new TextEncoder().encode(text));
     this.#entries.set(payload, lock);
-    const at = this.#operations.length;
-    const call = { kind: "send", client: text, node: null, callNs: this.#nowNs() } as const;
-    const wish = { requestId: null, ifLast: null, count: 1, payloads: [payload] };
-    const asked = { ...call, ...wish, index: null, term: null };
-    this.#operations.push({ ...asked, returnNs: null, outcome: "unknown" });
-    const tell = (told: Partial<SendOperation> & { readonly outcome: Outcome }): void => {
-      this.#operations[at] = { ...asked, ...told, returnNs: this.#nowNs() };
-    };
-    try {
-      const timeoutMs = this.#cluster.electionMs * 2;
-      const { index, term } = await client.send(text, { lock, timeoutMs });
-      tell({ outcome: "ok", index, term });
-    } catch (error) {
-      const outcome = outcomeOf(error);
-      if (outcome === null) throw error;
-      tell({ outcome });
-    }
-  }
-
-  #nowNs(): number {
-    return Math.round(this.#cluster.nowMs * 1_000_000);
+    const ask = { client: text, requestId: null, ifLast: null, payloads: [payload] };
+    const timeoutMs = this.#cluster.electionMs * 2;
+    await noted(this.#cluster, this.#operations, ask, () => client.send(text, { lock, timeoutMs }));
   }
 
   /** All run the same one, as by the same line in each machine's crontab. */

@@ -4,8 +4,8 @@
 import type { Random } from "../../src/base/random.ts";
 import { Machine as CalmMachine, type MachineOptions } from "../../src/sim/machine.ts";
 import type { Life } from "../../src/sim/schedule.ts";
-import type { Disk, DiskError, DiskFile, DiskSpace } from "../../src/storage/types.ts";
-import { MemoryDisk } from "../storage/memory-disk.ts";
+import type { Disk, DiskSpace } from "../../src/storage/types.ts";
+import { MemoryDisk, processDisk } from "../storage/memory-disk.ts";
 
 /** How a machine's disk behaves. Times are of the world. */
 export interface DiskQuality {
@@ -83,9 +83,9 @@ export class Machine extends CalmMachine {
   }
 
   protected override openDisk(life: Life): Disk {
-    return new ProcessDisk(this.disk, life, {
-      endsHere: () => this.#countOperation(),
-      onSync: this.#watcher.onSync,
+    return processDisk(this.disk, {
+      before: () => this.#goesOn(life),
+      synced: this.#watcher.onSync,
     });
   }
 
@@ -93,168 +93,16 @@ export class Machine extends CalmMachine {
     return this.disk.space();
   }
 
-  #countOperation(): boolean {
+  /** Each operation can be the last one of its process: the rest of its turn happens nowhere. */
+  #goesOn(life: Life): boolean {
+    if (!life.alive) return false;
     this.operationsLeft -= 1;
-    if (this.operationsLeft > 0) return false;
+    if (this.operationsLeft > 0) return true;
     this.operationsLeft = Infinity;
     this.onLastOperation();
-    return true;
+    life.alive = false;
+    return false;
   }
-}
-
-// ---------------------------------------------------------------------------------------------
-// A process's view of its machine's disk, through which every operation can be the last one of the
-// process, and has no effect after its end.
-
-interface OperationWatcher {
-  /** Asked before each operation; true: the process ends before it has an effect. */
-  readonly endsHere: () => boolean;
-  /** Something became durable. */
-  readonly onSync: (path: string) => void;
-}
-
-class ProcessDisk implements Disk {
-  readonly #memory: MemoryDisk;
-  readonly #life: Life;
-  readonly #watcher: OperationWatcher;
-
-  constructor(memory: MemoryDisk, life: Life, watcher: OperationWatcher) {
-    this.#memory = memory;
-    this.#life = life;
-    this.#watcher = watcher;
-  }
-
-  open(path: string, create: boolean): DiskFile {
-    if (create && !this.#memory.exists(path) && this.#over()) return new DeadFile(path);
-    const file = this.#memory.open(path, create);
-    return new ProcessFile(file, () => this.#over(), this.#watcher);
-  }
-
-  list(): readonly string[] {
-    return this.#memory.list();
-  }
-
-  exists(path: string): boolean {
-    return this.#memory.exists(path);
-  }
-
-  remove(path: string): void {
-    if (!this.#over()) this.#memory.remove(path);
-  }
-
-  rename(from: string, to: string): void {
-    if (!this.#over()) this.#memory.rename(from, to);
-  }
-
-  syncDirectory(): void {
-    if (this.#over()) return;
-    this.#memory.syncDirectory();
-    this.#watcher.onSync(".");
-  }
-
-  syncDirectorySoon(done: (error: DiskError | null) => void): void {
-    if (this.#over()) return;
-    this.#memory.syncDirectorySoon((error) => {
-      if (error === null) this.#watcher.onSync(".");
-      done(error);
-    });
-  }
-
-  modifiedMs(): null {
-    return this.#memory.modifiedMs();
-  }
-
-  fileId(path: string, birth: boolean): string | null {
-    return this.#memory.fileId(path, birth);
-  }
-
-  /** True once the process has ended: the rest of its turn happens nowhere. */
-  #over(): boolean {
-    if (this.#life.alive && this.#watcher.endsHere()) this.#life.alive = false;
-    return !this.#life.alive;
-  }
-}
-
-class ProcessFile implements DiskFile {
-  readonly #file: DiskFile;
-  readonly #over: () => boolean;
-  readonly #watcher: OperationWatcher;
-
-  constructor(file: DiskFile, over: () => boolean, watcher: OperationWatcher) {
-    this.#file = file;
-    this.#over = over;
-    this.#watcher = watcher;
-  }
-
-  get path(): string {
-    return this.#file.path;
-  }
-
-  size(): number {
-    return this.#file.size();
-  }
-
-  readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
-    return this.#file.readSync(position, length, into);
-  }
-
-  writeSync(position: number, bytes: Uint8Array): void {
-    if (!this.#over()) this.#file.writeSync(position, bytes);
-  }
-
-  sync(done: (error: DiskError | null) => void): void {
-    if (this.#over()) return;
-    this.#file.sync((error) => {
-      if (error === null) this.#watcher.onSync(this.path);
-      done(error);
-    });
-  }
-
-  writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void {
-    if (this.#over()) return;
-    this.#file.writeSoon(position, bytes, (error) => {
-      if (error === null) this.#watcher.onSync(this.path);
-      done(error);
-    });
-  }
-
-  syncNow(): void {
-    if (this.#over()) return;
-    this.#file.syncNow();
-    this.#watcher.onSync(this.path);
-  }
-
-  cutSoon(size: number): void {
-    if (!this.#over()) this.#file.cutSoon(size);
-  }
-
-  close(): void {
-    this.#file.close();
-  }
-}
-
-/** What a process opens after its end. */
-class DeadFile implements DiskFile {
-  readonly path: string;
-
-  constructor(path: string) {
-    this.path = path;
-  }
-
-  size(): number {
-    return 0;
-  }
-
-  readSync(): Uint8Array {
-    return new Uint8Array(0);
-  }
-
-  writeSync(): void {}
-  sync(): void {}
-  writeSoon(): void {}
-  syncNow(): void {}
-  cutSoon(): void {}
-  close(): void {}
 }
 
 /** When a sync that starts now is done, ms from now. */

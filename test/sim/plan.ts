@@ -47,7 +47,7 @@ export function timingsOf(heartbeatMs: number): RaftTimings {
 
 /** Small segments and pages, so that their borders are crossed often and memory is used again; few
  *  sessions, so that some are forgotten. */
-const SMALL_LIMITS: LogLimits = {
+export const LIMITS: LogLimits = {
   segmentBytesMin: 16_384,
   segmentBytesMax: 65_536,
   tailBytesMax: 16_384,
@@ -88,7 +88,7 @@ export function swarmPlan(
     quality: swarmQuality(random, timings.heartbeatMs),
     disk: maybe(random, 0.5) ? FAST_DISK : slowDisk(random, timings.electionMinMs),
     limits: {
-      ...SMALL_LIMITS,
+      ...LIMITS,
       ...(maybe(random, 0.2) && { sessionsMax: 4 }),
       ...(seed % 2 === 0 && { firstIndex: LATE_START }),
     },

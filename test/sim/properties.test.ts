@@ -2,11 +2,13 @@
 
 import { expect, it } from "vitest";
 import { Properties } from "../../src/sim/properties.ts";
-import { doctoredMember, type Looks } from "./doctored.ts";
+import { DoctoredMember } from "./doctored.ts";
 
 const leads = { role: "leader" } as const;
 
-it.each<[broken: string, sights: readonly (readonly [id: number, looks: Partial<Looks>])[]]>([
+it.each<
+  [broken: string, sights: readonly (readonly [id: number, looks: Partial<DoctoredMember>])[]]
+>([
   [
     "Election Safety: nodes 1 and 2 both lead in term 1",
     [
@@ -40,7 +42,7 @@ it.each<[broken: string, sights: readonly (readonly [id: number, looks: Partial<
   const properties = new Properties((sentence) => found.push(sentence));
   for (const [id, looks] of sights) {
     expect(found).toEqual([]);
-    properties.look(id, doctoredMember(looks).member);
+    properties.look(id, new DoctoredMember(looks).asMember);
   }
   expect(found).toEqual([broken]);
 });
@@ -49,21 +51,21 @@ it("Leader Completeness: leader 2 misses what its cluster was founded on", () =>
   const found: string[] = [];
   const parent = { clusterId: "", index: 2, term: 1, chain: 12, earlier: [] };
   const properties = new Properties((sentence) => found.push(sentence), parent);
-  properties.look(1, doctoredMember({ ...leads, term: 2, chains: [11, 12, 13] }).member);
+  properties.look(1, new DoctoredMember({ ...leads, term: 2, chains: [11, 12, 13] }).asMember);
   expect(found).toEqual([]);
-  properties.look(2, doctoredMember({ ...leads, term: 3, chains: [11, 22] }).member);
+  properties.look(2, new DoctoredMember({ ...leads, term: 3, chains: [11, 22] }).asMember);
   expect(found).toEqual(["Leader Completeness: leader 2 misses committed entry 2"]);
 });
 
 it("Leader Append-Only: leader 1 changed its entry 2; to append is what it may", () => {
   const found: string[] = [];
   const properties = new Properties((sentence) => found.push(sentence));
-  const { looks, member } = doctoredMember({ ...leads, chains: [11] });
-  properties.look(1, member);
-  looks.chains = [11, 12];
-  properties.look(1, member);
+  const member = new DoctoredMember({ ...leads, chains: [11] });
+  properties.look(1, member.asMember);
+  member.chains = [11, 12];
+  properties.look(1, member.asMember);
   expect(found).toEqual([]);
-  looks.chains = [11, 13, 14];
-  properties.look(1, member);
+  member.chains = [11, 13, 14];
+  properties.look(1, member.asMember);
   expect(found).toEqual(["Leader Append-Only: leader 1 changed its entry 2"]);
 });

@@ -16,35 +16,18 @@
  *  is drawn here from all troubles at once; `raft simulate --seed` has a plan of its own. */
 
 import { parseArgs } from "node:util";
-import { grouped } from "../prove/campaign.ts";
+import { grouped } from "../prove/measure.ts";
 import { answer, lengthOf, wholeOf } from "../prove/typed.ts";
-import { runSeed, Tally, type SeedWish } from "./swarm.ts";
+import type { RunWatcher } from "./simulation.ts";
+import { runSeed, Tally } from "./swarm.ts";
 
-interface Asked extends SeedWish {
-  readonly first: number;
-  readonly last: number;
-  /** Wall time, seconds; the first seed is run to its end. */
-  readonly seconds: number;
-  readonly verbose: boolean;
-  readonly faults: boolean;
-  readonly toFirst: boolean;
-  readonly json: boolean;
-}
+const TELLING: RunWatcher = {
+  onEvent: ({ id }, event, nowMs) =>
+    console.log(nowMs.toFixed(2), id, JSON.stringify(event).slice(0, 300)),
+  onFault: (sentence, nowMs) => console.log(nowMs.toFixed(2), sentence),
+};
 
 await answer(import.meta.url, async () => {
-  const asked = typed();
-  const startedMs = performance.now();
-  const tally = await run(asked, startedMs);
-  const seconds = (performance.now() - startedMs) / 1_000;
-  const summary = { ...tally.summary(), seconds };
-  console.log(asked.json ? JSON.stringify(summary) : summary);
-  if (!asked.json) console.log(verdict(tally, asked.first));
-  return tally.failures.length === 0 ? 0 : 1;
-});
-// A run may leave timers of its world behind.
-process.exit();
-
-function typed(): Asked {
   const { values } = parseArgs({
     options: {
       seed: { type: "string" },
@@ -61,58 +44,35 @@ function typed(): Asked {
       first: { type: "boolean", default: false },
     },
   });
-  const { seed, seeds, nodes, elections, strikes, verbose, faults, json, quiet } = values;
+  const { seed, verbose, json, quiet } = values;
+  const countOf = (name: "seeds" | "nodes" | "elections" | "strikes"): number | undefined =>
+    values[name] === undefined ? undefined : wholeOf(`--${name}`, values[name], 1);
   const first = seed === undefined ? wholeOf("--from", values.from) : wholeOf("--seed", seed);
-  const count = seeds === undefined ? Infinity : wholeOf("--seeds", seeds, 1);
-  return {
-    first,
-    last: seed === undefined ? first + count - 1 : first,
-    seconds: lengthOf("--seconds", values.seconds),
-    ...(nodes !== undefined && { nodes: wholeOf("--nodes", nodes, 1) }),
-    ...(elections !== undefined && { elections: wholeOf("--elections", elections, 1) }),
-    ...(strikes !== undefined && { strikes: wholeOf("--strikes", strikes, 1) }),
-    verbose,
-    faults,
-    toFirst: values.first,
-    json,
-    quiet,
-  };
-}
-
-async function run(asked: Asked, startedMs: number): Promise<Tally> {
-  const { first, last, seconds, nodes, elections, strikes, quiet = false } = asked;
-  const { verbose, faults, json } = asked;
+  const count = seed === undefined ? (countOf("seeds") ?? Infinity) : 1;
+  const endMs = performance.now() + lengthOf("--seconds", values.seconds) * 1_000;
+  const [nodes, elections, strikes] = [countOf("nodes"), countOf("elections"), countOf("strikes")];
+  const wish = { nodes, elections, strikes, verbose, quiet };
+  const startedMs = performance.now();
   const tally = new Tally();
-  const wish = {
-    ...(nodes !== undefined && { nodes }),
-    ...(elections !== undefined && { elections }),
-    ...(strikes !== undefined && { strikes }),
-    ...(verbose && { verbose }),
-    quiet,
-  };
-  for (let seed = first; seed <= last; seed++) {
-    if (seed > first && performance.now() - startedMs > seconds * 1_000) break;
-    const outcome = await runSeed(
-      seed,
-      wish,
-      verbose
-        ? {
-            onEvent: ({ id }, event, nowMs) =>
-              console.log(nowMs.toFixed(2), id, JSON.stringify(event).slice(0, 300)),
-            onFault: (sentence, nowMs) => console.log(nowMs.toFixed(2), sentence),
-          }
-        : {},
-    );
-    const said = tally.add(outcome);
-    if (faults && !json) {
+  for (let next = first; next < first + count; next++) {
+    // The first one is run to its end.
+    if (next > first && performance.now() > endMs) break;
+    const outcome = await runSeed(next, wish, verbose ? TELLING : {});
+    const broken = tally.add(outcome);
+    if (values.faults && !json) {
       const met = [outcome.strikes, outcome.faults].map((counts) => Object.fromEntries(counts));
-      console.log(seed, ...met, outcome.liveness, outcome.fingerprint);
+      console.log(next, ...met, outcome.liveness, outcome.fingerprint);
     }
-    if (said !== null && !json) console.log(said);
-    if (said !== null && asked.toFirst) break;
+    if (broken !== null && !json) console.log(broken);
+    if (broken !== null && values.first) break;
   }
-  return tally;
-}
+  const summary = { ...tally.summary(), seconds: (performance.now() - startedMs) / 1_000 };
+  console.log(json ? JSON.stringify(summary) : summary);
+  if (!json) console.log(verdict(tally, first));
+  return tally.failures.length === 0 ? 0 : 1;
+});
+// A run may leave timers of its world behind.
+process.exit();
 
 function verdict(
   { seeds, worldHours, faults, operations, failures }: Tally,

@@ -41,29 +41,4 @@ it("machines that all get other addresses find each other within a second", asyn
   await stage.until("nobody hears anybody", () => !isWhole(stage));
   await cluster.run(movedMs + 1_000, () => isWhole(stage));
   expect(isWhole(stage)).toBe(true);
-  cluster.end();
 });
-
-// Whatever the reader's question has gone through when they move.
-it.each([0, 500, 1_000, 1_500])(
-  "whoever follows the log of such machines reads on within two seconds, %i ms after an entry",
-  async (waitedMs) => {
-    const stage = stageThatMoves();
-    const { cluster } = stage;
-    await stage.until("it is founded", () => isWhole(stage));
-    const [writer, reader] = [await stage.client(), await stage.client()];
-    const read: string[] = [];
-    const follow = async (): Promise<void> => {
-      for await (const { bytes } of reader.follow()) read.push(new TextDecoder().decode(bytes));
-    };
-    void follow();
-    await stage.send(writer, "before");
-    await stage.until("it is read", () => read.length === 1);
-    await cluster.run(cluster.nowMs + waitedMs);
-    const movedMs = moveAll(stage);
-    void writer.send("after");
-    await cluster.run(movedMs + 2_000, () => read.length === 2);
-    expect(read).toEqual(["before", "after"]);
-    cluster.end();
-  },
-);

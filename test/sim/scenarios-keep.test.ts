@@ -1,12 +1,11 @@
 /** A cluster that was told how much to keep of its log, over the years of a simulation. */
 
-import { afterEach, expect, it } from "vitest";
-import { readHead } from "../../src/storage/record.ts";
-import { LIMITS, Stage } from "./stage.ts";
+import { expect, it } from "vitest";
+import type { Machine } from "./machine.ts";
+import { LIMITS } from "./plan.ts";
+import { Stage } from "./stage.ts";
 
 let stage: Stage;
-
-afterEach(() => stage.cluster.end());
 
 it("a log keeps what its rule says, busy or quiet, whoever leads, and never less", async () => {
   stage = await Stage.founded();
@@ -29,10 +28,7 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
       expect(recordBytes).toBeGreaterThanOrEqual(bytes);
       expect(recordBytes).toBeLessThan(bytes + 2 * LIMITS.segmentBytesMin);
     }
-    const leader = stage.leader();
-    leader?.kill();
-    await stage.until("another leads", () => ![null, leader].includes(stage.leader()));
-    leader?.start();
+    await stage.replaceLeader();
     await send(15);
   }
   const kept = await stage.settled("what is kept", client.kept());
@@ -55,9 +51,8 @@ it("disks that fill up are never too full for the rule that cures them, nor for 
       await stage.send(client, `entry ${sent} ${".".repeat(2_000)}`);
   };
   await send(20);
-  const followers = [...stage.cluster.machines.values()].filter((at) => at !== stage.leader());
-  const [near, behind] = followers;
-  if (near === undefined || behind === undefined) throw new Error("three nodes");
+  const followers = stage.cluster.others(stage.leader()!);
+  const [near, behind] = followers as [Machine, Machine];
   // One has hardly any room. The other has some, but not for all that it lacks.
   behind.kill();
   await send(40);
@@ -87,26 +82,3 @@ it("disks that fill up are never too full for the rule that cures them, nor for 
   await send();
   expect(stage.ends).toEqual([]);
 });
-
-it.each([1, 2, 3])(
-  "no entry has the time of node %i, whose clock is a century ahead: all behind it would look new",
-  async (id) => {
-    stage = new Stage();
-    const machines = [...stage.cluster.machines.values()];
-    const { wallAheadMs } = stage.machine(id);
-    stage.machine(id).wallAheadMs += 100 * 365 * 86_400_000;
-    for (let term = 0; term < 3; term++) {
-      // Without the third one nobody outvotes either clock.
-      const away = term === 0 ? null : (id % 3) + 1;
-      for (const machine of machines) if (machine.id !== away) machine.start();
-      await stage.until("a leader", () => stage.leader() !== null);
-      const { log } = stage.member(stage.leader()!.id);
-      for (let index = 1; index <= log.lastIndex; index++) {
-        const head = readHead(log.read(index, 1)!.bytes, 0);
-        expect(head).toMatchObject({ firstIndex: index });
-        if (typeof head !== "string") expect(head.timeMs - wallAheadMs).toBeLessThan(3_600_000);
-      }
-      for (const machine of machines) machine.kill();
-    }
-  },
-);

@@ -10,7 +10,6 @@ it.each(LOSSES)("beside those who were taken for dead while they are %s", async 
   const stage = await Stage.founded({ seed: 2 });
   await worstDay(stage.cluster, stage.violations, { loss });
   expect(stage.violations).toEqual([]);
-  stage.cluster.end();
 });
 
 it("beside its only voter, which was off while a learner was recovered", async () => {
@@ -21,5 +20,4 @@ it("beside its only voter, which was off while a learner was recovered", async (
   await stage.until("2 has the log", () => (stage.members()[1]?.core.commitIndex ?? 0) > 1);
   await worstDay(stage.cluster, stage.violations, { loss: "off", from: 2 });
   expect(stage.violations).toEqual([]);
-  stage.cluster.end();
 });

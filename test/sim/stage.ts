@@ -5,24 +5,20 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { LogIndex, NodeId } from "../../src/base/types.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import type { Member } from "../../src/node/member.ts";
-import { payloadsOf, readHead } from "../../src/storage/record.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { Cluster } from "./cluster.ts";
+import { recordsIn, textsIn } from "../storage/fixture.ts";
+import { Cluster, leads } from "./cluster.ts";
 import { INVARIANTS } from "./invariants/index.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import type { ProcessEnd } from "../../src/sim/machine.ts";
 import { CALM } from "../../src/sim/network.ts";
-import { timingsOf, type Plan } from "./plan.ts";
+import { LIMITS, timingsOf, type Plan } from "./plan.ts";
 import { type Evidence, type Invariant, Watch } from "./watch.ts";
 
-/** Small segments and pages, so that their borders are crossed. */
-export const LIMITS = {
-  segmentBytesMin: 16_384,
-  segmentBytesMax: 65_536,
-  tailBytesMax: 16_384,
-  tailPageBytes: 4_096,
-  sessionsMax: 64,
-};
+/** "entry 3", "entry 4". */
+export function numbered(from: number, to: number): readonly string[] {
+  return Array.from({ length: to - from + 1 }, (_, at) => `entry ${from + at}`);
+}
 
 const PLAN: Plan = {
   // Whatever is scripted must hold in any world.
@@ -114,12 +110,7 @@ export class Stage {
 
   /** The leader of the highest term that has committed in it. */
   leader(): Machine | null {
-    const leaders = [...this.cluster.machines.values()].filter(({ process }) => {
-      const core = process?.member?.core;
-      return core?.role === "leader" && core.termAt(core.commitIndex) === core.term;
-    });
-    const term = (machine: Machine): number => machine.process?.member?.core.term ?? 0;
-    return leaders.toSorted((a, b) => term(b) - term(a))[0] ?? null;
+    return this.cluster.leaders().findLast(leads) ?? null;
   }
 
   follower(): Machine {
@@ -129,13 +120,23 @@ export class Stage {
     return other;
   }
 
+  /** Another one leads then, and the one before is back. */
+  async replaceLeader(): Promise<void> {
+    const before = this.leader();
+    before?.kill();
+    await this.until("another leads", () => this.leader() !== null);
+    before?.start();
+  }
+
   /** Runs until it holds; fails when that takes too long. */
   async until(what: string, done: () => boolean, elections = PATIENCE_ELECTIONS): Promise<void> {
     const untilMs = this.cluster.nowMs + elections * this.cluster.electionMs;
     await this.cluster.run(untilMs, () => this.violations.length > 0 || done());
     if (this.violations.length > 0) throw new Error(this.violations.join("\n"));
     if (!done()) {
-      throw new Error(`not within ${elections} election timeouts: ${what}. ${this.describe()}`);
+      throw new Error(
+        `not within ${elections} election timeouts: ${what}. ${this.cluster.describe()}`,
+      );
     }
   }
 
@@ -166,26 +167,11 @@ export class Stage {
     return (await this.settled(`"${entry}" is sent`, client.send(entry))).index;
   }
 
-  /** From here on entries are sent, one behind the other. The result ends that; it gives them in
-   *  the order of their acknowledgement, which is that of the log. */
-  async flow(): Promise<() => Promise<readonly string[]>> {
+  /** The same of each, by a program that has just been started. */
+  async sendAll(entries: readonly string[]): Promise<void> {
     const client = await this.client();
-    const sent: string[] = [];
-    const state = { over: false };
-    const run = async (): Promise<readonly string[]> => {
-      while (!state.over) {
-        const entry = `entry ${sent.length + 1}`;
-        await client.send(entry);
-        sent.push(entry);
-      }
-      return sent;
-    };
-    const flow = run();
-    await this.until("entries flow", () => sent.length > 0);
-    return () => {
-      state.over = true;
-      return this.settled("the last entry", flow);
-    };
+    for (const entry of entries) await this.send(client, entry);
+    await client.close();
   }
 
   /** The users' entries of a node's log, as text, in order; throws where one cannot be read. */
@@ -194,26 +180,12 @@ export class Stage {
     const found: string[] = [];
     for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
       const read = log.read(index, 1);
-      const head = read === null ? "damaged" : readHead(read.bytes, 0);
-      if (read === null || typeof head === "string")
-        throw new Error(`entry ${index} of node ${id} cannot be read`);
-      const payloads = head.kind === RECORD_KIND.user ? payloadsOf(read.bytes, 0) : [];
-      found.push(...(payloads ?? []).map((payload) => new TextDecoder().decode(payload)));
+      if (read === null) throw new Error(`entry ${index} of node ${id} cannot be read`);
+      const [record] = recordsIn(read.bytes);
+      if (record?.head.kind === RECORD_KIND.user) found.push(...textsIn(read.bytes));
       index = read.lastIndex + 1;
     }
     return found;
-  }
-
-  describe(): string {
-    const nodes = [...this.cluster.machines.values()].map(({ id, running, process, ended }) => {
-      const core = process?.member?.core;
-      const end = ended === null ? "" : ` ended: ${JSON.stringify(ended)}`;
-      if (core === undefined) return `node ${id} ${running ? "is no member" : "is down"}${end}`;
-      const { role, term, commitIndex, lastIndex } = core;
-      const { mute } = core.status();
-      return `node ${id} ${role} term ${term} commit ${commitIndex}/${lastIndex} mute: ${mute}`;
-    });
-    return nodes.join("; ");
   }
 
   #ended(machine: Machine, end: ProcessEnd): void {

@@ -5,11 +5,11 @@ import { type Plan, swarmPlan } from "./plan.ts";
 import { type RunOutcome, type RunWatcher, simulate } from "./simulation.ts";
 
 export interface SeedWish {
-  readonly nodes?: number;
+  readonly nodes?: number | undefined;
   /** How long faults strike, election timeouts. */
-  readonly elections?: number;
+  readonly elections?: number | undefined;
   /** How many times as often as usual nemeses strike. */
-  readonly strikes?: number;
+  readonly strikes?: number | undefined;
   readonly verbose?: boolean;
   /** Few customers, who think for long: for tests that must be quick. */
   readonly quiet?: boolean;
@@ -35,47 +35,21 @@ export async function runSeed(
   wish: SeedWish = {},
   watcher: RunWatcher = {},
 ): Promise<SeedOutcome> {
+  const { elections, strikes = 1, verbose = false, quiet = false } = wish;
   const nodes = wish.nodes ?? nodesOf(seed);
-  const drawn = swarmPlan(seed, nodes, NAMES, { verbose: wish.verbose ?? false });
+  const drawn = swarmPlan(seed, nodes, NAMES, { verbose, strikes });
   const { heartbeatMs, electionMaxMs } = drawn.timings;
   const plan: Plan = {
     ...drawn,
-    ...(wish.elections !== undefined && { faultsMs: electionMaxMs * wish.elections }),
-    ...(wish.strikes !== undefined && { strikes: wish.strikes }),
-    ...(wish.quiet === true && { customers: 1, outstanding: 2, thinkMs: heartbeatMs * 2 }),
+    ...(elections !== undefined && { faultsMs: electionMaxMs * elections }),
+    ...(quiet && { customers: 1, outstanding: 2, thinkMs: heartbeatMs * 2 }),
   };
-  const flags = [
-    `--seed ${seed}`,
-    ...(wish.nodes === undefined ? [] : [`--nodes ${nodes}`]),
-    ...(wish.elections === undefined ? [] : [`--elections ${wish.elections}`]),
-    ...(wish.strikes === undefined ? [] : [`--strikes ${wish.strikes}`]),
-    ...(wish.quiet === true ? ["--quiet"] : []),
-  ];
+  const flags = Object.entries({ seed, nodes: wish.nodes, elections, strikes: wish.strikes })
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => ` --${name} ${value}`);
   const outcome = await simulate(plan, watcher);
-  const command = `bun test/sim/run.ts ${flags.join(" ")}`;
-  return { ...outcome, nodes, electionMs: plan.timings.electionMaxMs, command };
-}
-
-/** What `run.ts --json` prints. */
-export interface Summary {
-  readonly seeds: number;
-  readonly worldHours: number;
-  /** By the number of nodes. */
-  readonly hours: Readonly<Record<string, number>>;
-  readonly events: number;
-  /** What nemeses did. */
-  readonly strikes: number;
-  /** What befell single datagrams, syncs, calls and programs. */
-  readonly faults: number;
-  readonly operations: number;
-  readonly acknowledged: number;
-  /** Runs that were struck, and of which a random quorum was healed. */
-  readonly healed: number;
-  readonly livenessOk: number;
-  /** The slowest election after the healing of a quorum, in election timeouts. */
-  readonly slowestElection: number;
-  readonly violations: number;
-  readonly failures: readonly string[];
+  const command = `bun test/sim/run.ts${flags.join("")}${quiet ? " --quiet" : ""}`;
+  return { ...outcome, nodes, electionMs: electionMaxMs, command };
 }
 
 interface Failure {
@@ -93,13 +67,14 @@ export class Tally {
   events = 0;
   /** What nemeses did, by kind. */
   readonly strikes = new Map<string, number>();
+  /** What befell single datagrams, syncs, calls and programs. */
   faults = 0;
   operations = 0;
   acknowledged = 0;
   /** Runs in which nemeses struck and a random quorum was healed, and those in which it went on. */
   healed = 0;
   livenessOk = 0;
-  /** In election timeouts. */
+  /** After the healing of a quorum, in election timeouts. */
   slowestElection = 0;
 
   /** A sentence when something broke. */
@@ -128,20 +103,14 @@ export class Tally {
     return sum(this.hours.values());
   }
 
-  summary(): Summary {
-    const { seeds, events, faults, operations, acknowledged, healed, livenessOk } = this;
+  summary() {
+    const { seeds, worldHours, events, faults, operations, acknowledged } = this;
+    const { healed, livenessOk, slowestElection } = this;
     return {
-      seeds,
-      worldHours: this.worldHours,
-      hours: Object.fromEntries(this.hours),
-      events,
+      ...{ seeds, worldHours, events, faults, operations, acknowledged },
+      ...{ healed, livenessOk, slowestElection },
+      hours: Object.fromEntries(this.hours) as Readonly<Record<string, number>>,
       strikes: sum(this.strikes.values()),
-      faults,
-      operations,
-      acknowledged,
-      healed,
-      livenessOk,
-      slowestElection: this.slowestElection,
       violations: this.failures.length,
       failures: this.failures.map(
         ({ seed, command, violations }) => `seed ${seed}: ${violations[0]} (${command})`,
@@ -149,6 +118,9 @@ export class Tally {
     };
   }
 }
+
+/** What `run.ts --json` prints. */
+export type Summary = ReturnType<Tally["summary"]>;
 
 function sum(numbers: Iterable<number>): number {
   let all = 0;

@@ -1,8 +1,8 @@
 /** Every invariant looking on while a cluster runs. */
 
-import type { LogIndex, Term } from "../../src/base/types.ts";
+import type { LogIndex } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/member.ts";
-import type { Core, Role } from "../../src/raft/types.ts";
+import type { Core } from "../../src/raft/types.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import { type Commit, CommittedLog, DurableDisks } from "./disks.ts";
@@ -10,18 +10,10 @@ import { type Commit, CommittedLog, DurableDisks } from "./disks.ts";
 /** Events of a machine between two looks at what costs more. */
 const SAMPLE_EVERY = 256;
 
-/** What of a member was there after the last event. */
+/** What was there after a machine's last event. */
 interface Glance {
-  core: Core | null;
-  role: Role;
-  term: Term;
-  commitIndex: LogIndex;
-  durableIndex: LogIndex;
-  lastIndex: LogIndex;
-  lastChain: number;
-  /** The sum of what a leader counts as matched. */
-  matched: number;
   events: number;
+  seen: readonly unknown[];
 }
 
 export class Watch {
@@ -54,10 +46,11 @@ export class Watch {
   #look(machine: Machine): void {
     const member = machine.process?.member ?? null;
     if (member === null) return;
-    const glance = this.#glance(machine);
+    const glance = this.#glances.get(machine) ?? { events: 0, seen: [] };
+    this.#glances.set(machine, glance);
     glance.events += 1;
     if (glance.events % SAMPLE_EVERY === 0) this.#ask((check) => check.sampled?.(machine, member));
-    if (!hasChanged(glance, member)) return;
+    if (!this.#hasChanged(glance, member)) return;
     const commit = this.evidence.committed.look(machine, member);
     if (commit !== null) this.#ask((check) => check.committed?.(commit));
     this.#ask((check) => check.turned?.(machine, member));
@@ -81,43 +74,19 @@ export class Watch {
     }
   }
 
-  #glance(machine: Machine): Glance {
-    const known = this.#glances.get(machine);
-    if (known !== undefined) return known;
-    const nothing = {
-      term: 0,
-      commitIndex: 0,
-      durableIndex: 0,
-      lastIndex: 0,
-      lastChain: 0,
-      matched: 0,
-    };
-    const fresh: Glance = { core: null, role: "follower", ...nothing, events: 0 };
-    this.#glances.set(machine, fresh);
-    return fresh;
+  /** Whether anything has changed since the last event. */
+  #hasChanged(glance: Glance, { core, log }: Member): boolean {
+    const { role, term, commitIndex, durableIndex } = core;
+    const matched = role === "leader" ? sumOfMatched(core) : 0;
+    const { lastIndex, lastChain } = log;
+    const now = [core, role, term, commitIndex, durableIndex, lastIndex, lastChain, matched];
+    const isSame = now.every((value, at) => value === glance.seen[at]);
+    glance.seen = now;
+    return !isSame;
   }
 }
 
-/** Whether anything moved since the last event; remembers what is there now. */
-function hasChanged(glance: Glance, { core, log }: Member): boolean {
-  const { role, term, commitIndex, durableIndex } = core;
-  const { lastIndex, lastChain } = log;
-  const matched = role === "leader" ? sumOfMatched(core) : 0;
-  const same =
-    glance.core === core &&
-    glance.role === role &&
-    glance.term === term &&
-    glance.commitIndex === commitIndex &&
-    glance.durableIndex === durableIndex &&
-    glance.lastIndex === lastIndex &&
-    glance.lastChain === lastChain &&
-    glance.matched === matched;
-  if (same) return false;
-  const now = { core, role, term, commitIndex, durableIndex, lastIndex, lastChain, matched };
-  Object.assign(glance, now);
-  return true;
-}
-
+/** What a leader counts as matched. */
 function sumOfMatched(core: Core): number {
   let sum = 0;
   for (const { id } of core.configuration.members) sum += core.matchIndexOf(id) ?? 0;

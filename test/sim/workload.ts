@@ -4,7 +4,7 @@
 import type { Random } from "../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
-import { RaftError, type LogEntry } from "../../src/client/types.ts";
+import { type LogEntry, RaftError, type Receipt } from "../../src/client/types.ts";
 import { between, pick } from "../../src/sim/chance.ts";
 import type { Cluster, Customer } from "./cluster.ts";
 import { payloadHash } from "./disks.ts";
@@ -205,36 +205,22 @@ export class Workload {
     timeoutMs: number,
   ): Promise<{ readonly outcome: Outcome; readonly requestId: string | null }> {
     const { entries, payloads, ifLast, key: requestId } = wish;
-    const count = payloads.length;
-    const callNs = this.#nowNs();
-    const asked = { kind: "send", client: host, requestId, ifLast, count, payloads } as const;
-    const unknown = { node: null, callNs, index: null, term: null } as const;
-    const at = this.operations.length;
-    this.operations.push({ ...asked, ...unknown, returnNs: null, outcome: "unknown" });
     this.#sessions += 1;
-    const tell = (told: Pick<SendOperation, "outcome" | "index" | "term" | "lastUser">): void => {
-      this.operations[at] = { ...asked, ...unknown, ...told, returnNs: this.#nowNs() };
-    };
-    try {
-      const { index, term } = await writer.send(entries, {
+    const ask = { client: host, requestId, ifLast, payloads };
+    const error = await noted(this.#cluster, this.operations, ask, async () => {
+      const receipt = await writer.send(entries, {
         timeoutMs,
         ...(ifLast !== null && { ifLast }),
         ...(name !== null && { requestId: name }),
       });
-      tell({ outcome: "ok", index, term });
-      this.acknowledged += count;
-      this.#lastKnown = Math.max(this.#lastKnown, index + count - 1);
-      return { outcome: "ok", requestId: null };
-    } catch (error) {
-      const outcome = outcomeOf(error);
-      if (outcome === null) throw error;
-      const { requestId: named, lastIndex: lastUser } =
-        error instanceof RaftError ? error : { requestId: null, lastIndex: null };
-      if (name !== null && error instanceof RaftError && SAFE_ANEW.test(error.message))
-        this.contradictions.push(`of a call under an id: ${error.message}`);
-      tell({ outcome, index: null, term: null, lastUser });
-      return { outcome, requestId: named };
-    }
+      this.acknowledged += payloads.length;
+      this.#lastKnown = Math.max(this.#lastKnown, receipt.index + payloads.length - 1);
+      return receipt;
+    });
+    if (error === null) return { outcome: "ok", requestId: null };
+    if (name !== null && SAFE_ANEW.test(error.message))
+      this.contradictions.push(`of a call under an id: ${error.message}`);
+    return { outcome: outcomeOf(error), requestId: error.requestId };
   }
 
   // ------------------------------------------------------------------------------------------
@@ -248,7 +234,7 @@ export class Workload {
     const { electionMs } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
       await customer.sleep(electionMs * DOUBT_ELECTIONS);
-      const [first, ...others] = this.#leaders();
+      const [first, ...others] = this.#cluster.leaders().map(({ id }) => id);
       const last = others.at(-1);
       const timeoutMs = electionMs * pick(this.#random, [0.3, 2, 8]);
       // Without a doubt a question now and then, so that each leader knows who asks.
@@ -261,17 +247,6 @@ export class Workload {
       if (last !== undefined && first !== undefined)
         await this.#read(customer, client, { node: first, stale: false, timeoutMs });
     }
-  }
-
-  /** Whoever believes to lead, the earliest term first. */
-  #leaders(): readonly NodeId[] {
-    return [...this.#cluster.machines.values()]
-      .flatMap(({ id, process }) => {
-        const core = process?.member?.core;
-        return core?.role === "leader" ? [{ id, term: core.term }] : [];
-      })
-      .toSorted((a, b) => a.term - b.term)
-      .map(({ id }) => id);
   }
 
   async #read(customer: Customer, client: RaftClient, where: ReadWish): Promise<void> {
@@ -334,10 +309,32 @@ const CONTRADICTION = /has a hole|arrived damaged|does not follow|cannot be read
 /** What nobody must be told of a call under an id, for it knows nothing of earlier ones. */
 const SAFE_ANEW = /^not added: .*Safe to send again/;
 
-/** Of this call alone; null: a failure that is no answer. A request that was forgotten may have
- *  been added before. */
-export function outcomeOf(error: unknown): Outcome | null {
-  if (!(error instanceof RaftError)) return null;
+/** Sends by `call`, and notes that: as unknown until there is an answer. Null: it was added. */
+export async function noted(
+  cluster: Cluster,
+  operations: Operation[],
+  ask: Pick<SendOperation, "client" | "requestId" | "ifLast" | "payloads">,
+  call: () => Promise<Pick<Receipt, "index" | "term">>,
+): Promise<RaftError | null> {
+  const nowNs = (): number => Math.round(cluster.nowMs * 1_000_000);
+  const unknown = { node: null, callNs: nowNs(), index: null, term: null };
+  const asked = { kind: "send", ...ask, ...unknown, count: ask.payloads.length } as const;
+  const at = operations.length;
+  operations.push({ ...asked, returnNs: null, outcome: "unknown" });
+  try {
+    const { index, term } = await call();
+    operations[at] = { ...asked, index, term, returnNs: nowNs(), outcome: "ok" };
+    return null;
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    const told = { outcome: outcomeOf(error), lastUser: error.lastIndex };
+    operations[at] = { ...asked, ...told, returnNs: nowNs() };
+    return error;
+  }
+}
+
+/** Of this call alone. A request that was forgotten may have been added before. */
+function outcomeOf(error: RaftError): Outcome {
   if (error.exitCode === 5 || error.exitCode === 7) return "unknown";
   if (error.exitCode === 8 && !/^not added(?: by this call)?: /.test(error.message))
     return "unknown";

@@ -75,8 +75,8 @@ class WorstDay {
     const source = machines.find(({ id }) => id === from) ?? pick(this.#random, members);
     this.#others = machines.filter((machine) => machine !== source);
     this.#cluster.count(`majority lost: ${loss}`, `all but node ${source.id} are ${loss}`);
-    this.#part([source], this.#others);
-    if (loss === "apart") this.#part(this.#others, this.#others);
+    this.#cluster.part([source], this.#others);
+    if (loss === "apart") this.#cluster.part(this.#others, this.#others);
     if (loss === "off") for (const machine of this.#others) this.#cutPower(machine);
     // Each side may have what the other one lacks.
     await Promise.all([source, pick(this.#random, this.#others)].map((at) => this.#send(at)));
@@ -135,7 +135,7 @@ class WorstDay {
       const member = memberOf(machine);
       if (member !== null) this.#properties?.look(id, member);
     });
-    this.#part([heir], [...this.#cluster.machines.values()]);
+    this.#cluster.part([heir], [...this.#cluster.machines.values()]);
     this.#heirs.push(heir);
     return heir;
   }
@@ -205,15 +205,6 @@ class WorstDay {
 
   async #until(holds: () => boolean): Promise<void> {
     while (!holds()) await this.#somebody.sleep(this.#cluster.plan.timings.heartbeatMs);
-  }
-
-  #part(some: readonly Machine[], others: readonly Machine[]): void {
-    const { network } = this.#cluster;
-    for (const { host: one } of some)
-      for (const { host: two } of others) {
-        network.cut(one, two);
-        network.cut(two, one);
-      }
   }
 }
 

@@ -13,11 +13,11 @@ import {
 } from "../../src/storage/types.ts";
 import { writeIdentity } from "../../src/storage/identity.ts";
 import { verifyDisk } from "../../src/storage/inspect.ts";
-import { payloadsOf, readHead } from "../../src/storage/record.ts";
 import { readSegmentHead, segmentNames } from "../../src/storage/segment-file.ts";
 import {
   appendText,
   begun,
+  contentsOf,
   create,
   flipInside,
   flushed,
@@ -28,6 +28,7 @@ import {
   nextRecord,
   SMALL,
   texts,
+  textsIn,
   written,
 } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
@@ -81,13 +82,7 @@ function heldTexts(disk: Disk, from?: number): readonly string[] {
   const entries: string[] = [];
   for (let next = log.firstIndex; next <= log.lastIndex;) {
     const { bytes, lastIndex } = log.read(next, PAGE);
-    for (let offset = 0; offset < bytes.length;) {
-      const head = readHead(bytes, offset);
-      if (typeof head === "string") throw new Error(head);
-      for (const payload of payloadsOf(bytes, offset) ?? [])
-        entries.push(new TextDecoder().decode(payload));
-      offset += head.bytes;
-    }
+    entries.push(...textsIn(bytes));
     next = lastIndex + 1;
   }
   log.close();
@@ -95,13 +90,7 @@ function heldTexts(disk: Disk, from?: number): readonly string[] {
 }
 
 function filesOf(disk: Disk): ReadonlyMap<string, string> {
-  const files = new Map<string, string>();
-  for (const name of disk.list()) {
-    const file = disk.open(name, false);
-    files.set(name, Buffer.from(file.readSync(0, file.size())).toString("hex"));
-    file.close();
-  }
-  return files;
+  return new Map(disk.list().map((name) => [name, contentsOf(disk, name).toString("hex")]));
 }
 
 describe("a backup", () => {

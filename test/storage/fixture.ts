@@ -22,11 +22,12 @@ import {
 } from "../../src/storage/recovery.ts";
 import {
   type Disk,
-  type DiskError,
+  type DiskFile,
   type LogLimits,
   type LogRead,
   type LogStore,
   RECORD_KIND,
+  type RecordHead,
   type RecordKind,
 } from "../../src/storage/types.ts";
 
@@ -63,25 +64,20 @@ export const SMALL: LogLimits = {
   sessionsMax: 8,
 };
 
-export function options(
-  disk: Disk,
-  limits = SMALL,
-  onFatal?: (error: DiskError) => void,
-): StoreOptions {
-  const fatal =
-    onFatal ??
-    ((error: DiskError): void => {
-      throw new Error(`unexpected: ${error.message}`);
-    });
-  const founding = FOUNDING;
+type More = Partial<StoreOptions>;
+
+export function options(disk: Disk, limits = SMALL, more: More = {}): StoreOptions {
   return {
     disk,
     clusterId: CLUSTER_ID,
     incarnation: INCARNATION,
-    founding,
+    founding: FOUNDING,
     nowMs: 0,
-    onFatal: fatal,
+    onFatal: ({ message }) => {
+      throw new Error(`unexpected: ${message}`);
+    },
     limits,
+    ...more,
   };
 }
 
@@ -91,19 +87,15 @@ export function create(disk: Disk, limits = SMALL): void {
 }
 
 /** Opens what must open. */
-export function open(disk: Disk, limits = SMALL, onFatal?: (error: DiskError) => void): OpenStore {
-  const store = tryOpen(disk, limits, onFatal);
+export function open(disk: Disk, limits = SMALL, more?: More): OpenStore {
+  const store = tryOpen(disk, limits, more);
   if (!store.ok)
     throw new Error(`${store.problem}: ${store.reason} (${store.file} ${store.offset})`);
   return store;
 }
 
-export function tryOpen(
-  disk: Disk,
-  limits = SMALL,
-  onFatal?: (error: DiskError) => void,
-): OpenStore | StoreProblem {
-  return openStore(options(disk, limits, onFatal));
+export function tryOpen(disk: Disk, limits = SMALL, more?: More): OpenStore | StoreProblem {
+  return openStore(options(disk, limits, more));
 }
 
 export interface RecordParts {
@@ -151,10 +143,10 @@ export function appendText(
 }
 
 /** A new log on a disk of its own. */
-export function begun(limits = SMALL): OpenStore & { readonly disk: MemoryDisk } {
+export function begun(limits = SMALL, more?: More): OpenStore & { readonly disk: MemoryDisk } {
   const disk = new MemoryDisk();
   create(disk, limits);
-  return { ...open(disk, limits), disk };
+  return { ...open(disk, limits, more), disk };
 }
 
 /** Appends, and waits until that is durable. */
@@ -164,25 +156,17 @@ export async function written(...what: Parameters<typeof appendText>): Promise<U
   return record;
 }
 
+/** Begins to write what is not durable yet; `done` is told `id`. False: nothing is begun. */
+export function flush(log: LogStore, done: (id: number) => void = () => {}, id = 1): boolean {
+  return log.flush(() => id, done);
+}
+
 /** Flushes until nothing is pending. */
 export async function flushed(log: LogStore): Promise<void> {
-  let id = 0;
-  while (log.writing || log.unflushedBytes > 0) {
-    await new Promise<void>((resolve, reject) => {
-      const late = setTimeout(() => reject(new Error("the flush never ended")), 5_000);
-      const went = log.flush(
-        () => (id += 1),
-        () => {
-          clearTimeout(late);
-          resolve();
-        },
-      );
-      if (!went) {
-        clearTimeout(late);
-        setTimeout(resolve, 1);
-      }
+  while (log.writing || log.unflushedBytes > 0)
+    await new Promise<void>((resolve) => {
+      if (!flush(log, () => resolve())) setTimeout(resolve, 1);
     });
-  }
 }
 
 /** More steps than the largest segment has. */
@@ -202,10 +186,30 @@ export function found(log: LogStore, index: number, bytesMax = 1): LogRead | nul
 
 /** Offers what another member sends; true when that healed a gap. */
 export async function heal(log: LogStore, records: Uint8Array): Promise<boolean> {
-  let isHealed = false;
-  log.heal(records, () => (isHealed = true));
-  await settled();
-  return isHealed;
+  const healed: boolean[] = [];
+  log.heal(records, () => healed.push(true));
+  // The segment is written anew, a step a turn.
+  for (let turn = 0; turn < 50 && healed.length === 0; turn += 1) {
+    log.tick(0);
+    await settled();
+  }
+  return healed.length > 0;
+}
+
+/** The records of a page. */
+export function* recordsIn(page: Uint8Array): Generator<{ head: RecordHead; bytes: Uint8Array }> {
+  for (let offset = 0; offset < page.length;) {
+    const head = readHead(page, offset);
+    if (typeof head === "string") throw new Error(head);
+    const end = offset + head.bytes;
+    yield { head, bytes: page.subarray(offset, end) };
+    offset = end;
+  }
+}
+
+export function textsIn(page: Uint8Array): readonly string[] {
+  const payloads = [...recordsIn(page)].flatMap(({ bytes }) => payloadsOf(bytes, 0) ?? []);
+  return payloads.map((payload) => new TextDecoder().decode(payload));
 }
 
 /** Every entry's text, oldest first; stops at what cannot be read. */
@@ -214,13 +218,7 @@ export function texts(log: LogStore): string[] {
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = found(log, index, 3_000);
     if (read === null) break;
-    for (let offset = 0; offset < read.bytes.length;) {
-      const head = readHead(read.bytes, offset);
-      if (typeof head === "string") throw new Error(head);
-      for (const payload of payloadsOf(read.bytes, offset) ?? [])
-        entries.push(new TextDecoder().decode(payload));
-      offset += head.bytes;
-    }
+    entries.push(...textsIn(read.bytes));
     index = read.lastIndex + 1;
   }
   return entries;
@@ -228,24 +226,24 @@ export function texts(log: LogStore): string[] {
 
 /** A stopped log with one batch for each entry. */
 export async function sealedLog(entries: readonly string[], limits = SMALL): Promise<MemoryDisk> {
-  const disk = new MemoryDisk();
-  create(disk, limits);
-  const store = open(disk, limits);
-  for (const text of entries) {
-    appendText(store.log, 1, [text]);
-    await flushed(store.log);
-  }
-  store.log.close();
-  store.hardStates.close();
+  const { disk, log, hardStates } = begun(limits);
+  for (const text of entries) await written(log, 1, [text]);
+  log.close();
+  hardStates.close();
   return disk;
+}
+
+export function contentsOf(disk: Disk, name: string): Buffer {
+  const file = disk.open(name, false);
+  const bytes = Buffer.from(file.readSync(0, file.size()));
+  file.close();
+  return bytes;
 }
 
 /** Damages the first of these records, wherever the disk has them. */
 export function flipInside(disk: MemoryDisk, records: Uint8Array): void {
   for (const name of disk.list().filter((file) => file.endsWith(".log"))) {
-    const file = disk.open(name, false);
-    const at = Buffer.from(file.readSync(0, file.size())).indexOf(records);
-    file.close();
+    const at = contentsOf(disk, name).indexOf(records);
     if (at >= 0) return disk.flipBit(name, (at + 90) * 8);
   }
   throw new Error("the records are not on the disk");
@@ -257,16 +255,50 @@ export function overfull(disk: MemoryDisk): readonly string[] {
   return disk.list().filter((name) => {
     if (creationOf(name) === null) return false;
     const file = disk.open(name, false);
-    const segmentBytes = readU64(file.readSync(0, 24), 16);
-    const isOverfull = segmentBytes > 0 && file.size() > segmentBytes;
+    const [bytes, segmentBytes] = [file.size(), readU64(file.readSync(0, 24), 16)];
     file.close();
-    return isOverfull;
+    return segmentBytes > 0 && bytes > segmentBytes;
   });
 }
 
 /** Files that nobody closed, but for that of the hard state. */
 export function leftOpen(disk: MemoryDisk): readonly string[] {
   return [...disk.openFiles].map(({ path }) => path).filter((path) => path !== HARD_STATE_FILE);
+}
+
+/** The same disk, whose files do some things otherwise. */
+export function altered(disk: Disk, change: (file: DiskFile) => Partial<DiskFile>): Disk {
+  const open = (path: string, create: boolean): DiskFile => {
+    const file = disk.open(path, create);
+    return Object.assign(Object.create(file) as DiskFile, change(file));
+  };
+  return Object.assign(Object.create(disk) as Disk, { open });
+}
+
+/** Counts what is read, and how many files are open. */
+export class CountedDisk {
+  readonly disk: Disk;
+  readBytes = 0;
+  openFiles = 0;
+  openFilesMax = 0;
+
+  constructor(disk: MemoryDisk) {
+    this.disk = altered(disk, (file) => {
+      this.openFiles += 1;
+      this.openFilesMax = Math.max(this.openFilesMax, this.openFiles);
+      const readSync: DiskFile["readSync"] = (position, length, into) => {
+        const bytes = file.readSync(position, length, into);
+        this.readBytes += bytes.length;
+        return bytes;
+      };
+      let isOpen = true;
+      const close = (): void => {
+        if (isOpen) this.openFiles -= 1;
+        isOpen = false;
+      };
+      return { readSync, close };
+    });
+  }
 }
 
 /** Lets every microtask of the memory disk run. */
@@ -280,13 +312,9 @@ export async function rottenLog(): Promise<{
   readonly disk: MemoryDisk;
   readonly right: Uint8Array;
 }> {
-  const disk = new MemoryDisk();
-  create(disk);
-  const { log } = open(disk);
-  appendText(log, 1, ["one"]);
-  await flushed(log);
-  const right = appendText(log, 1, ["x".repeat(200)]).slice();
-  await flushed(log);
+  const { disk, log } = begun();
+  await written(log, 1, ["one"]);
+  const right = await written(log, 1, ["x".repeat(200)]);
   log.close();
   flipInside(disk, right);
   return { disk, right };

@@ -9,6 +9,7 @@ import { segmentHeadBytes } from "../../src/storage/segment-head.ts";
 import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
 import {
   appendText,
+  contentsOf,
   create,
   flushed,
   nextRecord,
@@ -48,12 +49,7 @@ async function append(log: LogStore, count: number): Promise<void> {
 }
 
 function contents(disk: MemoryDisk): readonly string[] {
-  return disk.list().map((path) => {
-    const file = disk.open(path, false);
-    const bytes = file.readSync(0, file.size());
-    file.close();
-    return `${path} ${Buffer.from(bytes).toString("base64")}`;
-  });
+  return disk.list().map((path) => `${path} ${contentsOf(disk, path).toString("base64")}`);
 }
 
 /** The release before finds what it does not know: it says which one is needed, and changes
@@ -98,10 +94,7 @@ describe("a log that a later release has written to", () => {
     await append(log, 10);
     disk.crash();
     for (const name of disk.list().filter((path) => /\.(log|preparing)$/.test(path))) {
-      const file = disk.open(name, false);
-      const isBlank = segmentHeadBytes(file.readSync(0, 16)) === 0;
-      file.close();
-      if (isBlank) disk.remove(name);
+      if (segmentHeadBytes(contentsOf(disk, name)) === 0) disk.remove(name);
     }
     expectRefused(disk);
     expect(texts(open(disk).log)).toHaveLength(11);

@@ -4,33 +4,85 @@ import { expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import { encodeKeep } from "../../src/storage/record.ts";
-import { openStore } from "../../src/storage/recovery.ts";
+import type { StoreOptions } from "../../src/storage/recovery.ts";
 import { LOG_LIMITS, RECORD_KIND } from "../../src/storage/types.ts";
 import {
   appendText,
   begun,
   create,
+  flipInside,
+  flush,
+  found,
   heal,
   nextRecord,
   open,
-  options,
   rottenLog,
   settled,
+  SMALL,
   texts,
   written,
 } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
-it("damage heals on a full disk: what was lost goes back to where it was", async () => {
+/** What is left of the disk is kept for the cluster itself. */
+const KEPT_FREE: Partial<StoreOptions> = { mayTake: (_, need) => need !== "entries" };
+
+it("damage waits on a full disk, and heals when there is room", async () => {
   const { disk, right } = await rottenLog();
   const { log } = open(disk);
   for (let turn = 0; turn < 50; turn += 1) {
     log.tick(turn * 10);
     await settled();
   }
-  disk.capacityBytes = disk.usedBytes();
+  const files = disk.list();
+  disk.capacityBytes = disk.usedBytes() + 100;
+  for (let tries = 0; tries < 2; tries += 1) expect(await heal(log, right)).toBe(false);
+  expect(log.damage).toMatchObject([{ from: 2, to: 2 }]);
+  expect(disk.list()).toEqual(files);
+  disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   expect(await heal(log, right)).toBe(true);
   expect(texts(log)).toEqual(["one", "x".repeat(200)]);
+  log.close();
+});
+
+it("damage heals from what is kept free of a disk: until then its node has no vote", async () => {
+  const { disk, right } = await rottenLog();
+  const { log } = open(disk, SMALL, KEPT_FREE);
+  expect([log.derivedKnown, log.acceptsEntries]).toEqual([false, false]);
+  expect(await heal(log, right)).toBe(true);
+  expect([log.derivedKnown, log.acceptsEntries]).toEqual([true, false]);
+  log.close();
+});
+
+it("damage that waits for room holds up no entry that has some", async () => {
+  const { disk, log } = begun();
+  disk.capacityBytes = disk.usedBytes();
+  const right = await written(log, 1, ["x".repeat(200)]);
+  // Until memory has it no more.
+  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
+  flipInside(disk, right);
+  expect([found(log, 1), log.acceptsEntries]).toEqual([null, false]);
+  expect(await heal(log, right)).toBe(false);
+  appendText(log, 1, ["more"]);
+  flush(log);
+  await settled();
+  expect([log.writing, log.unflushedBytes]).toEqual([false, 0]);
+  log.close();
+});
+
+it("damage that waits for room leaves a deletion what that needs", async () => {
+  const { disk, log } = begun(SMALL, { mayTake: (_, need) => need === "deletion" });
+  const right = await written(log, 1, ["x".repeat(200)]);
+  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
+  flipInside(disk, right);
+  const files = disk.list();
+  expect(found(log, 1)).toBe(null);
+  for (let turn = 0; turn < 30; turn += 1) {
+    log.heal(right, () => {});
+    log.tick(turn * 100);
+    await settled();
+  }
+  expect([disk.list(), log.damage.length]).toEqual([files, 1]);
   log.close();
 });
 
@@ -45,9 +97,8 @@ it("a segment that found no room leaves none taken: others need it", async () =>
 });
 
 it("a log that waits for room opens after a crash, though there is none", async () => {
-  const disk = new MemoryDisk();
-  create(disk);
-  let { log } = open(disk);
+  const { disk, ...first } = begun();
+  let { log } = first;
   let nowMs = 0;
   const pass = async (ms: number): Promise<void> => {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += 10) {
@@ -61,10 +112,7 @@ it("a log that waits for room opens after a crash, though there is none", async 
   // A leader goes on sending to a follower whose disk is full.
   for (let at = 1; !log.writing; at += 1) {
     appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
-    log.flush(
-      () => at,
-      (id) => (acknowledged = id),
-    );
+    flush(log, (id) => (acknowledged = id), at);
     await pass(20);
   }
   expect(log.acceptsEntries).toBe(false);
@@ -76,19 +124,12 @@ it("a log that waits for room opens after a crash, though there is none", async 
 });
 
 it("what is kept free of a disk is for what the cluster says to itself, with all in front of it", async () => {
-  const disk = new MemoryDisk();
-  create(disk);
-  const store = openStore({ ...options(disk), mayTake: (_, need) => need !== "entries" });
-  if (!store.ok) throw new Error(store.reason);
-  const { log } = store;
+  const { log } = begun(SMALL, KEPT_FREE);
   let nowMs = 0;
   const written: number[] = [];
   const pass = async (): Promise<void> => {
     for (let turn = 0; turn < 30; turn += 1) {
-      log.flush(
-        () => log.lastIndex,
-        (index) => void written.push(index),
-      );
+      flush(log, (index) => written.push(index), log.lastIndex);
       nowMs += 100;
       log.tick(nowMs);
       await settled();

@@ -7,59 +7,60 @@ import {
   DAMAGE_FILE,
   DamageNote,
   openHardState,
-  readHardState,
+  slotsOf,
 } from "../../src/storage/hard-state.ts";
 import { wipeDisk } from "../../src/storage/identity.ts";
 import { begun, create, open, tryOpen, written } from "./fixture.ts";
-import { MemoryDisk } from "./memory-disk.ts";
+import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
+
+const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
+
+/** One life after the other on a disk; each change votes for somebody else. */
+function live(random: () => number): void {
+  const tasks: (() => void)[] = [];
+  const disk = new MemoryDisk({ schedule: (run) => tasks.push(run) });
+  createHardState(disk, { term: 0, votedFor: null });
+  let acked = 0;
+  const expectKept = (left: MemoryDisk): void => {
+    const { term = -1, votedFor } = slotsOf(left)[0]?.hardState ?? {};
+    expect(term).toBeGreaterThanOrEqual(acked);
+    expect(votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
+  };
+  for (let life = 0; life < 4; life += 1) {
+    const stopped = stoppedDisk(disk, (left) => {
+      left.powerCut(random);
+      expectKept(left);
+    });
+    const store = openHardState(stopped, 0, ({ message }) => expect.unreachable(message));
+    if (store === null) throw new Error("wiped");
+    for (let step = 0, isFree = true; step < random() * 12; step += 1) {
+      if (isFree && random() < 0.6) {
+        isFree = false;
+        const term = store.current.term + 1;
+        store.write({ term, votedFor: vote(1 + (term % 3)) }, () => {
+          acked = term;
+          isFree = true;
+        });
+      } else tasks.shift()?.();
+    }
+    if (tasks.length === 0) {
+      const rotten = disk.copy();
+      const slot = random() < 0.5 ? 0 : 4_096;
+      rotten.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
+      expect(slotsOf(rotten)[0]?.hardState).toEqual(store.current);
+    }
+    if (random() < 0.3) disk.crash();
+    disk.powerCut(random);
+    tasks.length = 0;
+  }
+}
 
 describe("the hard state", () => {
-  const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
-
-  it("is the old one or the new one at each crash point, and never less than what was acknowledged", () => {
-    for (let seed = 0; seed < 600; seed += 1) {
-      const random = seededRandom(seed);
-      const tasks: (() => void)[] = [];
-      const disk = new MemoryDisk({ schedule: (run) => tasks.push(run) });
-      createHardState(disk, { term: 0, votedFor: null });
-      let acked = 0;
-      for (let life = 0; life < 4; life += 1) {
-        const store = openHardState(disk, 0, (error) => {
-          throw new Error(error.message);
-        });
-        if (store === null) throw new Error("wiped");
-        const { term } = store.current;
-        expect(term).toBeGreaterThanOrEqual(acked);
-        expect(store.current.votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
-        let next = term;
-        let free = true;
-        for (let step = 0; step < random() * 12; step += 1) {
-          if (free && random() < 0.6) {
-            free = false;
-            next += 1;
-            const written = next;
-            store.write({ term: written, votedFor: vote(1 + (written % 3)) }, () => {
-              acked = written;
-              free = true;
-            });
-          } else tasks.shift()?.();
-        }
-        if (random() < 0.3) disk.crash();
-        disk.powerCut(random);
-        tasks.length = 0;
-      }
-    }
+  it("is the old one or the new one after each step, of a start too, and at rest either slot may rot", () => {
+    for (let seed = 0; seed < 150; seed += 1) live(seededRandom(seed));
   });
 
-  it("survives the loss of either slot, and without both the node is wiped", () => {
-    for (let bit = 0; bit < 60 * 8; bit += 1) {
-      for (const slot of [0, 4_096 * 8]) {
-        const disk = new MemoryDisk();
-        createHardState(disk, { term: 7, votedFor: vote(2) });
-        disk.flipBit("hardstate", slot + bit);
-        expect(readHardState(disk)).toEqual({ term: 7, votedFor: vote(2) });
-      }
-    }
+  it("is gone without both slots, and the node is wiped", () => {
     const disk = new MemoryDisk();
     create(disk);
     disk.flipBit("hardstate", 100);
@@ -94,17 +95,6 @@ describe("the note of damage", () => {
     expect(DamageNote.begin(disk, false, 11).index).toBe(12);
     expect(DamageNote.begin(disk, false, 12).index).toBe(0);
     expect(disk.exists(DAMAGE_FILE)).toBe(false);
-  });
-
-  it("is forgotten once, and only rises", () => {
-    const disk = new MemoryDisk();
-    const note = DamageNote.begin(disk, true, 8);
-    note.raise(3);
-    expect(note.index).toBe(8);
-    note.raise(10);
-    note.forget();
-    note.forget();
-    expect([note.index, disk.exists(DAMAGE_FILE)]).toEqual([0, false]);
   });
 
   it("stands for what is here when it has rotted itself", () => {

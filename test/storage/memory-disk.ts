@@ -26,22 +26,17 @@ interface FileChange {
 interface Inode {
   number: number;
   seen: Uint8Array;
-  seenSize: number;
   durable: Uint8Array;
-  durableSize: number;
   /** Oldest first; a power cut may keep any part of it. */
   pending: FileChange[];
 }
 
-type DirectoryChange =
-  | { readonly type: "create"; readonly path: string; readonly inode: Inode }
-  | { readonly type: "remove"; readonly path: string }
-  | {
-      readonly type: "rename";
-      readonly from: string;
-      readonly to: string;
-      readonly inode: Inode;
-    };
+/** A file is made, removed or renamed; "": it had no name, or has none any more. */
+interface DirectoryChange {
+  readonly from: string;
+  readonly to: string;
+  readonly inode: Inode;
+}
 
 /** How asynchronous completions are delivered; the default is a microtask, a simulator gives
  *  virtual time. */
@@ -60,6 +55,16 @@ interface DiskFault {
   after: number;
 }
 
+/** What looks on while one process uses a disk. */
+export interface DiskWatcher {
+  /** Asked before each change and each sync; false: the process is over, and nothing happens. */
+  readonly before: (path: string, isFileSync: boolean) => boolean;
+  /** A file, or the directory ("."), became durable. */
+  readonly synced: (path: string) => void;
+}
+
+const NOBODY: DiskWatcher = { before: () => true, synced: () => {} };
+
 export class MemoryDisk implements Disk {
   /** Counts power cuts; files opened before one are dead. */
   generation = 0;
@@ -74,22 +79,21 @@ export class MemoryDisk implements Disk {
   private changes: DirectoryChange[] = [];
   private inodeCount = 0;
   private spared = false;
-  private readonly schedule: (run: () => void) => void;
+  /** @internal */
+  readonly schedule: (run: () => void) => void;
 
   constructor(options: MemoryDiskOptions = {}) {
     this.schedule = options.schedule ?? queueMicrotask;
     this.capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER;
   }
 
-  open(path: string, create: boolean): DiskFile {
-    let inode = this.names.get(path);
-    if (inode === undefined) {
-      if (!create) throw new DiskFailure("ENOENT", `${path}: no such file`);
-      inode = this.newInode();
-      this.names.set(path, inode);
-      this.changes.push({ type: "create", path, inode });
+  open(path: string, create: boolean, watcher = NOBODY): DiskFile {
+    if (create && !this.names.has(path)) {
+      const nothing = new Uint8Array(0);
+      const inode = { number: ++this.inodeCount, seen: nothing, durable: nothing, pending: [] };
+      this.change({ from: "", to: path, inode });
     }
-    const file = new MemoryFile(this, inode, path);
+    const file = new MemoryFile(this, this.inodeOf(path), path, watcher);
     this.openFiles.add(file);
     return file;
   }
@@ -103,16 +107,22 @@ export class MemoryDisk implements Disk {
   }
 
   remove(path: string): void {
-    if (!this.names.delete(path)) throw new DiskFailure("ENOENT", `${path}: no such file`);
-    this.changes.push({ type: "remove", path });
+    this.change({ from: path, to: "", inode: this.inodeOf(path) });
   }
 
   rename(from: string, to: string): void {
-    const inode = this.names.get(from);
-    if (inode === undefined) throw new DiskFailure("ENOENT", `${from}: no such file`);
-    this.names.delete(from);
-    this.names.set(to, inode);
-    this.changes.push({ type: "rename", from, to, inode });
+    this.change({ from, to, inode: this.inodeOf(from) });
+  }
+
+  private change(change: DirectoryChange): void {
+    applyChange(this.names, change);
+    this.changes.push(change);
+  }
+
+  private inodeOf(path: string): Inode {
+    const inode = this.names.get(path);
+    if (inode === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
+    return inode;
   }
 
   syncDirectory(): void {
@@ -173,92 +183,50 @@ export class MemoryDisk implements Disk {
 
   /** Turns one bit, on the platter and in the page cache. */
   flipBit(path: string, bit: number): void {
-    const inode = this.names.get(path);
-    if (inode === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
     const at = bit >>> 3;
-    for (const bytes of [inode.seen, inode.durable]) {
-      if (at < bytes.length) bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
-    }
+    const { seen } = this.inodeOf(path);
+    this.overwrite(path, at, new Uint8Array([(seen[at] ?? 0) ^ (1 << (bit & 7))]));
   }
 
   /** Writes past the file system, on the platter and in the page cache: a misdirected write. Never
    *  makes the file longer. */
   overwrite(path: string, position: number, bytes: Uint8Array): void {
-    const inode = this.names.get(path);
-    if (inode === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
-    for (const held of [inode.seen, inode.durable]) {
-      held.set(bytes.subarray(0, Math.max(0, held.length - position)), position);
-    }
+    const { seen, durable } = this.inodeOf(path);
+    for (const held of [seen, durable])
+      if (position < held.length) held.set(bytes.subarray(0, held.length - position), position);
   }
 
   /** Cuts a file from the outside, durably. */
   cutFile(path: string, size: number): void {
-    const inode = this.names.get(path);
-    if (inode === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
+    const inode = this.inodeOf(path);
     inode.seen = inode.seen.slice(0, size);
-    inode.seenSize = size;
-    inode.durable = inode.seen.slice();
-    inode.durableSize = size;
-    inode.pending = [];
+    makeDurable(inode);
   }
 
   /** A copy of what is seen now, all of it durable, as `cp -r` would make it: same names, other
    *  inodes. `schedule`: that of another machine. */
   copy(schedule = this.schedule): MemoryDisk {
-    const copy = this.image(schedule);
-    for (const inode of copy.names.values()) inode.number = ++copy.inodeCount;
-    return copy;
-  }
-
-  /** The same as an image of the whole disk would hold it: same names, same inodes. A node cannot
-   *  tell it from the disk it was taken of. */
-  image(schedule = this.schedule): MemoryDisk {
-    const image = this.fork(schedule);
-    for (const inode of image.names.values()) {
-      inode.seen = inode.seen.slice(0, inode.seenSize);
-      inode.durable = inode.seen.slice();
-      inode.durableSize = inode.seenSize;
-      inode.pending = [];
+    const copy = this.fork(schedule);
+    for (const inode of copy.names.values()) {
+      inode.number = ++copy.inodeCount;
+      makeDurable(inode);
     }
-    image.durableNames = new Map(image.names);
-    image.changes = [];
-    return image;
+    copy.syncDirectory();
+    return copy;
   }
 
   /** The same at this moment, with all that is not durable yet: to try what becomes of it more than
    *  once. Syncs under way are none of it. */
   fork(schedule = this.schedule): MemoryDisk {
-    const fork = new MemoryDisk({ schedule, capacityBytes: this.capacityBytes });
-    const inodes = new Map<Inode, Inode>();
-    const inodeOf = (inode: Inode): Inode => {
-      const known = inodes.get(inode);
-      if (known !== undefined) return known;
-      const { seen, durable, pending } = inode;
-      const made = {
-        ...inode,
-        seen: seen.slice(),
-        durable: durable.slice(),
-        pending: [...pending],
-      };
-      inodes.set(inode, made);
-      return made;
-    };
-    const namesOf = (names: ReadonlyMap<string, Inode>): Map<string, Inode> =>
-      new Map([...names].map(([path, inode]) => [path, inodeOf(inode)]));
-    fork.inodeCount = this.inodeCount;
-    fork.names = namesOf(this.names);
-    fork.durableNames = namesOf(this.durableNames);
-    fork.changes = this.changes.map((change) =>
-      change.type === "remove" ? change : { ...change, inode: inodeOf(change.inode) },
-    );
-    return fork;
+    const { capacityBytes, inodeCount, names, durableNames, changes } = this;
+    const fork = new MemoryDisk({ schedule, capacityBytes });
+    return Object.assign(fork, structuredClone({ inodeCount, names, durableNames, changes }));
   }
 
   /** What a power cut now would leave of a file at least; not to be changed. Null while its name is
    *  not durable. */
   durableBytes(path: string): Uint8Array | null {
-    const inode = this.durableNames.get(path);
-    return inode?.durable.subarray(0, inode.durableSize) ?? null;
+    return this.durableNames.get(path)?.durable ?? null;
   }
 
   /** Names that a power cut now would leave at least; sorted. */
@@ -286,7 +254,7 @@ export class MemoryDisk implements Disk {
     const inodes = new Set(this.names.values());
     for (const { inode } of this.openFiles) inodes.add(inode);
     let used = 0;
-    for (const { seenSize } of inodes) used += seenSize;
+    for (const { seen } of inodes) used += seen.length;
     return used;
   }
 
@@ -304,84 +272,128 @@ export class MemoryDisk implements Disk {
     }
     return null;
   }
+}
 
-  /** @internal */
-  later(run: () => void): void {
-    this.schedule(run);
-  }
+/** A disk as one process has it: what that does after its end is nowhere. */
+export function processDisk(disk: MemoryDisk, { before, synced }: DiskWatcher): Disk {
+  const own: Partial<Disk> = {
+    open: (path, create) => {
+      const isThere = !create || disk.exists(path) || before(path, false);
+      const found = isThere ? disk : new MemoryDisk({ schedule: () => {} });
+      return found.open(path, create, { before, synced });
+    },
+    remove: (path) => {
+      if (before(path, false)) disk.remove(path);
+    },
+    rename: (from, to) => {
+      if (before(from, false)) disk.rename(from, to);
+    },
+    syncDirectory: () => {
+      if (!before(".", false)) return;
+      disk.syncDirectory();
+      synced(".");
+    },
+    syncDirectorySoon: (done) => {
+      if (!before(".", false)) return;
+      disk.syncDirectorySoon((error) => {
+        if (error === null) synced(".");
+        done(error);
+      });
+    },
+  };
+  return Object.assign(Object.create(disk) as Disk, own);
+}
 
-  private newInode(): Inode {
-    this.inodeCount += 1;
-    const empty = new Uint8Array(0);
-    return {
-      number: this.inodeCount,
-      seen: empty,
-      seenSize: 0,
-      durable: empty,
-      durableSize: 0,
-      pending: [],
-    };
+/** The same disk; `onEnd` is given it as a crash would leave it to the machine: the page cache is
+ *  still there. */
+export function stoppedDisk(disk: MemoryDisk, onEnd: (left: MemoryDisk) => void): Disk {
+  const before = (path: string, isFileSync: boolean): boolean => {
+    onEnd(disk.fork());
+    // A file keeps the name under which it was opened.
+    const name = disk.exists(path) ? path : path.replace("preparing", "log");
+    if (isFileSync) onEnd(withFailedSync(disk.fork(), name));
+    return true;
+  };
+  return processDisk(disk, { before, synced: () => {} });
+}
+
+/** A sync that fails forgets what it should have written; the page cache shows it still. */
+function withFailedSync(disk: MemoryDisk, path: string): MemoryDisk {
+  disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
+  try {
+    disk.open(path, false).syncNow();
+  } catch (thrown) {
+    if (!(thrown instanceof DiskFailure)) throw thrown;
   }
+  return disk;
 }
 
 class MemoryFile implements DiskFile {
   readonly path: string;
   readonly inode: Inode;
   private readonly disk: MemoryDisk;
+  private readonly watcher: DiskWatcher;
   private readonly generation: number;
   private closed = false;
 
-  constructor(disk: MemoryDisk, inode: Inode, path: string) {
+  constructor(disk: MemoryDisk, inode: Inode, path: string, watcher: DiskWatcher) {
     this.disk = disk;
     this.inode = inode;
     this.path = path;
+    this.watcher = watcher;
     this.generation = disk.generation;
   }
 
   size(): number {
     this.checkOpen();
-    return this.inode.seenSize;
+    return this.inode.seen.length;
   }
 
   readSync(position: number, length: number, into?: Uint8Array): Uint8Array {
     this.checkOpen();
     const error = this.disk.fault("read", this.path);
     if (error !== null) throw error;
-    const end = Math.min(position + length, this.inode.seenSize);
-    if (into === undefined) return this.inode.seen.slice(position, end);
-    const found = this.inode.seen.subarray(position, end);
+    const found = this.inode.seen.subarray(position, position + length);
+    if (into === undefined) return found.slice();
     into.set(found);
     return into.subarray(0, found.length);
   }
 
   writeSync(position: number, bytes: Uint8Array): void {
-    this.checkAlive();
+    if (!this.begins()) return;
     const error = this.put(position, bytes);
     if (error !== null) throw error;
   }
 
   sync(done: (error: DiskError | null) => void): void {
-    this.checkAlive();
-    const begun = [...this.inode.pending];
-    this.soon(() => this.complete(begun), done);
+    if (this.begins(true)) this.syncSoon(done);
   }
 
   writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void {
-    this.checkAlive();
+    if (!this.begins()) return;
     this.soon(
       () => this.put(position, bytes),
-      (error) => (error === null ? this.sync(done) : done(error)),
+      (error) => (error === null ? this.syncSoon(done) : done(error)),
     );
   }
 
+  allocate(size: number): boolean {
+    const had = this.size();
+    if (!this.begins()) return false;
+    const error = this.put(had, new Uint8Array(Math.max(0, size - had)));
+    if (error !== null) throw error;
+    return true;
+  }
+
   syncNow(): void {
-    this.checkAlive();
+    if (!this.begins(true)) return;
     const error = this.complete([...this.inode.pending]);
     if (error !== null) throw error;
+    this.watcher.synced(this.path);
   }
 
   cutSoon(size: number): void {
-    this.checkAlive();
+    if (!this.begins()) return;
     this.soon(
       () => this.cut(size),
       () => {},
@@ -393,9 +405,20 @@ class MemoryFile implements DiskFile {
     this.disk.openFiles.delete(this);
   }
 
+  private syncSoon(done: (error: DiskError | null) => void): void {
+    const begun = [...this.inode.pending];
+    this.soon(
+      () => this.complete(begun),
+      (error) => {
+        if (error === null) this.watcher.synced(this.path);
+        done(error);
+      },
+    );
+  }
+
   /** What is under way when a file is closed still happens, and nobody is told. */
   private soon(run: () => DiskFailure | null, done: (error: DiskError | null) => void): void {
-    this.disk.later(() => {
+    this.disk.schedule(() => {
       if (this.generation !== this.disk.generation) return;
       const error = run();
       if (!this.closed) done(error);
@@ -406,16 +429,15 @@ class MemoryFile implements DiskFile {
   private put(position: number, bytes: Uint8Array): DiskFailure | null {
     const { disk, inode, path } = this;
     const fault = disk.fault("write", path);
-    const grows = position + bytes.length > inode.seenSize;
+    const size = inode.seen.length;
+    const grows = position + bytes.length > size;
     const free = grows ? disk.capacityBytes - disk.usedBytes() : 0;
-    const isFull = grows && position + bytes.length > inode.seenSize + free;
-    const fits = isFull ? Math.max(0, inode.seenSize + free - position) : bytes.length;
+    const isFull = grows && position + bytes.length > size + free;
+    const fits = isFull ? Math.max(0, size + free - position) : bytes.length;
     const length = fault === null ? fits : fits >> 1;
     if (length > 0) {
-      const written = bytes.slice(0, length);
-      inode.seen = grown(inode.seen, position + length);
-      inode.seen.set(written, position);
-      inode.seenSize = Math.max(inode.seenSize, position + length);
+      const written = new Uint8Array(bytes.subarray(0, length));
+      inode.seen = put(inode.seen, position, written);
       inode.pending.push({ position, bytes: written });
     }
     if (fault !== null) return fault;
@@ -425,7 +447,6 @@ class MemoryFile implements DiskFile {
   private cut(size: number): null {
     const { inode } = this;
     inode.seen = inode.seen.slice(0, size);
-    inode.seenSize = Math.min(inode.seenSize, size);
     inode.pending.push({ position: size, bytes: null });
     return null;
   }
@@ -439,16 +460,18 @@ class MemoryFile implements DiskFile {
     const error = this.disk.fault("sync", this.path);
     if (error !== null) return error;
     for (const { position, bytes } of covered) {
-      if (bytes === null) cutDurable(inode, position);
-      else putDurable(inode, position, bytes);
+      const { durable } = inode;
+      inode.durable = bytes === null ? durable.slice(0, position) : put(durable, position, bytes);
     }
     return null;
   }
 
-  private checkAlive(): void {
+  private begins(isSync = false): boolean {
+    if (!this.watcher.before(this.path, isSync)) return false;
     if (this.generation !== this.disk.generation)
       throw new DiskFailure("EIO", `${this.path}: dead since the crash`);
     this.checkOpen();
+    return true;
   }
 
   private checkOpen(): void {
@@ -457,31 +480,21 @@ class MemoryFile implements DiskFile {
 }
 
 /** Without the change that gave a file its first name a rename has nothing to move. */
-function applyChange(names: Map<string, Inode>, change: DirectoryChange): void {
-  if (change.type === "create") names.set(change.path, change.inode);
-  else if (change.type === "remove") names.delete(change.path);
-  else if (names.get(change.from) === change.inode) {
-    names.delete(change.from);
-    names.set(change.to, change.inode);
-  }
+function applyChange(names: Map<string, Inode>, { from, to, inode }: DirectoryChange): void {
+  if (to !== "" && from !== "" && names.get(from) !== inode) return;
+  names.delete(from);
+  if (to !== "") names.set(to, inode);
 }
 
-function putDurable(inode: Inode, position: number, bytes: Uint8Array): void {
-  const end = position + bytes.length;
-  inode.durable = grown(inode.durable, end);
-  inode.durable.set(bytes, position);
-  inode.durableSize = Math.max(inode.durableSize, end);
-}
-
-function cutDurable(inode: Inode, size: number): void {
-  inode.durable = inode.durable.slice(0, size);
-  inode.durableSize = Math.min(inode.durableSize, size);
+function makeDurable(inode: Inode): void {
+  inode.durable = inode.seen.slice();
+  inode.pending = [];
 }
 
 function cutInode(inode: Inode, random: () => number, keep: number): void {
   for (const { position, bytes } of inode.pending) {
     if (bytes === null) {
-      if (random() < keep) cutDurable(inode, position);
+      if (random() < keep) inode.durable = inode.durable.slice(0, position);
       continue;
     }
     const end = position + bytes.length;
@@ -489,22 +502,28 @@ function cutInode(inode: Inode, random: () => number, keep: number): void {
       const to = Math.min(end, (Math.floor(from / SECTOR_BYTES) + 1) * SECTOR_BYTES);
       if (random() < keep) {
         const kept = random() < TORN_SHARE ? from + Math.floor(random() * (to - from)) : to;
-        putDurable(inode, from, bytes.subarray(from - position, kept - position));
+        const sector = bytes.subarray(from - position, kept - position);
+        inode.durable = put(inode.durable, from, sector);
       }
       from = to;
     }
     // A file may have become longer without its bytes: they are zeros then.
-    if (random() < keep / 8) putDurable(inode, end, bytes.subarray(0, 0));
+    if (random() < keep / 8) inode.durable = put(inode.durable, end, new Uint8Array(0));
   }
-  inode.seen = inode.durable.slice(0, inode.durableSize);
-  inode.seenSize = inode.durableSize;
+  inode.seen = inode.durable.slice();
   inode.pending = [];
 }
 
-/** The same bytes with room for `size`, zeros behind. */
-function grown(bytes: Uint8Array, size: number): Uint8Array {
-  if (size <= bytes.length) return bytes;
-  const larger = new Uint8Array(Math.max(size, bytes.length * 2));
-  larger.set(bytes);
-  return larger;
+/** The same with these bytes in it, and zeros in front of them where it ended before. There is room
+ *  behind it for more. */
+function put(held: Uint8Array, position: number, bytes: Uint8Array): Uint8Array {
+  const size = Math.max(held.length, position + bytes.length);
+  let room = held;
+  if (size > held.buffer.byteLength) {
+    room = new Uint8Array(Math.max(size, 2 * held.length));
+    room.set(held);
+  }
+  const longer = new Uint8Array(room.buffer, 0, size);
+  longer.set(bytes, position);
+  return longer;
 }

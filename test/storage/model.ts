@@ -5,13 +5,15 @@ import { expect } from "vitest";
 import { type NameChange, nameChange, type NameRow } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { LogIndex } from "../../src/base/types.ts";
+import type { Configuration, TermRun } from "../../src/raft/types.ts";
 import { Derived, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import { foundingHead } from "../../src/storage/identity.ts";
-import { MemoryDisk } from "./memory-disk.ts";
+import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 import {
   type Decision,
   decisionAt,
   encodeKeep,
+  encodeMembers,
   encodeTrim,
   readHead,
 } from "../../src/storage/record.ts";
@@ -21,14 +23,40 @@ import {
   type Summary,
 } from "../../src/storage/segment-head.ts";
 import type { OpenStore } from "../../src/storage/recovery.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
-import type { LogStore, RecordHead, RecordKind, SessionRow } from "../../src/storage/types.ts";
-import { CLUSTER_ID, create, FOUNDING, nextRecord, open, overfull, SMALL } from "./fixture.ts";
+import {
+  type Disk,
+  type LogLimits,
+  type LogStore,
+  RECORD_KIND,
+  type RecordHead,
+  type RecordKind,
+  type SessionRow,
+} from "../../src/storage/types.ts";
+import {
+  CLUSTER_ID,
+  create,
+  FOUNDING,
+  INCARNATION,
+  nextRecord,
+  open,
+  overfull,
+  recordsIn,
+  SMALL,
+} from "./fixture.ts";
 
 /** One record as the model remembers it. */
 export interface Kept {
   readonly head: RecordHead;
   readonly hex: string;
+}
+
+/** What a start must find after a crash. */
+export interface Promised {
+  /** The log is one of these, as far as it goes. */
+  readonly logs: readonly (readonly Kept[])[];
+  readonly ackedIndex: LogIndex;
+  /** Entries below are gone, at least, and at most. */
+  readonly gone: readonly [least: LogIndex, most: LogIndex];
 }
 
 export class Model {
@@ -46,20 +74,41 @@ export class Model {
   firstEntry: LogIndex = 1;
   nowMs = 0;
   protected term = 1;
+  /** What committed trims and snapshots let go. */
+  private trimmedTo: LogIndex = 1;
   private writeId = 0;
   private truncations = 0;
   /** Truncations until the last snapshot, while it is on no disk. */
   private installedAt: number | null = null;
 
-  constructor(random: () => number) {
+  private readonly limits: LogLimits;
+  /** The disk, through whatever looks on. */
+  private readonly seen: Disk;
+
+  /** `onEnd`: told how a crash would leave the disk, before each step on it. */
+  constructor(
+    random: () => number,
+    limits = SMALL,
+    onEnd?: (left: MemoryDisk, promised: Promised) => void,
+  ) {
     this.random = random;
+    this.limits = limits;
     this.disk = new MemoryDisk({ schedule: (run) => this.tasks.push(run) });
-    create(this.disk);
-    this.store = open(this.disk);
+    create(this.disk, limits);
+    this.seen =
+      onEnd === undefined
+        ? this.disk
+        : stoppedDisk(this.disk, (left) => onEnd(left, this.promised()));
+    this.store = open(this.seen, limits);
   }
 
   get log(): LogStore {
     return this.store.log;
+  }
+
+  promised(): Promised {
+    const logs = [[...this.kept], ...this.older];
+    return { logs, ackedIndex: this.ackedIndex, gone: [this.firstEntry, this.trimmedTo] };
   }
 
   pick(below: number): number {
@@ -80,12 +129,14 @@ export class Model {
 
   append(): void {
     if (this.random() < 0.1) this.term += 1;
-    const own = this.random() < 0.2 ? this.ownRecord() : null;
+    const own = this.random() < 0.4 ? this.ownRecord() : null;
     const large = this.random() < 0.1;
     const payloads = Array.from({ length: 1 + this.pick(4) }, () => {
       return new Uint8Array(this.pick(large ? 4_000 : 60)).map(() => this.pick(256));
     });
     const clientId = String(10 + this.pick(20)).repeat(16);
+    // Only a leader looks them up: that must change nothing.
+    this.log.session(String(10 + this.pick(20)).repeat(16));
     const record = nextRecord(
       this.log,
       this.term,
@@ -98,8 +149,12 @@ export class Model {
 
   /** One that the cluster writes itself. */
   private ownRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
-    const turn = this.pick(6);
-    if (turn < 2) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
+    const turn = this.pick(7);
+    if (turn === 0) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
+    if (turn === 1 || turn === 6) {
+      const members = [{ id: 1 + this.pick(9), incarnation: INCARNATION, role: "voter" }] as const;
+      return { kind: RECORD_KIND.configuration, payload: encodeMembers(members) };
+    }
     if (turn > 3) return this.nameRecord();
     const number = 1 + this.pick(this.commitIndex);
     if (turn === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
@@ -162,6 +217,9 @@ export class Model {
     if (upTo === undefined || this.random() < 0.5) return;
     // Others may commit what is not durable here; a crash may then lose it here, and only here.
     this.commitIndex = upTo.head.lastIndex;
+    for (const record of this.kept)
+      if (record.head.lastIndex <= this.commitIndex)
+        this.trimmedTo = Math.max(this.trimmedTo, decisionOf(record).firstEntry ?? 1);
     this.log.committed(this.commitIndex);
   }
 
@@ -191,7 +249,7 @@ export class Model {
     for (const record of this.kept) derived.advance(record.head, decisionOf(record));
     const firstIndex = before.lastIndex + 1;
     const head = encodeSegmentHead({
-      segmentBytes: SMALL.segmentBytesMin,
+      segmentBytes: this.limits.segmentBytesMin,
       creation: 1 + this.pick(1_000),
       clusterId: CLUSTER_ID,
       firstIndex,
@@ -204,6 +262,7 @@ export class Model {
       derived: derived.headAt(firstIndex, 1),
     });
     this.log.install(head);
+    this.trimmedTo = Math.max(this.trimmedTo, firstIndex);
     this.commitIndex = before.lastIndex;
     this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
   }
@@ -228,26 +287,12 @@ export class Model {
     this.recover();
   }
 
-  /** What was acknowledged is there; what else is there was once the log; nothing is called
-   *  damage. */
   recover(): void {
-    this.store = open(this.disk);
+    const promised = this.promised();
+    this.store = open(this.seen, this.limits);
     const { log } = this.store;
-    expect(this.store.voteFromCommitIndex).toBe(0);
-    expect(log.damage).toEqual([]);
-    expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
-    expect(log.lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
-    const past = [this.kept, ...this.older].map((candidate) => {
-      return candidate.filter(({ head }) => head.lastIndex <= log.baseIndex);
-    });
-    const found = recordsOf(log);
-    const at = [this.kept, ...this.older].findIndex((candidate, which) => {
-      const from = past[which]?.length ?? 0;
-      return found.every((record, place) => record.hex === candidate[from + place]?.hex);
-    });
-    expect(at).toBeGreaterThanOrEqual(0);
-    this.kept = [...(past[at] ?? []), ...found];
+    this.kept = foundBy(this.store, promised);
     this.installedAt = null;
     this.older = [];
     this.ackedIndex = log.lastIndex;
@@ -268,6 +313,10 @@ export class Model {
     );
     expect(log.read(baseIndex, 1)).toBeNull();
     expectTold(log, kept);
+    expect([log.runs, log.configurations]).toEqual([
+      runsOf(kept.filter((record) => !isPast(record))),
+      configurationsOf(kept, baseIndex),
+    ]);
     expect(log.keep).toEqual(summaryOf(kept).keep);
     expect(namesIn(log.names)).toEqual(namesOf(kept));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
@@ -284,6 +333,25 @@ export class Model {
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
     expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
   }
+}
+
+/** What was acknowledged is there; what else is there was once the log; nothing is called damage.
+ *  All records, with those in front of the log's base. */
+export function foundBy(
+  { log, voteFromCommitIndex }: OpenStore,
+  { logs, ackedIndex, gone }: Promised,
+): Kept[] {
+  expect([log.damage, voteFromCommitIndex]).toEqual([[], 0]);
+  expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
+  expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
+  expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
+  const found = recordsOf(log);
+  for (const kept of logs) {
+    const past = kept.filter(({ head }) => head.lastIndex <= log.baseIndex);
+    if (found.every(({ hex }, at) => hex === kept[past.length + at]?.hex))
+      return [...past, ...found];
+  }
+  throw new Error("this was never the log");
 }
 
 /** The rows by their names. */
@@ -304,6 +372,22 @@ function decisionOf({ head, hex }: Kept): Decision {
   const decision = decisionAt(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
   if (typeof decision === "string") throw new Error(`entry ${head.firstIndex}: ${decision}`);
   return decision;
+}
+
+/** Where their terms begin. */
+function runsOf(records: readonly Kept[]): readonly TermRun[] {
+  const places = records.map(({ head: { firstIndex, term } }) => ({ firstIndex, term }));
+  return places.filter(({ term }, at) => term !== places[at - 1]?.term);
+}
+
+/** The one in force at `baseIndex`, and all behind it. */
+function configurationsOf(records: readonly Kept[], baseIndex: LogIndex): readonly Configuration[] {
+  const changes = records.flatMap((record) => {
+    const { members } = decisionOf(record);
+    return members === undefined ? [] : [{ index: record.head.firstIndex, members }];
+  });
+  const all = [...foundingHead(FOUNDING).configurations, ...changes];
+  return all.slice(all.findLastIndex(({ index }) => index <= baseIndex));
 }
 
 /** What of a summary has nothing to do with clients. */
@@ -349,17 +433,8 @@ export function recordsOf(log: LogStore): Kept[] {
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = log.read(index, 5_000);
     if (read === null) throw new Error(`entry ${index} of ${log.lastIndex} cannot be read`);
-    for (let offset = 0; offset < read.bytes.length;) {
-      const head = readHead(read.bytes, offset);
-      if (typeof head === "string") throw new Error(head);
-      const decision = decisionAt(head.kind, read.bytes, offset);
-      if (typeof decision === "string") throw new Error(decision);
-      found.push({
-        head,
-        hex: Buffer.from(read.bytes.subarray(offset, offset + head.bytes)).toString("hex"),
-      });
-      offset += head.bytes;
-    }
+    for (const { head, bytes } of recordsIn(read.bytes))
+      found.push({ head, hex: Buffer.from(bytes).toString("hex") });
     index = read.lastIndex + 1;
   }
   return found;

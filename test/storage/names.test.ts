@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from "vitest";
 import { packedBytes } from "../../src/base/schema.ts";
-import type { NameChange, NameKind, NameRow } from "../../src/base/names.ts";
+import type { NameChange, NameKind } from "../../src/base/names.ts";
 import { foundingHead } from "../../src/storage/identity.ts";
 import { type NamesHead, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/segment-head.ts";
@@ -28,122 +28,76 @@ const forget = { ...release, forgets: true } as const;
 const done = { type: "done", name: "vip", exit: 3, tookMs: 41_000 } as const;
 const position = { type: "position", name: "vip" } as const;
 
-/** The records of a log from index 11 on, and what is left of the name. */
-function rowAfter(changes: readonly NameChange[]): NameRow | undefined {
-  const table = new NameTable(NO_NAMES);
-  for (const [at, change] of changes.entries()) table.apply(change, 11 + at, 100 + at);
-  return table.get("vip");
+/** "ana lock", "ben reader from 5", "release", "position 7": the latter by who claimed at index
+ *  11. */
+function changeOf(text: string): NameChange {
+  const [what = "", kind = "", how = "", number] = text.split(" ");
+  if (what === "ana" || what === "ben") {
+    const more = { ...(how === "from" && { position: Number(number) }) };
+    const late = { ...(how === "after" && { after: Number(number) }) };
+    return claim(kind as NameKind, what === "ana" ? ANA : BEN, { ...more, ...late });
+  }
+  if (what === "position") return { ...position, token: 11, position: Number(kind) };
+  return { ...{ release, forget, done }[what as "done"], token: 11 };
 }
 
-describe("a name", () => {
-  it.each<[string, readonly NameChange[], object | undefined]>([
-    ["is had by who claimed it, and the index is the token", [claim("lock")], { token: 11 }],
-    ["stays with who has it", [claim("lock"), claim("lock", BEN)], { holder: ANA, token: 11 }],
-    [
-      "goes to the next one after its release, with a higher token",
-      [claim("lock"), { ...release, token: 11 }, claim("lock", BEN)],
-      { holder: BEN, token: 13, sinceMs: 102 },
-    ],
-    [
-      "8: is not released by a late copy once it belongs to the next one",
-      [
-        ...[claim("lock"), { ...release, token: 11 }, claim("lock", BEN)],
-        { ...release, token: 11 },
-      ],
-      { holder: BEN, token: 13 },
-    ],
-    [
-      "is not claimed by a late copy for somebody who gave it back",
-      [
-        claim("lock", ANA, { after: 10 }),
-        { ...release, token: 11 },
-        claim("lock", ANA, { after: 10 }),
-      ],
-      undefined,
-    ],
-    ["of another kind is not taken", [claim("reader"), claim("lock", BEN)], { kind: "reader" }],
-    [
-      "... nor when nobody runs that reader",
-      [claim("reader"), { ...release, token: 11 }, claim("lock", BEN)],
-      { kind: "reader", holder: null },
-    ],
-  ])("%s", (_, changes, expected) => {
-    const row = rowAfter(changes);
-    if (expected === undefined) expect(row).toBeUndefined();
-    else expect(row).toMatchObject(expected);
-  });
-});
-
-describe("a reader", () => {
-  const given = [claim("reader"), { ...position, token: 11, position: 11 }] as const;
-  it.each<[string, readonly NameChange[], number | undefined]>([
-    ["begins behind its first claim", [claim("reader")], 11],
-    ["... or where it was told to", [claim("reader", ANA, { position: 0 })], 0],
-    ["... but not behind what is there", [claim("reader", ANA, { position: 99 })], 11],
-    [
-      "goes on where it was, whoever runs it",
-      [
-        claim("reader", ANA, { position: 2 }),
-        { ...position, token: 11, position: 7 },
-        { ...release, token: 11 },
-        claim("reader", BEN, { position: 0 }),
-      ],
-      7,
-    ],
-    [
-      "never goes back",
-      [
-        claim("reader", ANA, { position: 2 }),
-        { ...position, token: 11, position: 7 },
-        { ...position, token: 11, position: 5 },
-      ],
-      7,
-    ],
-    ["has not done what is not there", [...given, { ...position, token: 11, position: 99 }], 11],
-    [
-      "24: has lost a position that was written after its release",
-      [
-        claim("reader", ANA, { position: 2 }),
-        { ...release, token: 11 },
-        { ...position, token: 11, position: 7 },
-      ],
-      2,
-    ],
-    ["is not forgotten while somebody runs it", [claim("reader"), { ...forget, token: 11 }], 11],
-    [
-      "is forgotten when nobody does",
-      [claim("reader"), { ...release, token: 11 }, { ...forget, token: 11 }],
-      undefined,
-    ],
-  ])("%s", (_, changes, expected) => {
-    expect(rowAfter(changes)?.position).toBe(expected);
-  });
-});
-
-describe("a job", () => {
-  it.each<[string, readonly NameChange[], object | undefined]>([
-    [
-      "is done once, by whoever had it first",
-      [claim("once"), { ...done, token: 11 }, claim("once", BEN)],
-      { holder: ANA, token: 11, sinceMs: 100, done: { exit: 3, tookMs: 41_000 } },
-    ],
-    [
-      "that was begun is nobody else's, whatever became of it",
-      [claim("once"), { ...release, token: 11 }, claim("once", BEN)],
-      { holder: ANA, done: null },
-    ],
-    ["... until a person says so", [claim("once"), { ...forget, token: 11 }], undefined],
-    [
-      "that is done stays so",
-      [claim("once"), { ...done, token: 11 }, { ...forget, token: 11 }],
-      {},
-    ],
-    ["is not done by a lock", [claim("lock"), { ...done, token: 11 }], { done: null }],
-  ])("%s", (_, changes, expected) => {
-    const row = rowAfter(changes);
-    if (expected === undefined) expect(row).toBeUndefined();
-    else expect(row).toMatchObject(expected);
-  });
+it.each<[string, string, object | undefined]>([
+  ["a name is had by who claimed it, and the index is the token", "ana lock", { token: 11 }],
+  ["... stays with who has it", "ana lock, ben lock", { holder: ANA, token: 11 }],
+  [
+    "... goes to the next one after its release, with a higher token",
+    "ana lock, release, ben lock",
+    { holder: BEN, token: 13, sinceMs: 102 },
+  ],
+  [
+    "8: ... is not released by a late copy once it belongs to the next one",
+    "ana lock, release, ben lock, release",
+    { holder: BEN, token: 13 },
+  ],
+  [
+    "... is not claimed by a late copy for somebody who gave it back",
+    "ana lock after 10, release, ana lock after 10",
+    undefined,
+  ],
+  ["... of another kind is not taken", "ana reader, ben lock", { kind: "reader" }],
+  ["... nor when nobody runs that reader", "ana reader, release, ben lock", { holder: null }],
+  ["a reader begins behind its first claim", "ana reader", { position: 11 }],
+  ["... or where it was told to", "ana reader from 0", { position: 0 }],
+  ["... but not behind what is there", "ana reader from 99", { position: 11 }],
+  [
+    "... goes on where it was, whoever runs it",
+    "ana reader from 2, position 7, release, ben reader from 0",
+    { position: 7 },
+  ],
+  ["... never goes back", "ana reader from 2, position 7, position 5", { position: 7 }],
+  ["... has not done what is not there", "ana reader, position 99", { position: 11 }],
+  [
+    "24: ... has lost a position that was written after its release",
+    "ana reader from 2, release, position 7",
+    { position: 2 },
+  ],
+  ["... is not forgotten while somebody runs it", "ana reader, forget", { position: 11 }],
+  ["... is forgotten when nobody does", "ana reader, release, forget", undefined],
+  [
+    "a job is done once, by whoever had it first",
+    "ana once, done, ben once",
+    { holder: ANA, token: 11, sinceMs: 100, done: { exit: 3, tookMs: 41_000 } },
+  ],
+  [
+    "... that was begun is nobody else's, whatever became of it",
+    "ana once, release, ben once",
+    { holder: ANA, done: null },
+  ],
+  ["... until a person says so", "ana once, forget", undefined],
+  ["... that is done stays so", "ana once, done, forget", {}],
+  ["... is not done by a lock", "ana lock, done", { done: null }],
+])("%s", (_, changes, expected) => {
+  const table = new NameTable(NO_NAMES);
+  for (const [at, text] of changes.split(", ").entries())
+    table.apply(changeOf(text), 11 + at, 100 + at);
+  const row = table.get("vip");
+  if (expected === undefined) expect(row).toBeUndefined();
+  else expect(row).toMatchObject(expected);
 });
 
 /** Every name as long as it may be, held by somebody with a long name. */

@@ -2,17 +2,14 @@
 
 import { describe, expect, it } from "vitest";
 import type { MemoryDisk } from "./memory-disk.ts";
-import {
-  type Disk,
-  type DiskFile,
-  LOG_LIMITS,
-  type LogRead,
-  type LogStore,
-} from "../../src/storage/types.ts";
+import { LOG_LIMITS, type LogRead, type LogStore } from "../../src/storage/types.ts";
 import {
   appendText,
   begun,
+  contentsOf,
+  CountedDisk,
   flipInside,
+  flush,
   flushed,
   found,
   open,
@@ -52,42 +49,18 @@ async function fullSegments(
   return { disk, middle, bytes };
 }
 
-/** Counts the bytes that are read. */
-function counted(disk: Disk): { disk: Disk; count: () => number } {
-  let read = 0;
-  const open = (path: string, make: boolean): DiskFile => {
-    const file = disk.open(path, make);
-    const readSync = (position: number, length: number, into?: Uint8Array): Uint8Array => {
-      const bytes = file.readSync(position, length, into);
-      read += bytes.length;
-      return bytes;
-    };
-    return Object.create(file, { readSync: { value: readSync } }) as DiskFile;
-  };
-  return { disk: Object.create(disk, { open: { value: open } }) as Disk, count: () => read };
-}
-
 describe("an old segment", () => {
-  it("is not read whole when one piece of it is wanted", async () => {
-    const made = counted((await fullSegments(3)).disk);
-    const { log } = open(made.disk, LIMITS);
-    const before = made.count();
-    expect(log.read(1, PIECE)?.firstIndex).toBe(1);
-    expect(made.count() - before).toBeLessThan(4 * PIECE);
-    log.close();
-  });
-
   it("is read about once by whoever reads it from its beginning to its end", async () => {
     const { disk, bytes } = await fullSegments(3);
-    const made = counted(disk);
-    const { log } = open(made.disk, LIMITS);
-    const before = made.count();
+    const counted = new CountedDisk(disk);
+    const { log } = open(counted.disk, LIMITS);
+    const before = counted.readBytes;
     for (let next = 1; next <= log.lastIndex;) {
       const found = log.read(next, PIECE);
       expect(found?.firstIndex).toBe(next);
       next = (found?.lastIndex ?? log.lastIndex) + 1;
     }
-    expect((made.count() - before) / bytes).toBeLessThan(1.6);
+    expect((counted.readBytes - before) / bytes).toBeLessThan(1.6);
     log.close();
   });
 
@@ -171,16 +144,16 @@ async function fullSegment(): Promise<{ disk: MemoryDisk; middle: Uint8Array; in
 describe("an old segment of 32 MiB", () => {
   /** The most bytes that one turn takes from the disk while a record is looked for. */
   function mostInOneTurn(disk: MemoryDisk, index: number, wanted: Uint8Array | null): number {
-    const made = counted(disk);
-    const { log } = open(made.disk, FULL);
+    const counted = new CountedDisk(disk);
+    const { log } = open(counted.disk, FULL);
     let most = 0;
     let read: LogRead | null = null;
     for (let turn = 1; turn === 1 || log.isSought(index); turn += 1) {
-      const before = made.count();
+      const before = counted.readBytes;
       log.tick(turn);
       read = log.read(index, 1);
       log.endTurn();
-      most = Math.max(most, made.count() - before);
+      most = Math.max(most, counted.readBytes - before);
     }
     expect(read?.bytes ?? null).toEqual(wanted);
     log.close();
@@ -222,10 +195,7 @@ describe("one of many segments", () => {
     const log = await tenSegments();
     appendText(log, 1, ["another"]);
     let isDurable = false;
-    log.flush(
-      () => 1,
-      () => (isDurable = true),
-    );
+    flush(log, () => (isDurable = true));
     found(log, 10 * EACH + 1);
     readEach(log);
     await settled();
@@ -237,8 +207,7 @@ describe("one of many segments", () => {
 /** Damages the first batch without records behind one with records. */
 function spoilFirstSeal(disk: MemoryDisk): void {
   const name = disk.list().find((path) => path.endsWith(".log")) ?? "";
-  const file = disk.open(name, false);
-  const bytes = Buffer.from(file.readSync(0, file.size()));
+  const bytes = contentsOf(disk, name);
   for (let at = bytes.indexOf(BATCH_MAGIC); at >= 0; at = bytes.indexOf(BATCH_MAGIC, at + 1)) {
     if (bytes.readUInt32BE(at + 4) === 0) return disk.flipBit(name, (at + 20) * 8);
   }

@@ -10,22 +10,27 @@ import { settled } from "./fixture.ts";
 const MIB = 1_048_576;
 const CHUNK = MIB / 4;
 
-async function prepared() {
-  const disk = new MemoryDisk();
+async function prepared(usedShare = 0) {
+  let steps = 0;
+  const schedule = (step: () => void): void => {
+    steps += 1;
+    queueMicrotask(step);
+  };
+  const disk = new MemoryDisk({ schedule });
   let ready = 0;
   const fatal = ({ message }: DiskError): void => {
     throw new Error(message);
   };
   const events = { mayTake: () => true, changed: () => ready++, fatal };
-  const preallocator = new Preallocator(disk, 1, null, 0, events);
+  const preallocator = new Preallocator(disk, 1, null, events);
   const filled = async (): Promise<number> => {
     for (let turn = 0; turn < 100; turn++) await settled();
     if (!disk.exists(preparingName(1))) return ready > 0 ? 4 * MIB : 0;
     const file = disk.open(preparingName(1), false);
     return file.size();
   };
-  preallocator.want(4 * MIB, 0);
-  return { preallocator, filled, ready: () => ready };
+  preallocator.want(4 * MIB, usedShare);
+  return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
 it("rests between two chunks while the segment in use has room", async () => {
@@ -44,10 +49,26 @@ it("rests between two chunks while the segment in use has room", async () => {
 it("stays ahead of what is used, and does not rest when the log waits", async () => {
   const { preallocator, filled, ready } = await prepared();
   await filled();
-  preallocator.want(4 * MIB, 0.4);
-  expect(await filled()).toBe(12 * CHUNK);
+  preallocator.want(4 * MIB, 0.2);
+  expect(await filled()).toBe(8 * CHUNK);
   expect(ready()).toBe(0);
   preallocator.want(4 * MIB, 1);
   expect(await filled()).toBe(4 * MIB);
   expect(ready()).toBe(1);
+});
+
+it("takes the rest at once where writing has overtaken it: no zeros are written", async () => {
+  const { preallocator, filled, ready, steps } = await prepared();
+  await filled();
+  const before = steps();
+  preallocator.want(4 * MIB, 1);
+  await filled();
+  expect(ready()).toBe(1);
+  // A sync of the segment, with nothing to write before it, and one of the directory.
+  expect(steps() - before).toBe(3);
+});
+
+it("writes zeros where little is used yet: a sync then costs less", async () => {
+  const { filled, ready } = await prepared(0.01);
+  expect([await filled(), ready()]).toEqual([2 * MIB, 0]);
 });

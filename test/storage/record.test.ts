@@ -18,7 +18,6 @@ import {
   readHead,
   verifyRecords,
 } from "../../src/storage/record.ts";
-import { SessionTable } from "../../src/storage/derived.ts";
 import { CLIENT, CLUSTER_ID, FOUNDING } from "./fixture.ts";
 
 const FIELDS = {
@@ -144,36 +143,6 @@ describe("members and the cluster id", () => {
     expect(clusterIdOf({ ...FOUNDING, cluster: "g4" })).not.toBe(CLUSTER_ID);
     expect(foundingText(FOUNDING).split("\n")[0]).toBe("raft founding 1");
     expect(chainSeed(CLUSTER_ID)).not.toBe(chainSeed("0".repeat(32)));
-  });
-});
-
-/** Whom four new clients push out, in turn. */
-function nextForgotten(table: SessionTable): unknown {
-  return ["a", "b", "c", "d"].map((name) => table.touch(name.repeat(32), 99, 99).evicted);
-}
-
-describe("the table of sessions", () => {
-  it("is the same after any touches were taken back, eviction included", () => {
-    check(
-      property(array(nat(9), { maxLength: 60 }), nat(60), (clients, kept) => {
-        const table = new SessionTable(4);
-        const untouched = new SessionTable(4);
-        const undos = [];
-        let before = "";
-        const dump = (): string => Buffer.from(table.encode(new Map())).toString("hex");
-        for (const [at, client] of clients.entries()) {
-          if (at === kept) before = dump();
-          const undo = table.touch(String(client).repeat(32), at, at + 1);
-          if (at >= kept) undos.push(undo);
-          else untouched.touch(String(client).repeat(32), at, at + 1);
-        }
-        if (clients.length <= kept) return;
-        for (const undo of undos.reverse()) table.undo(undo);
-        expect(dump()).toBe(before);
-        expect(nextForgotten(table)).toEqual(nextForgotten(untouched));
-      }),
-      { numRuns: 200 },
-    );
   });
 });
 

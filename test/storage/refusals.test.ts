@@ -3,8 +3,8 @@
 
 import { expect, it } from "vitest";
 import { MemoryDisk } from "./memory-disk.ts";
-import type { LogStore } from "../../src/storage/types.ts";
-import { appendText, create, flipInside, found, open, overfull, texts } from "./fixture.ts";
+import type { DiskError, LogStore } from "../../src/storage/types.ts";
+import { appendText, create, flipInside, flush, found, open, overfull, texts } from "./fixture.ts";
 
 const ENTRIES = 40;
 /** Longer than a full disk is left alone. */
@@ -31,9 +31,8 @@ class Life {
    *  on the disk is full for some turns, and once more when that record is healed. */
   play(fullAt = Infinity): LogStore | null {
     try {
-      const { log, hardStates } = open(this.disk, undefined, ({ message }) =>
-        this.errors.push(message),
-      );
+      const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
+      const { log, hardStates } = open(this.disk, undefined, { onFatal });
       let old: Uint8Array = new Uint8Array(0);
       for (let at = 1; at <= ENTRIES && this.errors.length === 0; at++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);
@@ -50,7 +49,7 @@ class Life {
       this.disk.spare(() => flipInside(this.disk, old));
       found(log, 5);
       if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.fullCode);
-      for (let asked = 0; asked < 2 && this.errors.length === 0; asked++) {
+      for (let turn = 0; turn < 20 && this.errors.length === 0; turn++) {
         log.heal(old, () => {});
         this.turn(log);
       }
@@ -71,12 +70,7 @@ class Life {
   }
 
   private turn(log: LogStore): void {
-    const write = (): boolean =>
-      log.flush(
-        () => 1,
-        () => {},
-      );
-    write();
+    flush(log);
     this.settle();
     log.tick((this.nowMs += TURN_MS));
     this.settle();

@@ -114,12 +114,7 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   };
 }
 
-function opened(options: StoreOptions): LogStore {
-  const store = openStore(options);
-  if (!store.ok) throw new Error(`${store.reason} (${store.file})`);
-  store.hardStates.close();
-  return store.log;
-}
+const opened = (options: StoreOptions): LogStore => open(options.disk, SMALL, options).log;
 
 describe.each([
   [

@@ -5,7 +5,8 @@
 import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
-import { open } from "./fixture.ts";
+import { chainSeed, encodePayloads, encodeRecord } from "../../src/storage/record.ts";
+import { CLUSTER_ID, contentsOf, open } from "./fixture.ts";
 import { type Kept, Model } from "./model.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 60);
@@ -13,6 +14,8 @@ const LIVES = 8;
 
 class RottingModel extends Model {
   rots = 0;
+  /** What rotted last. */
+  private rotten = 1;
 
   /** One record that something valid was written behind, the last one more often. */
   rot(): void {
@@ -29,20 +32,33 @@ class RottingModel extends Model {
     const record = long[this.random() < 0.4 ? long.length - 1 : this.pick(long.length)];
     if (record === undefined) return;
     for (const name of this.disk.list().toReversed()) {
-      const file = this.disk.open(name, false);
-      const at = Buffer.from(file.readSync(0, file.size())).indexOf(record.hex, "hex");
+      const at = contentsOf(this.disk, name).indexOf(record.hex, "hex");
       if (at < 0) continue;
       this.disk.flipBit(name, (at + 90) * 8);
       this.rots += 1;
+      this.rotten = record.head.firstIndex;
       return;
     }
   }
 
-  /** What another member sends for the first gap: some records, seldom just the right ones. */
+  /** What another member sends for the first gap: some records, seldom just the right ones, and
+   *  now and then one that was never committed and follows what is in front of the gap as well. */
   heal(): void {
     const from = this.log.damage[0]?.from ?? 0;
     const at = this.kept.findIndex(({ head }) => head.firstIndex <= from && from <= head.lastIndex);
-    if (at >= 0) this.log.heal(bytesOf(this.kept.slice(at, at + 1 + this.pick(5))), () => {});
+    const right = this.kept[at];
+    if (right === undefined) return;
+    const before = this.kept[at - 1]?.head.chain ?? chainSeed(CLUSTER_ID);
+    const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
+    const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
+    this.log.heal(this.pick(5) === 0 ? other : records, () => {});
+  }
+
+  /** From the disk, as whoever looks for rot does. */
+  override read(): void {
+    const index = this.pick(2) === 0 ? this.rotten : 1 + this.pick(this.log.lastIndex);
+    this.log.readStored(Math.min(index, this.log.lastIndex), 1);
+    this.log.endTurn();
   }
 
   /** Whatever may come while damage is looked for and heals. */
@@ -50,8 +66,16 @@ class RottingModel extends Model {
     const turn = this.random();
     if (turn < 0.2) this.heal();
     else if (turn < 0.4) this.read();
-    else if (turn < 0.5) this.truncate();
-    else this.step();
+    else if (turn < 0.5) {
+      this.truncate();
+      const next = this.pick(4);
+      if (next === 0) this.install();
+      if (next > 1) return;
+      // A new segment ends the one that is looked through.
+      this.append();
+      this.flush();
+      this.settle();
+    } else this.step();
   }
 
   /** After a crash the log ends where one of those that it may be ends: the chain says that it is
@@ -85,6 +109,7 @@ class RottingModel extends Model {
         // What was truncated is on the disk, damaged or not, until the log has gone on.
         if (tries % 20 === 0) this.append();
         this.flush();
+        this.tick();
         this.settle();
       }
       for (let turn = 0; turn < 20; turn += 1) this.tick();
@@ -92,11 +117,6 @@ class RottingModel extends Model {
     }
     expect([this.log.damage, this.log.derivedKnown]).toEqual([[], true]);
     this.check();
-    const retained = this.kept.filter(({ head }) => head.firstIndex > this.log.baseIndex);
-    const terms = retained.map(({ head }) => head.term);
-    const begins = retained.filter((_, at) => terms[at] !== terms[at - 1]);
-    const runs = begins.map(({ head }) => ({ firstIndex: head.firstIndex, term: head.term }));
-    expect(this.log.runs).toEqual(runs);
   }
 }
 

@@ -1,19 +1,19 @@
 /** What a start makes of the files that a bad end has left. */
 
-import { describe, expect, it, test } from "vitest";
+import { expect, it, test } from "vitest";
 import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
-import { createStore } from "../../src/storage/recovery.ts";
+import { createStore, ZEROS } from "../../src/storage/recovery.ts";
 import {
   BATCH_HEAD_BYTES,
   creationOf,
   decodeSegmentHead,
   encodeSegmentHead,
   segmentHeadBytes,
-  segmentName,
 } from "../../src/storage/segment-head.ts";
 import {
   appendText,
   begun,
+  contentsOf,
   create,
   flipInside,
   flushed,
@@ -27,7 +27,7 @@ import {
   tryOpen,
   written,
 } from "./fixture.ts";
-import { MemoryDisk } from "./memory-disk.ts";
+import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 
 // ---------------------------------------------------------------------------------------------
 // The segment in use without its beginning: what is behind it tells that it was begun.
@@ -48,8 +48,7 @@ async function inUse(): Promise<{ disk: MemoryDisk; name: string; first: number;
   const logs = disk.list().filter((file) => creationOf(file) !== null);
   expect(logs).toHaveLength(3);
   const name = logs[1] ?? "";
-  const file = disk.open(name, false);
-  const bytes = file.readSync(0, file.size());
+  const bytes = contentsOf(disk, name);
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
   expect(used).toBeGreaterThan(6_000);
   return { disk, name, used, first: segmentHeadBytes(bytes) };
@@ -58,51 +57,34 @@ async function inUse(): Promise<{ disk: MemoryDisk; name: string; first: number;
 /** The prepared one. */
 const BEHIND = "0000000003.log";
 
-describe("the segment in use, with a prepared one behind it,", () => {
-  it("is damaged when all of it reads as zeros", async () => {
-    const { disk, name, used } = await inUse();
-    expect(tryOpen(disk.copy())).toMatchObject({ ok: true, voteFromCommitIndex: 0 });
-    disk.overwrite(name, 0, new Uint8Array(used));
-    const reason = `all of it reads as zeros, ${LATER}`;
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: name, reason });
-  });
+type InUse = Awaited<ReturnType<typeof inUse>>;
 
-  it("is damaged when its head does", async () => {
-    const { disk, name } = await inUse();
-    disk.overwrite(name, 0, new Uint8Array(4_096));
-    const reason = `its head is missing, ${LATER}`;
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: name, reason });
-  });
+const zero = ({ disk, name, used }: InUse): void => disk.overwrite(name, 0, new Uint8Array(used));
+const remove = ({ disk, name }: InUse): void => disk.remove(name);
+/** As if the next segment was just being begun. */
+const begin = ({ disk }: InUse): void => disk.overwrite(BEHIND, 600, new Uint8Array([1]));
+const flip =
+  (byte: number) =>
+  ({ disk, name, first }: InUse): void =>
+    disk.flipBit(name, (first + byte) * 8);
 
-  it("is damaged when it reads as zeros and the next one was just being begun", async () => {
-    const { disk, name, used } = await inUse();
-    disk.overwrite(name, 0, new Uint8Array(used));
-    disk.overwrite(BEHIND, 600, new Uint8Array([1]));
-    const reason = `all of it reads as zeros, ${LATER}`;
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: name, reason });
-  });
-
-  it("is missing when it is, whatever is in the next one", async () => {
-    const { disk, name } = await inUse();
-    disk.remove(name);
-    const missing = { problem: "damaged", file: name, reason: `the file is missing, ${LATER}` };
-    expect(tryOpen(disk.copy())).toMatchObject(missing);
-    disk.overwrite(BEHIND, 600, new Uint8Array([1]));
-    expect(tryOpen(disk)).toMatchObject(missing);
-  });
-
-  it("is damaged when its only batch is", async () => {
-    const { disk, name, first } = await inUse();
-    disk.flipBit(name, (first + 20) * 8);
-    const reason = "no valid batch behind the head";
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: name, reason });
-  });
-
-  it("is damaged when a record of its only batch is", async () => {
-    const { disk, name, first } = await inUse();
-    disk.flipBit(name, (first + BATCH_HEAD_BYTES + 200) * 8);
-    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: name });
-  });
+it.each<[string, string, readonly ((log: InUse) => void)[]]>([
+  ["reads as zeros", `${ZEROS}, ${LATER}`, [zero]],
+  ["does while the next one is begun", `${ZEROS}, ${LATER}`, [zero, begin]],
+  ["is missing", `the file is missing, ${LATER}`, [remove]],
+  ["is while the next one is begun", `the file is missing, ${LATER}`, [remove, begin]],
+  [
+    "has zeros for its head",
+    `its head is missing, ${LATER}`,
+    [(log) => zero({ ...log, used: 4_096 })],
+  ],
+  ["has a rotten batch only", "no valid batch behind the head", [flip(20)]],
+  ["has a rotten record in it", "no valid batch behind the head", [flip(BATCH_HEAD_BYTES + 200)]],
+])("a segment in use that %s is damaged: a later one is there", async (_, reason, spoil) => {
+  const log = await inUse();
+  expect(tryOpen(log.disk.copy())).toMatchObject({ ok: true, voteFromCommitIndex: 0 });
+  for (const change of spoil) change(log);
+  expect(tryOpen(log.disk)).toMatchObject({ problem: "damaged", file: log.name, reason });
 });
 
 // ---------------------------------------------------------------------------------------------
@@ -142,9 +124,8 @@ it("heads that contradict each other about terms are damage: no node votes by a 
 // A segment that begins with a seal, of which the only sync failed.
 
 test("is not gone on in: what is acknowledged later survives a power cut", async () => {
-  const disk = new MemoryDisk();
-  create(disk);
-  let { log } = open(disk);
+  const { disk, ...made } = begun();
+  let { log } = made;
   for (const text of ["one", "two"]) await written(log, 1, [text]);
   const first = disk.list().find((name) => name.endsWith(".log")) ?? "";
   log.close();
@@ -172,9 +153,8 @@ it.each([
 ])(
   "an entry that holds the beginning of its own segment and is %s hides no other",
   async (_, isSealed) => {
-    const disk = new MemoryDisk();
-    create(disk);
-    let { log } = open(disk);
+    const { disk, ...made } = begun();
+    let { log } = made;
     const entries = ["one", "two", "three"];
     for (const text of entries) await written(log, 1, [text]);
     const copy = disk.open("0000000001.log", false).readSync(0, 400);
@@ -194,23 +174,20 @@ it.each([
 // ---------------------------------------------------------------------------------------------
 // A log that was being made when the power went.
 
-const SEGMENT = segmentName(1);
-
-it("is made anew, however much of its first write is there", () => {
-  const whole = new MemoryDisk();
-  create(whole);
-  const segment = whole.open(SEGMENT, false);
-  const written = segment.readSync(0, segment.size()).findLastIndex((byte) => byte !== 0) + 1;
-  expect(written).toBeGreaterThan(100);
-  for (let kept = 0; kept <= written; kept++) {
-    const disk = whole.copy();
-    disk.remove(HARD_STATE_FILE);
-    disk.overwrite(SEGMENT, kept, new Uint8Array(written - kept));
-    expect(createStore(options(disk)), `${kept} of ${written} bytes`).toEqual({ ok: true });
-    const { log } = open(disk);
-    expect(log.lastIndex).toBe(0);
-    log.close();
-  }
+it("is made anew, wherever that was", () => {
+  let ends = 0;
+  const made = new MemoryDisk();
+  const stopped = stoppedDisk(made, (left) => {
+    for (const keep of [0, 1]) {
+      const disk = left.fork();
+      disk.powerCut(() => 0.5, keep);
+      expect(createStore(options(disk))).toEqual({ ok: true });
+      expect(open(disk).log.lastIndex).toBe(0);
+      ends += 1;
+    }
+  });
+  create(stopped);
+  expect(ends).toBeGreaterThan(10);
 });
 
 it("is refused when it holds entries, for then it was finished once", async () => {

@@ -32,6 +32,16 @@ describe("records in memory", () => {
     expect(made.bytes).toBe(copied.bytes);
   });
 
+  it("do not change where others take the place of those that were truncated", () => {
+    const tail = new Tail(0, 5, LIMITS);
+    tail.make(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
+    const view = tail.read(1, 0)?.bytes ?? new Uint8Array(0);
+    const before = view.slice();
+    tail.truncate(1, 5);
+    tail.make({ ...fieldsAt(1), term: 2 }, encodePayloads([new Uint8Array(9)]));
+    expect(view).toEqual(before);
+  });
+
   it("do not change before the second sync after they fell out, and are used again then", () => {
     const tail = new Tail(0, 5, { ...LIMITS, tailBytesMax: 1 });
     for (const index of [1, 2]) tail.make(fieldsAt(index), PAYLOADS);

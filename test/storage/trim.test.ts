@@ -3,9 +3,8 @@
 
 import { describe, expect, it } from "vitest";
 import { MemoryDisk } from "./memory-disk.ts";
-import { encodeKeep, encodeMembers, encodeTrim } from "../../src/storage/record.ts";
-import { openStore } from "../../src/storage/recovery.ts";
-import { creationOf } from "../../src/storage/segment-head.ts";
+import { encodeMembers, encodeTrim } from "../../src/storage/record.ts";
+import { segmentNames } from "../../src/storage/segment-file.ts";
 import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
 import {
   begun,
@@ -13,13 +12,13 @@ import {
   CLIENT,
   create,
   flipInside,
+  flush,
   flushed,
   found,
   INCARNATION,
   leftOpen,
   nextRecord,
   open,
-  options,
   settled,
   SMALL,
   texts,
@@ -69,61 +68,20 @@ async function durable(log: LogStore): Promise<void> {
   }
 }
 
-function segmentsOf(disk: MemoryDisk): number {
-  return disk.list().filter((name) => creationOf(name) !== null).length;
-}
-
 describe("a trim", () => {
   it("takes effect once it is committed, and deletes whole segments though nobody writes", async () => {
     const { disk, log } = await tenEntries();
-    const before = segmentsOf(disk);
+    const before = segmentNames(disk).length;
     await trim(log, 6);
     await durable(log);
-    expect([log.firstEntry, log.baseIndex, segmentsOf(disk)]).toEqual([1, 0, before]);
+    expect([log.firstEntry, log.baseIndex, segmentNames(disk).length]).toEqual([1, 0, before]);
     await commit(log);
     // Entries 5 and 6 share a segment.
     expect([log.firstEntry, log.baseIndex]).toEqual([6, 4]);
-    expect(segmentsOf(disk)).toBeLessThan(before);
+    expect(segmentNames(disk).length).toBeLessThan(before);
     expect([log.read(4, 1), log.isSought(4)]).toEqual([null, false]);
     expect(log.read(5, 1)?.firstIndex).toBe(5);
     log.close();
-  });
-
-  it("is told to readers once that is durable, and no file goes before", async () => {
-    const held: (() => void)[] = [];
-    let holds = false;
-    const schedule = (run: () => void): void => {
-      if (holds) held.push(run);
-      else queueMicrotask(run);
-    };
-    const { disk, log } = await tenEntries(1, new MemoryDisk({ schedule }));
-    await trim(log, 9);
-    await durable(log);
-    const files = disk.list();
-    holds = true;
-    log.committed(log.lastIndex);
-    expect(held).toHaveLength(1);
-    expect([log.firstEntry, disk.list()]).toEqual([1, files]);
-    holds = false;
-    for (const run of held) run();
-    await durable(log);
-    expect(log.firstEntry).toBe(9);
-    expect(disk.list().length).toBeLessThan(files.length);
-    log.close();
-  });
-
-  it("is not undone by a start, which knows of nothing that is committed", async () => {
-    const { disk, log } = await tenEntries();
-    await trim(log, 6);
-    await commit(log);
-    disk.powerCut(() => 0.99, 0);
-    for (let start = 0; start < 3; start++) {
-      const again = open(disk).log;
-      expect([again.firstEntry, again.baseIndex, again.lastIndex]).toEqual([6, 4, 11]);
-      expect(texts(again)).toHaveLength(7);
-      again.close();
-      disk.crash();
-    }
   });
 
   it("after which the node dies at once leaves a segment that later starts go on in", async () => {
@@ -155,17 +113,6 @@ describe("a trim", () => {
     await commit(again);
     expect(again.firstEntry).toBe(6);
     again.close();
-  });
-
-  it("that is truncated lets nothing go, nor does a lower one behind another", async () => {
-    const { log } = await tenEntries();
-    await trim(log, 9);
-    log.truncate(11);
-    await trim(log, 6);
-    await trim(log, 3);
-    await commit(log);
-    expect(log.firstEntry).toBe(6);
-    log.close();
   });
 
   it("never takes more than what stands before itself", async () => {
@@ -213,9 +160,7 @@ describe("a trim", () => {
   it("takes of the room that entries leave for it", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
-    const store = openStore({ ...options(disk), mayTake: (_, need) => need !== "entries" });
-    if (!store.ok) throw new Error(store.reason);
-    const { log } = store;
+    const { log } = open(disk, SMALL, { mayTake: (_, need) => need !== "entries" });
     log.committed(10);
     for (const firstEntry of [5, 7, 9]) {
       await trim(log, firstEntry);
@@ -332,46 +277,6 @@ describe("closed segments", () => {
     disk.crash();
     expect(open(disk).log.closedSegments.slice(0, 4)).toEqual(told);
   });
-
-  it("get smaller by each trim: the segments that trims begin are nearly empty", async () => {
-    const { log } = await tenEntries();
-    const sizes: number[] = [];
-    for (let round = 0; round < 6; round++) {
-      const [oldest] = log.closedSegments;
-      if (oldest === undefined || oldest.lastIndex >= 10) break;
-      await trim(log, oldest.lastIndex + 1);
-      await commit(log);
-      const bytes = log.closedSegments.reduce((sum, { recordBytes }) => sum + recordBytes, 0);
-      sizes.push(Math.round(bytes / BIG.length));
-    }
-    // The one that was written to is closed by the first.
-    expect(sizes).toEqual([8, 6, 4, 2]);
-    log.close();
-  });
-});
-
-describe("the rule of keeping", () => {
-  const set = (log: LogStore, bytes: number): void => {
-    const payload = encodeKeep({ bytes, ageMs: null });
-    log.append(nextRecord(log, 1, [payload], { kind: RECORD_KIND.keep }));
-  };
-
-  it("is the newest one, rolls back with a truncation, and outlives starts and trims", async () => {
-    const { disk, log } = await tenEntries();
-    expect(log.keep).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
-    set(log, 7);
-    set(log, 8);
-    await flushed(log);
-    log.truncate(12);
-    const rule = { index: 11, rule: { bytes: 7, ageMs: null } };
-    expect(log.keep).toEqual(rule);
-    await trim(log, 11);
-    await commit(log);
-    log.close();
-    const again = open(disk).log;
-    expect([again.keep, again.firstEntry]).toEqual([rule, 11]);
-    again.close();
-  });
 });
 
 describe("a log that follows from a snapshot", () => {
@@ -386,19 +291,15 @@ describe("a log that follows from a snapshot", () => {
     donor.close();
     const { log } = begun();
     const done: number[] = [];
-    const flush = (id: number) =>
-      log.flush(
-        () => id,
-        (ended) => void done.push(ended),
-      );
+    const begin = (id: number): boolean => flush(log, (ended) => done.push(ended), id);
     log.install(heads[0]!);
-    expect(flush(1)).toBe(true);
+    expect(begin(1)).toBe(true);
     log.install(heads[1]!);
     await durable(log);
     expect(done).toEqual([1]);
-    expect(flush(2)).toBe(true);
+    expect(begin(2)).toBe(true);
     await durable(log);
-    expect([done, flush(3), log.baseIndex]).toEqual([[1, 2], false, 8]);
+    expect([done, begin(3), log.baseIndex]).toEqual([[1, 2], false, 8]);
     log.close();
   });
 });

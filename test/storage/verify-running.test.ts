@@ -2,11 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 import { IDENTITY_FILE, openIdentity, writeIdentity } from "../../src/storage/identity.ts";
-import { type DirectoryReport, verifyRunning } from "../../src/storage/inspect.ts";
+import { type DirectoryReport, verifyDisk } from "../../src/storage/inspect.ts";
 import { MemoryDisk } from "./memory-disk.ts";
-import type { Disk, DiskFile, LogStore } from "../../src/storage/types.ts";
+import type { Disk, LogStore } from "../../src/storage/types.ts";
 import {
+  altered,
   appendText,
+  contentsOf,
   create,
   flipInside,
   flushed,
@@ -14,8 +16,11 @@ import {
   INCARNATION,
   open,
   settled,
+  SMALL,
   written,
 } from "./fixture.ts";
+
+const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL, true);
 
 interface Running {
   readonly disk: MemoryDisk;
@@ -39,25 +44,18 @@ async function running(): Promise<Running> {
     records.push(appendText(log, 1, [`entry ${log.lastIndex} `.padEnd(1_000, ".")]).slice());
     await flushed(log);
   }
-  const second = segmentBytes(disk, headed(disk)[1] ?? "");
+  const second = contentsOf(disk, headed(disk)[1] ?? "");
   const old = records.find((record) => second.includes(record));
   const last = records.at(-1);
   if (old === undefined || last === undefined) throw new Error("four segments are written");
   return { disk, log, old, last };
 }
 
-function segmentBytes(disk: MemoryDisk, name: string): Buffer {
-  const file = disk.open(name, false);
-  const bytes = Buffer.from(file.readSync(0, file.size()));
-  file.close();
-  return bytes;
-}
-
 /** Segments that are written to, without the room that is prepared. */
 function headed(disk: MemoryDisk): readonly string[] {
   return disk
     .list()
-    .filter((name) => name.endsWith(".log") && segmentBytes(disk, name).some((byte) => byte !== 0));
+    .filter((name) => name.endsWith(".log") && contentsOf(disk, name).some((byte) => byte !== 0));
 }
 
 /** Of the segments in `names`. */
@@ -122,13 +120,11 @@ describe("verify of a running node", () => {
     const { disk, log } = await running();
     const whole = verifyRunning(disk);
     let left = 1;
-    const replaced = (name: string, make: boolean): DiskFile => {
-      const file = disk.open(name, make);
-      if (name === IDENTITY_FILE && whole.identity !== null && left-- > 0)
+    const seen = altered(disk, ({ path }) => {
+      if (path === IDENTITY_FILE && whole.identity !== null && left-- > 0)
         writeIdentity(disk, whole.identity);
-      return file;
-    };
-    const seen = Object.create(disk, { open: { value: replaced } }) as Disk;
+      return {};
+    });
     expect(verifyRunning(seen)).toEqual(whole);
     expect(left).toBeLessThan(1);
     log.close();

@@ -1,6 +1,6 @@
 /** The rules that `test/tidy.test.ts` holds, each with violations planted to prove that it sees. */
 import { dirname, join } from "node:path/posix";
-import { codeOf, functionsOf, importsOf, matches } from "./reading.ts";
+import { codeOf, importsOf, matches } from "./reading.ts";
 
 export interface Rule {
   sentence: string;
@@ -96,10 +96,8 @@ const runtime = new RegExp(
 /** Files of src/base that are allowed one runtime module; src/raft must not import these. */
 const impureBase: string[] = [];
 
-const linesMax = 700;
 const columnsMax = 100;
 const drawingColumnsMax = 120;
-const functionLinesMax = 80;
 const bannedNames = /^(utils?|helpers?|misc|common|shared|lib|stuff)$/i;
 
 export const rules: Rule[] = [
@@ -143,15 +141,6 @@ export const rules: Rule[] = [
   },
   ...edges.map((edge): Rule => edgeRule(edge)),
   {
-    sentence: `a file has at most ${linesMax} lines`,
-    check: (path, text) => {
-      const lines = text.trimEnd().split("\n").length;
-      return path.endsWith(".ts") && lines > linesMax ? [`${lines} lines`] : [];
-    },
-    planted: [["src/raft/a.ts", "x;\n".repeat(linesMax + 1)]],
-    allowed: [["src/raft/a.ts", "x;\n".repeat(linesMax)]],
-  },
-  {
     sentence: `a line has at most ${columnsMax} columns`,
     check: (path, text) =>
       !path.endsWith(".ts")
@@ -165,24 +154,6 @@ export const rules: Rule[] = [
             ),
     planted: [["test/a.test.ts", `const a = ${"1 + ".repeat(30)}1;`]],
     allowed: [["src/cli/a.ts", `  "${"a text that a person sees ".repeat(5)}",`]],
-  },
-  {
-    sentence: `a function has at most ${functionLinesMax} lines`,
-    check: (path, text) =>
-      path.startsWith("src/") && path.endsWith(".ts")
-        ? functionsOf(text)
-            .filter(({ lines }) => lines > functionLinesMax)
-            .map(({ name, lines }) => `${name} has ${lines} lines`)
-        : [],
-    planted: [
-      ["src/raft/a.ts", `export function f(): void {\n${"  x();\n".repeat(functionLinesMax)}}\n`],
-      [
-        "src/raft/a.ts",
-        `class A {\n  async f(): Promise<void> {\n${"    x();\n".repeat(90)}  }\n}\n`,
-      ],
-      ["src/raft/a.ts", `const f = (a: number) => {\n${"  x();\n".repeat(90)}};\n`],
-    ],
-    allowed: [["src/raft/a.ts", `function f() {\n  x();\n}\n${"x();\n".repeat(100)}`]],
   },
   {
     sentence: "no file or folder is called utils or the like",

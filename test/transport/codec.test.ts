@@ -1,43 +1,35 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
-import { Packr } from "msgpackr/pack";
 import { describe, expect, it } from "vitest";
-import { decode, encode, pack, packBody, packedBytes, type Wire } from "../../src/base/schema.ts";
+import { decode, encode, pack, type Wire } from "../../src/base/schema.ts";
 import {
+  decodeAnyBody,
   decodeBody,
   decodeLargeFrame,
   encodeFrame,
   introduction,
 } from "../../src/transport/codec.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  requests as requestKinds,
+  responses as responseKinds,
+} from "../../src/transport/requests.ts";
 import type { Frame, NodeHello } from "../../src/transport/types.ts";
-import { Rolls } from "../fuzz/bytes.ts";
-import { frames, strangersHello } from "../fuzz/frames.ts";
+import { mutate, Rolls } from "../fuzz/bytes.ts";
+import { exchanges, requests, responses, strangersHello } from "../fuzz/frames.ts";
 import { hex16, introductionOf } from "./harness.ts";
 
-/** A packer of other people. */
-const general = new Packr({ useRecords: false });
 /** What the introduction of a node says. */
 const HELLO = strangersHello(new Rolls(1), 4);
 
-describe("every frame", () => {
-  it("reads back as it was, and is packed as by any packer, into no more bytes than reckoned", () => {
-    for (let seed = 1; seed <= 100; seed++) {
-      const all = frames(new Rolls(seed));
-      const encoded = all.map(encodeFrame);
-      const body = Uint8Array.from(packBody([seed, null, ...encoded]));
-      expect(decodeBody(body)).toEqual({ timeUs: seed, echoUs: null, frames: all });
-      for (const one of encoded) {
-        const packed = pack(one);
-        expect(packed.length).toBeLessThanOrEqual(packedBytes(one));
-        expect(Buffer.compare(packed, general.pack(one))).toBe(0);
-      }
-    }
-  });
-
+describe("a greeting", () => {
   it.each([
     [16, null],
     [12, "d".repeat(128)],
-  ])("of a hello of %d founders fits one datagram of 1,200 bytes", (count, told) => {
+  ])("of %d founders fits one datagram of 1,200 bytes", (count, told) => {
     const pairs = Array.from({ length: count }, (_, i) => ({ id: 984 + i, incarnation: hex16(i) }));
     const big = 2 ** 40;
     const parent = { clusterId: hex16(1), index: big, term: big, chain: 0xffff_ffff, earlier: [] };
@@ -72,6 +64,27 @@ describe("every frame", () => {
     expect(read).toEqual(introductionOf({ ...said, dataDir: told }));
   });
 });
+
+/** There is code by hand for an append, its answer, and datagrams of nothing else. */
+it.each([
+  ["append", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
+  ["answer", encodeResponse(responses[0]!), decodeResponse, (b) => decode(responseKinds, b)],
+  ["datagram", pack([1, 2, ...exchanges.map(encodeFrame)]), decodeBody, decodeAnyBody],
+] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
+  "an %s that is changed or cut anywhere is read by hand as by its schema",
+  (_, whole, byHand, bySchema) => {
+    const rolls = new Rolls(1);
+    let read = 0;
+    for (let round = 0; round < 3_000; round++) {
+      const bytes = Uint8Array.from(whole.subarray(0, whole.length - rolls.pick([0, 0, 0, 1, 2])));
+      if (round > 0) mutate(rolls, bytes, 0, Math.min(60, bytes.length));
+      const value = byHand(bytes);
+      expect(value).toEqual(bySchema(bytes));
+      if (typeof value !== "string") read++;
+    }
+    expect(read).toBeGreaterThan(100);
+  },
+);
 
 it.each(["d\nd", "d".repeat(129), "\u202ed"])(
   "a directory that cannot be shown is none, and the greeting stands: %j",

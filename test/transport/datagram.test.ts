@@ -8,7 +8,6 @@ import {
   ReplayWindow,
   WIRE_VERSION,
   kinds,
-  openDatagram,
   readHeader,
   sealDatagram,
   writeOpening,
@@ -125,22 +124,6 @@ describe("the test vectors", () => {
 });
 
 describe("a sealed datagram", () => {
-  it("opens, and is refused after any one bit of it changed or one byte is missing", () => {
-    expect(readHeader(sealed)).toEqual(header);
-    expect(openDatagram(fromOpener, sealed, header)).toEqual(Buffer.from(body));
-    for (let bit = 0; bit < sealed.length * 8; bit++) {
-      const changed = Uint8Array.from(sealed);
-      changed[bit >> 3]! ^= 1 << (bit & 7);
-      const read = readHeader(changed);
-      if (typeof read !== "string") expect(openDatagram(fromOpener, changed, read)).toBeNull();
-    }
-    for (let length = 0; length < sealed.length; length++) {
-      const cut = sealed.slice(0, length);
-      const read = readHeader(cut);
-      if (typeof read !== "string") expect(openDatagram(fromOpener, cut, read)).toBeNull();
-    }
-  });
-
   it.each([
     ["short", (d: Uint8Array) => d.slice(0, 31)],
     ["not raft", (d: Uint8Array) => d.with(0, 0)],

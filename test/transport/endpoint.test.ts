@@ -7,22 +7,17 @@ import { kinds } from "../../src/transport/datagram.ts";
 import { CLIENTS_MAX, IDLE_MS } from "../../src/transport/endpoint.ts";
 import { hexOf } from "../../src/transport/key.ts";
 import { pack, type Wire } from "../../src/base/schema.ts";
-import { recordBytesMax } from "../../src/transport/peer.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
-import { CLUSTER_ID, Network, type Party, heartbeat, helloOf, hex16, metPair } from "./harness.ts";
-
-function append(round: number, bytes: Uint8Array): Frame {
-  const message = {
-    type: "append",
-    term: 3,
-    round,
-    prevIndex: round,
-    prevTerm: 2,
-    commitIndex: 4,
-    records: [],
-  } as const;
-  return { type: "raft", message, prevChain: 77, bytes };
-}
+import {
+  append,
+  CLUSTER_ID,
+  heartbeat,
+  helloOf,
+  hex16,
+  metPair,
+  Network,
+  type Party,
+} from "./harness.ts";
 
 function pattern(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, i) => (i * 31 + (i >> 8) + seed) & 255);
@@ -53,24 +48,29 @@ describe("frames between met nodes", () => {
     const random = seededRandom(5);
     for (const datagramBytesMax of [600, 1_200, 8_000, 60_000]) {
       const { network, a, b, toB } = metPair({ datagramBytesMax, delayMs: [0.2, 0.2] });
-      const sent: Frame[] = [];
-      for (let round = 0; round < 150; round++) {
-        const frame = append(
-          round,
-          pattern(Math.floor(random() * recordBytesMax(datagramBytesMax)), round),
-        );
-        sent.push(frame);
+      // Beside header, tag, clocks, and the fields of an append.
+      const most = datagramBytesMax - 119;
+      const sent = Array.from({ length: 151 }, (_, round) =>
+        append(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
+      );
+      for (const [round, frame] of sent.entries()) {
         a.endpoint.send(toB, frame);
         if (round % 50 === 49) network.run(1);
       }
-      const full = append(151, pattern(recordBytesMax(datagramBytesMax), 1));
-      a.endpoint.send(toB, full);
       network.runUntil("all of them", () => b.frames.length === 151);
       expect(
         Math.max(...network.seen.slice(10).map(({ datagram }) => datagram.length)),
       ).toBeLessThanOrEqual(datagramBytesMax);
-      expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual([...sent, full].map(outlineOf));
+      expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual(sent.map(outlineOf));
     }
+  });
+
+  it("do not wait for the flush when they are many bytes", () => {
+    const { a, toB } = metPair({ datagramBytesMax: 60_000 });
+    const before = a.endpoint.counters.datagramsOut;
+    for (let round = 0; round < 100; round++)
+      a.endpoint.send(toB, append(round, pattern(1_000, 1)));
+    expect(a.endpoint.counters.datagramsOut - before).toBe(5);
   });
 
   it("the round trip follows the network", () => {
@@ -128,7 +128,7 @@ describe("a frame larger than a datagram", () => {
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
-  it("to a peer that is gone costs little and is given up", () => {
+  it("to a peer that is gone costs little, is given up, and no more wait than a few", () => {
     const { network, a, b, toB } = metPair();
     network.stop(b);
     const before = a.endpoint.counters.bytesOut;
@@ -136,6 +136,9 @@ describe("a frame larger than a datagram", () => {
     network.run(15_000);
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(3_000_000);
     expect(a.endpoint.counters.dropped["chunk stream given up"]).toBe(1);
+    for (let round = 0; round < 100; round++)
+      a.endpoint.send(toB, append(round, new Uint8Array(1_000_000)));
+    expect(a.endpoint.counters.dropped["chunk streams full"]).toBe(92);
   });
 
   it("larger than the largest frame is not sent", () => {
@@ -145,51 +148,28 @@ describe("a frame larger than a datagram", () => {
   });
 });
 
-describe("a send queue", () => {
-  it("is bounded: the oldest raft frames go first", () => {
-    const { network, a, b, toB } = metPair({ datagramBytesMax: 60_000, delayMs: [0.2, 0.2] });
-    const answer: Frame = { type: "response", requestId: 7, body: new Uint8Array(10) };
-    a.endpoint.send(toB, answer);
-    for (let round = 0; round < 1_000; round++)
-      a.endpoint.send(toB, append(round, new Uint8Array(50_000)));
-    a.endpoint.flush(network.nowMs);
-    network.runUntil("what was kept", () => b.frames.length > 60);
-    expect(b.frames[0]!.frame.type).toBe("response");
-    expect(b.frames.length).toBeLessThan(90);
-    expect(b.frames.at(-1)!.frame).toMatchObject({ message: { round: 999 } });
-    expect(a.endpoint.counters.dropped["send queue full"]).toBe(1_001 - b.frames.length);
-  });
-
-  it("of large frames to a dead peer is bounded too", () => {
-    const { network, a, b, toB } = metPair();
-    network.stop(b);
-    for (let round = 0; round < 100; round++)
-      a.endpoint.send(toB, append(round, new Uint8Array(1_000_000)));
-    expect(a.endpoint.counters.dropped["chunk streams full"]).toBe(92);
-  });
-});
-
 describe("clients", () => {
-  function ask(network: Network, node: Party, client: Party): Connection {
-    client.endpoint.greet(node.address, network.nowMs);
-    network.runUntil("hello", () => client.hellos.length > 0);
-    const { connection } = client.hellos.at(-1)!;
-    client.endpoint.send(connection, {
-      type: "request",
-      requestId: 1,
-      hops: 0,
-      body: Uint8Array.of(1, 2),
-    });
-    network.runUntil("request", () => node.frames.length > 0);
-    return node.frames.at(-1)!.connection;
+  /** A node, and a client that meets it, asks something, and returns as whom the node knows it. */
+  function nodeAndClient(delayMs?: readonly [number, number]) {
+    const network = new Network(delayMs && { delayMs });
+    const node = network.node({ id: 1, boot: 1 });
+    const client = network.client({ boot: 9 });
+    const ask = (): Connection => {
+      network.meet(client, node);
+      const { connection } = client.hellos.at(-1)!;
+      const body = Uint8Array.of(1, 2);
+      client.endpoint.send(connection, { type: "request", requestId: 1, hops: 0, body });
+      const before = node.frames.length;
+      network.runUntil("request", () => node.frames.length > before);
+      return node.frames.at(-1)!.connection;
+    };
+    return { network, node, client, ask };
   }
 
   it("greet a node, ask and are answered within four round trips", () => {
-    const network = new Network({ delayMs: [1, 1] });
-    const node = network.node({ id: 1, boot: 1 });
-    const client = network.client({ boot: 9 });
+    const { network, node, client, ask } = nodeAndClient([1, 1]);
     const startMs = network.nowMs;
-    const connection = ask(network, node, client);
+    const connection = ask();
     expect(connection.remote.kind).toBe("client");
     node.endpoint.send(connection, { type: "response", requestId: 1, body: pattern(5_000, 1) });
     network.runUntil("response", () => client.frames.length === 1);
@@ -198,46 +178,30 @@ describe("clients", () => {
     expect(node.endpoint.nodeConnection(1)).toBeUndefined();
   });
 
-  it("that are gone are sent nothing more", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
-    const client = network.client({ boot: 9 });
-    ask(network, node, client);
-    network.stop(client);
-    // The last thing that it said is answered.
-    network.run(100);
-    const before = node.endpoint.counters.datagramsOut;
-    network.run(30_000);
-    expect(node.endpoint.counters.datagramsOut).toBe(before);
-  });
-
   it("may only ask: their raft frames are dropped (the keys of members are apart)", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
-    const client = network.client({ boot: 9 });
-    ask(network, node, client);
-    client.endpoint.send(client.hellos[0]!.connection, heartbeat(1));
-    client.endpoint.send(client.hellos[0]!.connection, {
-      type: "response",
-      requestId: 1,
-      body: new Uint8Array(1),
-    });
+    const { network, node, client, ask } = nodeAndClient();
+    ask();
+    const { connection } = client.hellos[0]!;
+    client.endpoint.send(connection, heartbeat(1));
+    client.endpoint.send(connection, { type: "response", requestId: 1, body: new Uint8Array(1) });
     network.run(10);
     expect(node.frames.length).toBe(1);
     expect(client.endpoint.counters.dropped["not sent: other cluster id"]).toBe(1);
     expect(node.endpoint.counters.dropped["not a client's frame"]).toBe(1);
   });
 
-  it("that fall silent are forgotten after a minute, and come back by greeting", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
-    const client = network.client({ boot: 9 });
-    ask(network, node, client);
+  it("that are gone are sent nothing more, forgotten after a minute, and come back by greeting", () => {
+    const { network, node, client, ask } = nodeAndClient();
+    ask();
+    network.stop(client);
+    // The last thing that it said is answered.
+    network.run(100);
+    const before = node.endpoint.counters.datagramsOut;
     network.run(IDLE_MS + 2_000);
+    expect(node.endpoint.counters.datagramsOut).toBe(before);
     expect(node.endpoint.connections()).toEqual([]);
-    node.frames.length = 0;
-    client.hellos.length = 0;
-    ask(network, node, client);
+    network.move(client, client.address);
+    ask();
     expect(node.endpoint.connections().length).toBe(1);
   });
 
@@ -326,14 +290,16 @@ describe("datagrams sealed with the right keys", () => {
     chunk(301, 10, 10, 0, Uint8Array.from(pack([12, 1, 2, 0, new Uint8Array(3)])).slice(0, 10));
     expect(b.frames).toEqual([]);
     expect(b.endpoint.counters.dropped["more than belongs there"]).toBe(1);
-    expect(b.endpoint.counters.dropped["chunk: not a frame for chunks"]).toBe(1);
+    expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
   });
 
-  it("but with an introduction of another node change nothing", () => {
+  it("but with an introduction of another node, or no body at all, change nothing", () => {
     const { network, b } = metPair();
     const say = speakerTo(network, b);
     say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
-    expect(b.endpoint.counters.dropped).toEqual({ "introduction: names another": 1 });
+    say(Uint8Array.of(0x91, 1));
+    const dropped = { "introduction: names another": 1, "not a body": 1 };
+    expect(b.endpoint.counters.dropped).toEqual(dropped);
     expect(b.hellos.length).toBe(2);
   });
 });

@@ -5,15 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import type { FoundingRecord } from "../../src/base/types.ts";
-import {
-  type Beacon,
-  decodeDiscovery,
-  encodeBeacon,
-  encodeQuery,
-  type Query,
-} from "../../src/discovery/beacon.ts";
-import type { Configuration, RaftMessage } from "../../src/raft/types.ts";
+import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import {
   createHardState,
   DAMAGE_FILE,
@@ -53,242 +45,25 @@ import {
   encodeRequest,
   encodeResponse,
 } from "../../src/transport/requests.ts";
-import type { Request, Response } from "../../src/transport/requests.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
-import { REPORT } from "../fuzz/frames.ts";
-import { hex16, introductionOf } from "./harness.ts";
+import {
+  beacon,
+  beacons,
+  bytes,
+  configuration,
+  founding,
+  frames,
+  holder,
+  index,
+  query,
+  REPORT,
+  requests,
+  responses,
+} from "../fuzz/frames.ts";
+import { hex16 } from "./harness.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
 /** Where the text of a report begins in its answer. */
 const REPORT_AT = 5;
-
-/** No two fields of one frame hold the same. */
-const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
-const at = { term: 2 ** 33, round: 200 };
-const index = 70_000;
-const configuration: Configuration = {
-  index: 3,
-  members: [
-    { id: 1, incarnation: hex16(0x11), role: "voter" },
-    { id: 998, incarnation: hex16(0x98), role: "joining" },
-    { id: 999, incarnation: hex16(0x99), role: "learner" },
-  ],
-};
-const address = { host: "10.0.0.7", port: 7_401 };
-const leader = { id: 7, term: 8, address };
-
-const messages: readonly RaftMessage[] = [
-  { type: "preVote", ...at, lastIndex: 5, lastTerm: 4 },
-  { type: "preVoteReply", ...at, answer: "withheld", askedTerm: 6 },
-  { type: "vote", ...at, lastIndex: 5, lastTerm: 4, ordered: true },
-  { type: "voteReply", ...at, answer: "refused" },
-  {
-    type: "appendReply",
-    ...at,
-    result: "conflict",
-    prevIndex: 5,
-    matchIndex: 4,
-    hintIndex: 3,
-    hintTerm: 2,
-    durableIndex: 6,
-  },
-  { type: "heartbeat", ...at, commitIndex: 5 },
-  { type: "heartbeatReply", ...at, durableIndex: 6, commitIndex: 5 },
-  { type: "timeoutNow", ...at },
-  { type: "lostData", ...at, matchIndex: 5 },
-];
-const founding: FoundingRecord = {
-  cluster: "g4",
-  founders: [
-    { id: 1, incarnation: hex16(0x11) },
-    { id: 2, incarnation: hex16(0x22) },
-  ],
-  parent: { clusterId: hex16(0xaa), index: 12, term: 3, chain: 0xfedc_ba98, earlier: [5] },
-};
-const hello: NodeHello = {
-  id: 2,
-  incarnation: hex16(0x22),
-  bootId: hex16(0xbb),
-  bootCount: 4,
-  clusterId: hex16(0xcc),
-  founding,
-  foundedMs: 1_700_000_000_000,
-  lastIndex: index,
-  member: true,
-  founders: [1, 2, 3],
-  timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
-  met: [{ id: 3, incarnation: hex16(0x33) }],
-  version: "1.2.3",
-  addresses: [address, { host: "192.168.1.255", port: 65_535 }],
-  receiveWindowBytes: 425_984,
-  userHost: "zoë@lab-07",
-  uptimeMs: 12_345,
-  dataDir: "/home/zoë/d2",
-  children: [{ clusterId: hex16(0xdd), outlived: true }],
-};
-
-const frames: readonly WireFrame[] = [
-  ...messages.map((message) => ({ type: "raft", message }) as const),
-  {
-    type: "raft",
-    message: { type: "append", ...at, prevIndex: 5, prevTerm: 4, commitIndex: 3, records: [] },
-    prevChain: 0xfedc_ba98,
-    bytes,
-  },
-  {
-    type: "raft",
-    message: { type: "installSnapshot", ...at, lastIndex: 5, lastTerm: 4, configuration },
-    bytes,
-  },
-  { type: "check", index, term: 4, chain: 0xfedc_ba98 },
-  { type: "request", requestId: index, hops: 2, body: bytes },
-  { type: "response", requestId: index, body: bytes },
-  { type: "fence", clusterId: hex16(0xcc), term: 4, configuration },
-  { type: "needRecords", from: 5, to: index },
-  { type: "heal", firstIndex: index, bytes },
-  { type: "bye", reason: "stopped by zoë" },
-  { type: "machine", wallMs: 1_700_000_000_000, fullAtBytes: index },
-  { type: "first", firstEntry: index },
-  { type: "introduction", sequence: 5, introduction: introductionOf(hello) },
-  {
-    type: "introduction",
-    sequence: 6,
-    introduction: introductionOf({ ...hello, clusterId: null, founding: null, foundedMs: null }),
-  },
-  { type: "introduction", sequence: 7, introduction: introductionOf(null) },
-  { type: "introductionAck", sequence: 5 },
-  { type: "chunk", stream: 9, totalBytes: index, partBytes: 1_100, part: 7, bytes },
-  { type: "chunkAck", stream: 9, base: 7, windowBytes: 60_000, bits: bytes },
-];
-
-const change = { configurationIndex: 3 } as const;
-const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
-const row = { name: "vip", holder, periodMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
-const requests: readonly Request[] = [
-  {
-    type: "append",
-    clientId: hex16(0xc1),
-    firstSequence: index,
-    count: 300,
-    bornAt: 5,
-    ifLast: 4,
-    payloads: bytes,
-  },
-  { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
-  { type: "readIndex" },
-  { type: "status", of: null },
-  { type: "status", of: 2 },
-  { type: "leader" },
-  { type: "stop", bootId: hex16(0xbb), kill: true, by: "zoë@lab-07", asLeader: false },
-  { type: "transfer", term: 4, to: null },
-  { type: "transfer", term: 4, to: 2 },
-  { type: "members", ...change, change: { type: "addLearner", id: 4, incarnation: hex16(0x44) } },
-  { type: "members", ...change, change: { type: "promote", id: 4 } },
-  { type: "members", ...change, change: { type: "demote", id: 4 } },
-  { type: "members", ...change, change: { type: "remove", id: 4 } },
-  { type: "members", ...change, change: { type: "replace", id: 4, incarnation: "" } },
-  { type: "members", ...change, change: { type: "add", id: 4, incarnation: "" } },
-  { type: "keep", after: 3, rule: { bytes: 30_000_000_000, ageMs: null } },
-  { type: "keep", after: null, rule: { bytes: null, ageMs: 5 } },
-  { type: "trim", firstEntry: index },
-  { type: "names", ask: { type: "look", name: null, token: 0 } },
-  { type: "names", ask: { type: "look", name: "vip", token: index } },
-  { type: "names", ask: { type: "wait", name: "vip", token: index, waitMs: 300 } },
-  {
-    type: "names",
-    ask: {
-      type: "claim",
-      name: "vip",
-      kind: "reader",
-      holder,
-      periodMs: 5_000,
-      position: 4,
-      after: 5,
-    },
-  },
-  { type: "names", ask: { type: "release", name: "vip", token: index, forgets: true } },
-  { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
-  { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
-  {
-    type: "lockedAppend",
-    clientId: hex16(0xc1),
-    firstSequence: index,
-    count: 300,
-    bornAt: 5,
-    ifLast: 4,
-    payloads: bytes,
-    lock: { name: "vip", token: 6 },
-  },
-];
-
-const responses: readonly Response[] = [
-  {
-    type: "appended",
-    index,
-    count: 300,
-    term: 4,
-    timeMs: 1_700_000_000_000,
-    duplicate: true,
-    holders: [1, 999],
-    commitIndex: 5,
-  },
-  {
-    type: "records",
-    bytes,
-    firstIndex: 5,
-    lastIndex: index,
-    prevChain: 0xfedc_ba98,
-    commitIndex: 6,
-    staleMs: 7,
-  },
-  { type: "readIndex", index, term: 4 },
-  { type: "leader", leader, commitIndex: 5, bootId: hex16(0xbb), configurationIndex: 3 },
-  { type: "done", text: "added", configuration },
-  { type: "kept", firstEntry: index },
-  {
-    type: "names",
-    rows: [
-      { ...row, kind: "reader", position: 300, done: null, live: { heardMs: 400, waiting: 1 } },
-      { ...row, kind: "once", position: null, done: { exit: 3, tookMs: 41_000 }, live: null },
-    ],
-    commitIndex: 5,
-  },
-  { type: "refused", code: "stopping", text: "going", leader: null, number: 5 },
-  {
-    type: "refused",
-    code: "not leader",
-    text: "",
-    leader: { ...leader, address: null },
-    number: null,
-  },
-];
-
-const beacon: Beacon = {
-  cluster: "g4",
-  auth: "key",
-  keyTag: 0xfedc_ba98,
-  clusterId: hex16(0xcc),
-  wireVersion: 3,
-  id: 2,
-  bootId: hex16(0xbb),
-  userHost: "zoë@lab-07",
-  port: 7_402,
-  state: { type: "member", term: 4, leader: 7 },
-  bye: false,
-};
-const beacons: readonly Beacon[] = [
-  beacon,
-  { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
-  { ...beacon, state: { type: "leader", term: 4 }, bye: true },
-  { ...beacon, state: { type: "waiting", for: [1, 3] } },
-  { ...beacon, state: { type: "outside" }, auth: "open" },
-];
-const query: Query = {
-  voice: hex16(0xdd),
-  interface: "10.0.0.7",
-  way: "broadcast",
-  beacon: null,
-};
 
 const identity: Identity = {
   cluster: "g4",

@@ -1,7 +1,7 @@
 /** Endpoints over an in-memory network with virtual time, for the tests of this folder. */
 
 import { seededRandom } from "../../src/base/random.ts";
-import type { Address } from "../../src/base/hosts.ts";
+import { type Address, addressText } from "../../src/base/hosts.ts";
 import type { ClusterId, NodeIdentity } from "../../src/base/types.ts";
 import type { Dice } from "../../src/transport/clock.ts";
 import { Endpoint } from "../../src/transport/endpoint.ts";
@@ -26,14 +26,23 @@ export const heartbeat = (round: number): Frame => ({
   message: { type: "heartbeat", term: 3, round, commitIndex: 9 },
 });
 
-/** A heartbeat to that node, which is met. */
-export function sendTo(party: Party, id: number, round = 1): void {
-  party.endpoint.send(party.endpoint.nodeConnection(id)!, heartbeat(round));
+/** Records for a follower, as many bytes as you like. */
+export function append(prevIndex: number, bytes: Uint8Array): Frame {
+  const at = { term: 3, round: 1, prevIndex, prevTerm: 2, commitIndex: 4 };
+  return { type: "raft", message: { type: "append", ...at, records: [] }, prevChain: 77, bytes };
+}
+
+/** A frame to that node, which is met: the heartbeat of a round unless another is given. */
+export function sendTo(party: Party, id: number, what: number | Frame = 1): void {
+  const frame = typeof what === "number" ? heartbeat(what) : what;
+  party.endpoint.send(party.endpoint.nodeConnection(id)!, frame);
 }
 
 export const hex16 = (digit: number) => digit.toString(16).padStart(2, "0").repeat(16);
 
 export const CLUSTER_ID = hex16(0xcc);
+/** Where those are who are no party. */
+export const STRANGERS = "10.0.0.9";
 
 export interface Spec {
   readonly id: number;
@@ -56,6 +65,8 @@ export interface Party {
   address: Address;
   readonly hellos: { connection: Connection; hello: NodeHello; first: boolean }[];
   readonly frames: { connection: Connection; frame: Frame }[];
+  /** What is done with each; at first it is kept in `frames`. */
+  take: (connection: Connection, frame: Frame) => void;
   readonly doubles: NodeHello[];
   hello: NodeHello | null;
 }
@@ -83,7 +94,8 @@ export class Network {
   nowMs = 1_000;
   readonly parties = new Map<string, Party>();
   readonly seen: InFlight[] = [];
-  readonly #strangers = new Map<string, Stranger>();
+  /** Whoever else hears at an address. */
+  readonly ears = new Map<string, Stranger["receive"]>();
   loss: number;
   /** Returns false to lose this datagram. */
   filter: (datagram: Uint8Array, from: Address, to: Address) => boolean = () => true;
@@ -91,6 +103,7 @@ export class Network {
   readonly #random: () => number;
   #flying: InFlight[] = [];
   #order = 0;
+  #strangers = 0;
 
   constructor(options: NetworkOptions = {}) {
     this.#options = options;
@@ -126,13 +139,23 @@ export class Network {
 
   /** Has asked whoever is at `to`, and met him if that was allowed. null: as a client. */
   stranger(to: Address, hello: NodeHello | null, key = openKey("test")): Stranger {
-    const address = { host: "10.0.0.9", port: 1 + this.#strangers.size };
+    const address = { host: STRANGERS, port: 1 + (this.#strangers++ % 60_000) };
     const transmit = (datagram: Uint8Array, at: Address) => this.inject(datagram, address, at);
-    const stranger = new Stranger({ dice: seededDice(address.port), transmit }, hello, key);
-    this.#strangers.set(`${address.host}:${address.port}`, stranger);
+    const parts = { dice: seededDice(this.#strangers), transmit };
+    const stranger = new Stranger(address, parts, hello, key);
+    this.ears.set(addressText(address), (...heard) => stranger.receive(...heard));
     stranger.ask(to, this.nowMs);
     this.run(5);
     return stranger;
+  }
+
+  /** One asks the other, until both have met. A node is not told of a client. */
+  meet(asking: Party, asked: Party, withinMs?: number): void {
+    const told = asking.hello === null ? [asking] : [asking, asked];
+    const before = told.map(({ hellos }) => hellos.length);
+    asking.endpoint.greet(asked.address, this.nowMs);
+    const haveMet = (): boolean => told.every(({ hellos }, at) => hellos.length > before[at]!);
+    this.runUntil("both met", haveMet, withinMs);
   }
 
   /** Puts a datagram on the wire as if `from` had sent it. */
@@ -160,8 +183,9 @@ export class Network {
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
     this.#flying = this.#flying.filter((d) => d.atMs > nextMs);
     for (const { datagram, from, to } of due) {
-      const at = `${to.host}:${to.port}`;
-      (this.parties.get(at)?.endpoint ?? this.#strangers.get(at))?.receive(datagram, from, nextMs);
+      const party = this.parties.get(addressText(to));
+      if (party === undefined) this.ears.get(addressText(to))?.(datagram, from, nextMs);
+      else party.endpoint.receive(datagram, from, nextMs);
     }
     for (const party of this.parties.values()) {
       if (party.endpoint.nextDeadlineMs() <= nextMs) party.endpoint.tick(nextMs);
@@ -183,14 +207,14 @@ export class Network {
   }
 
   move(party: Party, address: Address): void {
-    this.parties.delete(`${party.address.host}:${party.address.port}`);
+    this.parties.delete(addressText(party.address));
     party.address = address;
     if (party.hello !== null) party.hello = { ...party.hello, addresses: [address] };
-    this.parties.set(`${address.host}:${address.port}`, party);
+    this.parties.set(addressText(address), party);
   }
 
   stop(party: Party): void {
-    this.parties.delete(`${party.address.host}:${party.address.port}`);
+    this.parties.delete(addressText(party.address));
   }
 
   #join(spec: Spec, self: EndpointOptions["self"], hello: NodeHello | null): Party {
@@ -200,11 +224,13 @@ export class Network {
     };
     const dice =
       spec.dice ?? seededDice((spec.seed ?? spec.boot) + 10_000 * (this.#options.seed ?? 1));
-    const party: Omit<Party, "endpoint"> & { endpoint?: Endpoint } = {
+    const frames: Party["frames"] = [];
+    const party: Omit<Party, "endpoint"> = {
       bootId: hex16(spec.boot),
       address,
       hellos: [],
-      frames: [],
+      frames,
+      take: (connection, frame) => void frames.push({ connection, frame: structuredClone(frame) }),
       doubles: [],
       hello: hello === null ? null : { ...hello, addresses: [address] },
     };
@@ -217,12 +243,11 @@ export class Network {
       receiveWindowBytes: this.#options.receiveWindowBytes ?? 425_984,
       transmit: (datagram, to) => this.#transmit(datagram, party.address, to),
       onHello: (connection, heard, first) => party.hellos.push({ connection, hello: heard, first }),
-      onFrame: (connection, frame) =>
-        void party.frames.push({ connection, frame: structuredClone(frame) }),
+      onFrame: (connection, frame) => party.take(connection, frame),
       onDouble: (heard) => party.doubles.push(heard),
     });
     const whole = Object.assign(party, { endpoint });
-    this.parties.set(`${address.host}:${address.port}`, whole);
+    this.parties.set(addressText(address), whole);
     return whole;
   }
 
@@ -267,16 +292,19 @@ export function introductionOf(hello: NodeHello | null): Introduction {
 
 /** Somebody who meets others by the rules, and then seals what he likes. */
 export class Stranger {
+  readonly address: Address;
   /** His connections, in the order in which they were made. */
   readonly sessions: Session[] = [];
   readonly #handshake: Handshake;
 
   constructor(
+    address: Address,
     parts: Pick<HandshakeOptions, "dice" | "transmit">,
     hello: NodeHello | null,
     key = openKey("test"),
   ) {
     const introduction = introductionOf(hello);
+    this.address = address;
     this.#handshake = new Handshake({
       ...parts,
       key,
@@ -317,8 +345,7 @@ export function metPair(options: NetworkOptions = {}): {
   toA: Connection;
 } {
   const { network, a, b } = twoNodes(options);
-  a.endpoint.greet(b.address, network.nowMs);
-  network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+  network.meet(a, b);
   network.run(200);
   return { network, a, b, toB: a.endpoint.nodeConnection(2)!, toA: b.endpoint.nodeConnection(1)! };
 }

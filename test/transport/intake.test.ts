@@ -141,8 +141,7 @@ describe("many clients that send large frames to one node", () => {
     const network = new Network({ receiveWindowBytes, delayMs: [0.3, 0.6] });
     const node = network.node({ id: 1, boot: 1 });
     const all = Array.from({ length: clients }, (_, at) => network.client({ boot: 100 + at }));
-    for (const client of all) client.endpoint.greet(node.address, network.nowMs);
-    network.runUntil("all met", () => all.every(({ hellos }) => hellos.length > 0));
+    for (const client of all) network.meet(client, node);
     network.run(200);
     network.seen.length = 0;
     for (const [at, { endpoint }] of all.entries()) {

@@ -2,8 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { newKey, withFormer } from "../../src/transport/key.ts";
-import type { Frame } from "../../src/transport/types.ts";
-import { heartbeat, metPair, Network, type Party, seededDice } from "./harness.ts";
+import { append, metPair, Network, type Party, seededDice, sendTo } from "./harness.ts";
 
 describe("nodes", () => {
   it.each([2, 3])("also where each answer takes %i s", (seconds) => {
@@ -15,8 +14,7 @@ describe("nodes", () => {
       // Its cookies change every five seconds, and that comes at another moment each time.
       b.endpoint.greet({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
       network.run(1_000 * second);
-      a.endpoint.greet(b.address, network.nowMs);
-      network.runUntil("met", () => a.hellos.length > 0, 15_000);
+      network.meet(a, b, 15_000);
     }
   });
 });
@@ -32,9 +30,7 @@ describe("a node that has two keys, while its cluster changes them,", () => {
       const network = new Network();
       const both = network.node({ id: 1, boot: 1, key: withFormer(key, former) });
       const other = network.node({ id: 2, boot: 2, key: theirs });
-      const asked = [other, both][asks]!;
-      [both, other][asks]!.endpoint.greet(asked.address, network.nowMs);
-      network.runUntil("met", () => both.hellos.length > 0 && other.hellos.length > 0);
+      network.meet([both, other][asks]!, [other, both][asks]!);
     }
   });
 });
@@ -80,8 +76,7 @@ describe("two processes with one id", () => {
 
 describe("another directory under a node's id", () => {
   it("does not take a live connection over, only a silent one", () => {
-    const { network, a, b, toB, toA } = metPair();
-    const keepAlive = () => b.endpoint.send(toA, heartbeat(1));
+    const { network, a, b, toB } = metPair();
     const other = network.node({
       id: 2,
       boot: 33,
@@ -90,10 +85,9 @@ describe("another directory under a node's id", () => {
     });
     other.endpoint.greet(a.address, network.nowMs);
     for (let i = 0; i < 40; i++) {
-      keepAlive();
-      const toUs = other.endpoint.nodeConnection(1);
-      if (toUs !== undefined)
-        for (let more = 0; more < 3; more++) other.endpoint.send(toUs, heartbeat(more));
+      sendTo(b, 1);
+      if (other.endpoint.nodeConnection(1) !== undefined)
+        for (let more = 0; more < 3; more++) sendTo(other, 1, more);
       network.run(100);
     }
     expect(a.hellos.map(({ hello }) => hello.bootId)).toEqual([b.bootId, other.bootId]);
@@ -104,7 +98,7 @@ describe("another directory under a node's id", () => {
     expect(a.endpoint.nodeConnection(2, ({ incarnation }) => incarnation === "")).toBeUndefined();
     network.stop(b);
     for (let i = 0; i < 50; i++) {
-      other.endpoint.send(other.endpoint.nodeConnection(1)!, heartbeat(1));
+      sendTo(other, 1);
       network.run(100);
     }
     expect(a.endpoint.nodeConnection(2)?.remote).toMatchObject({
@@ -117,22 +111,11 @@ describe("another directory under a node's id", () => {
 // One of two processes has forgotten the other, which remembers their conversation: a link was
 // broken one way for a minute, or a process was stopped for so long.
 
-/** Larger than a datagram. */
-function append(prevIndex: number): Frame {
-  const at = { prevIndex, prevTerm: 3, commitIndex: 9 };
-  const message = { type: "append", term: 3, round: 1, ...at, records: [] } as const;
-  return { type: "raft", message, prevChain: 0, bytes: new Uint8Array(5_000) };
-}
-
-function sendTo(party: Party, id: number, frame: Frame): void {
-  party.endpoint.send(party.endpoint.nodeConnection(id)!, frame);
-}
-
 /** `b` hears nothing of `a` until it has forgotten it; `a` hears `b` all the time. */
 function forget(network: Network, a: Party, b: Party): void {
   network.filter = (_datagram, _from, to) => to !== b.address;
   while (b.endpoint.nodeConnection(1) !== undefined) {
-    sendTo(b, 1, heartbeat(1));
+    sendTo(b, 1);
     network.run(500);
   }
   network.filter = () => true;
@@ -142,8 +125,10 @@ function forget(network: Network, a: Party, b: Party): void {
 describe("a process that has forgotten the other", () => {
   it("is understood when it speaks again: its large frames arrive, and what it says of itself", () => {
     const { network, a, b } = metPair();
+    // Than a datagram.
+    const larger = new Uint8Array(5_000);
     for (let index = 1; index <= 200; index++) {
-      sendTo(b, 1, append(index));
+      sendTo(b, 1, append(index, larger));
       b.endpoint.helloChanged(network.nowMs);
       network.run(10);
     }
@@ -154,7 +139,7 @@ describe("a process that has forgotten the other", () => {
     a.frames.length = 0;
     b.hello = { ...b.hello!, userHost: "ana@lab-08" };
     b.endpoint.helloChanged(network.nowMs);
-    sendTo(b, 1, append(201));
+    sendTo(b, 1, append(201, larger));
     network.run(1_000);
     expect(a.frames.map(({ frame }) => frame.type)).toEqual(["raft"]);
     expect(a.hellos.at(-1)!.hello.userHost).toBe("ana@lab-08");

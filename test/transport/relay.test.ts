@@ -11,13 +11,10 @@ const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
 /** Hands on at once, at his address, what two nodes send there, but larger data. */
 function relay(network: Network, a: Party, b: Party, at: Address, bytesMax = Infinity): void {
-  const receive = (datagram: Uint8Array, from: Address): void => {
+  network.ears.set(addressText(at), (datagram, from) => {
     if (datagram[3] === kinds.data && datagram.length > bytesMax) return;
     (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
-  };
-  const endpoint = { receive, flush: () => {}, tick: () => {}, nextDeadlineMs: () => Infinity };
-  const relaying = { ...a, endpoint: endpoint as unknown as Party["endpoint"] };
-  network.parties.set(addressText(at), relaying);
+  });
 }
 
 describe("a relay without a key", () => {
@@ -26,9 +23,8 @@ describe("a relay without a key", () => {
   it("of ever new addresses keeps nothing back: all arrives", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Each may come to use the connection that it opened.
-    a.endpoint.greet(b.address, network.nowMs);
     b.endpoint.greet(a.address, network.nowMs);
-    network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+    network.meet(a, b);
     let sent = 0;
     for (let port = 1; port <= 60; port++) {
       relay(network, a, b, { host: ELSEWHERE.host, port });

@@ -1,4 +1,4 @@
-/** Requests and responses on the wire: round trips, hostile bytes, reports. */
+/** Requests and responses on the wire: hostile bytes, reports. */
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../src/base/schema.ts";
@@ -10,32 +10,13 @@ import {
   encodeResponse,
   packedPage,
 } from "../../src/transport/requests.ts";
-import { Rolls } from "../fuzz/bytes.ts";
-import { REPORT, requests, responses } from "../fuzz/frames.ts";
+import { REPORT, responses } from "../fuzz/frames.ts";
 
 describe("requests and responses as bytes", () => {
-  it("come back as they were", () => {
-    for (let seed = 1; seed <= 100; seed++) {
-      const rolls = new Rolls(seed);
-      for (const request of requests(rolls))
-        expect(decodeRequest(encodeRequest(request))).toEqual(request);
-      for (const response of responses(rolls))
-        expect(decodeResponse(encodeResponse(response))).toEqual(response);
-    }
-  });
-
   const hostile: readonly (readonly [string, Parameters<typeof pack>[0]])[] = [
-    ["an unknown type", [99]],
-    ["a type that is text", ["append"]],
-    ["no type", []],
     ["a sequence of 0", [0, new Uint8Array(16), 0, 1, 0, null, new Uint8Array(7)]],
     ["a count of 0", [0, new Uint8Array(16), 1, 0, 0, null, new Uint8Array(7)]],
     ["too many entries", [0, new Uint8Array(16), 1, 16_385, 0, null, new Uint8Array(7)]],
-    ["a short client id", [0, new Uint8Array(15), 1, 1, 0, null, new Uint8Array(7)]],
-    ["a fraction", [0, new Uint8Array(16), 1.5, 1, 0, null, new Uint8Array(7)]],
-    ["text in place of bytes", [0, new Uint8Array(16), 1, 1, 0, null, "payloads"]],
-    ["a field too many", [3, 1, 1]],
-    ["a node id of 1000", [6, 1, 1_000]],
     ["an incarnation of 5 bytes", [7, 1, [0, 1, new Uint8Array(5)]]],
     ["a promotion with an incarnation", [7, 1, [1, 1, new Uint8Array(16)]]],
   ];
@@ -76,12 +57,10 @@ describe("requests and responses as bytes", () => {
   });
 
   it("a page of the log is packed into its frame as it would be by itself", () => {
-    for (const page of responses(new Rolls(1)).filter(({ type }) => type === "records")) {
-      if (page.type !== "records") continue;
-      const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
-      const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
-      expect(decodeLargeFrame(packed)).toEqual(frame);
-    }
+    const page = responses.find((response) => response.type === "records")!;
+    const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
+    const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
+    expect(decodeLargeFrame(packed)).toEqual(frame);
   });
 
   it("what troubles a node keeps its lines, and each is harmless", () => {

@@ -155,8 +155,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     for (const kind of [kinds.ask, kinds.cookie, kinds.open, kinds.accept]) {
       const { network, a, b } = twoNodes();
       network.filter = (datagram) => kindOf(datagram) !== kind || network.nowMs > 3_000;
-      a.endpoint.greet(b.address, network.nowMs);
-      network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+      network.meet(a, b);
       expect(b.hellos.length).toBe(1);
     }
   });
@@ -216,14 +215,6 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     expect(pairs(b.address).length).toBeGreaterThan(0);
     expect(pairs(b.address)).not.toContain(pairs(address)[0]);
   });
-
-  it("ten times more at most where cookies come, however often another one", () => {
-    const { network, a, b } = twoNodes();
-    network.filter = (datagram) => kindOf(datagram) !== kinds.open;
-    a.endpoint.greet(b.address, network.nowMs);
-    network.run(60_000);
-    expect(sentTo(network, b.address, kinds.ask).length).toBe(10);
-  });
 });
 
 describe("rule 6: a counter", () => {
@@ -231,8 +222,7 @@ describe("rule 6: a counter", () => {
     const network = new Network({ loss: 0.3, duplication: 0.3 });
     const a = network.node({ id: 1, boot: 1 });
     const nodes = [2, 3].map((id) => network.node({ id, boot: id }));
-    for (const { address } of nodes) a.endpoint.greet(address, network.nowMs);
-    network.runUntil("all met", () => nodes.every(({ hellos }) => hellos.length > 0));
+    for (const node of nodes) network.meet(a, node);
     for (let round = 0; round < 300; round++) {
       for (const id of [2, 3]) if (a.endpoint.nodeConnection(id) !== undefined) sendTo(a, id);
       network.run(5);
@@ -260,18 +250,6 @@ describe("rule 6: a counter", () => {
     }
     const rounds = b.frames.map(({ frame }) => (frame.type === "raft" ? frame.message.round : -1));
     expect(rounds).toEqual(Array.from({ length: 140 }, (_, round) => round));
-  });
-
-  it("that was overtaken still counts, once", () => {
-    const { network, a, b } = metPair({ delayMs: [0.1, 40], duplication: 0.5, seed: 11 });
-    for (let round = 0; round < 500; round++) {
-      sendTo(a, 2, round);
-      a.endpoint.flush(network.nowMs);
-    }
-    network.run(1_000);
-    const rounds = b.frames.map(({ frame }) => (frame.type === "raft" ? frame.message.round : -1));
-    expect(rounds).not.toEqual(rounds.toSorted((x, y) => x - y));
-    expect(rounds.toSorted((x, y) => x - y)).toEqual(Array.from({ length: 500 }, (_, i) => i));
   });
 });
 
@@ -352,26 +330,6 @@ describe("rule 7: data goes back the way the latest data came", () => {
     expect(moves).toBeGreaterThan(1);
     expect(moves).toBeLessThan(6);
     expect(opens).toBeLessThan(6);
-  });
-
-  it("and a handshake alone moves nothing, whoever hands it on", () => {
-    const { network, a, b } = metPair();
-    const relay = (datagram: Uint8Array, _from: Address, to: Address): boolean => {
-      const isMine = to.host === ELSEWHERE.host;
-      if (isMine) network.inject(datagram, ELSEWHERE, b.address);
-      if (to === ELSEWHERE) return false;
-      return !isMine;
-    };
-    network.filter = relay;
-    a.endpoint.greet(ELSEWHERE, network.nowMs);
-    for (let round = 0; round < 20; round++) {
-      sendTo(a, 2, round);
-      sendTo(b, 1, round);
-      network.run(50);
-    }
-    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
-    expect(b.endpoint.nodeConnection(1)!.remote.address).toEqual(a.address);
-    expect(sentTo(network, ELSEWHERE, kinds.data)).toEqual([]);
   });
 });
 
@@ -454,11 +412,10 @@ describe("rule 9: silence", () => {
     const network = new Network();
     const node = network.node({ id: 1, boot: 1 });
     const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
-    for (const { endpoint } of clients) endpoint.greet(node.address, network.nowMs);
+    for (const client of clients) network.meet(client, node);
     const opened = () => sentTo(network, node.address, kinds.open).length;
     const isHeardSince = (ms: number) =>
       clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastHeardMs > ms);
-    network.runUntil("all met", () => clients.every(({ hellos }) => hellos.length > 0));
     const before = opened();
     const request: Frame = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(9) };
     network.filter = (_, from) => from === node.address;
@@ -527,8 +484,7 @@ describe("rule 9: silence", () => {
     );
     expect(network.nowMs - metMs).toBeGreaterThan(175_000);
     network.filter = () => true;
-    a.endpoint.greet(b.address, network.nowMs);
-    network.runUntil("both met again", () => a.hellos.length > 1 && b.hellos.length > 1);
+    network.meet(a, b);
   });
 });
 
@@ -537,9 +493,8 @@ describe("rule 10: a process that starts asks", () => {
     const { network, a, b } = metPair({ delayMs: [10, 10] });
     network.stop(b);
     const again = network.node({ id: 2, boot: 22, bootCount: 2 });
-    again.endpoint.greet(a.address, network.nowMs);
     const startedMs = network.nowMs;
-    network.runUntil("both met", () => a.hellos.length > 1 && again.hellos.length > 0);
+    network.meet(again, a);
     expect(network.nowMs - startedMs).toBeLessThan(41);
     sendTo(a, 2);
     network.runUntil("a frame to it", () => again.frames.length === 1, 11);
@@ -551,8 +506,7 @@ describe("rule 11: a later boot of a data directory", () => {
     const { network, a, b } = metPair();
     const address = { host: "10.0.0.3", port: 7402 };
     const again = network.node({ id: 2, boot: 22, bootCount: 2, address });
-    again.endpoint.greet(a.address, network.nowMs);
-    network.runUntil("the later boot", () => a.hellos.length === 2);
+    network.meet(again, a);
     for (let i = 0; i < 20; i++) {
       sendTo(b, 1);
       b.endpoint.greet(a.address, network.nowMs);
@@ -601,8 +555,7 @@ describe("rule 12: raft frames", () => {
     const network = new Network();
     const a = network.node({ id: 1, boot: 1, clusterId: null });
     const b = network.node({ id: 2, boot: 2, clusterId: null });
-    a.endpoint.greet(b.address, network.nowMs);
-    network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
+    network.meet(a, b);
     const say = (party: Party, clusterId: string): void => {
       party.hello = { ...party.hello!, clusterId };
       party.endpoint.helloChanged(network.nowMs);

@@ -40,21 +40,20 @@ function textsIn(value: unknown, name = ""): [string, string][] {
   return Object.entries(value).flatMap(([key, part]) => textsIn(part, key));
 }
 
-const rolls = new Rolls(1);
 const wireOf = (bytes: Uint8Array): Wire => unpack(bytes);
-const greeting = introductionOf({ ...strangersHello(rolls, 4), dataDir: "/d" });
+const greeting = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
 const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as Wire));
 
 it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
   [
     "a request",
-    requests(rolls).map((request) => wireOf(encodeRequest(request))),
+    requests.map((request) => wireOf(encodeRequest(request))),
     (spoil) => decodeRequest(packed(spoil)),
     ["by"],
   ],
   [
     "a response",
-    responses(rolls).map((response) => wireOf(encodeResponse(response))),
+    responses.map((response) => wireOf(encodeResponse(response))),
     (spoil) => decodeResponse(packed(spoil)),
     ["text"],
   ],
@@ -78,7 +77,7 @@ it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly strin
   ],
   [
     "a beacon",
-    beacons(rolls).map(({ state: _state, ...rest }) => rest),
+    beacons.map(({ state: _state, ...rest }) => rest),
     (spoil) => decodeDiscovery(encodeBeacon({ ...(spoil as Beacon), state: { type: "outside" } })),
     ["userHost"],
   ],

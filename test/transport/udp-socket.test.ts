@@ -24,15 +24,6 @@ async function open(options: Partial<UdpSocketOptions> = {}): Promise<UdpSocket>
   return opened.socket;
 }
 
-/** Waits for a condition, with a deadline. */
-async function until(what: string, condition: () => boolean, withinMs = 10_000): Promise<void> {
-  const endMs = performance.now() + withinMs;
-  while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}
-
 describe("a socket", () => {
   it("says what the kernel gave, and that a port is in use, as values", async () => {
     const socket = await open();
@@ -69,8 +60,7 @@ describe("a socket", () => {
       sender.send(Uint8Array.of(i), receiver.address);
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    await until("all of them", () => heard.size === 100, 2_000).catch(() => {});
-    expect(heard.size).toBe(100);
+    await expect.poll(() => heard.size, { timeout: 2_000 }).toBe(100);
   });
 
   it("lets timers run while datagrams come faster than they are taken in", async () => {
@@ -87,7 +77,7 @@ describe("a socket", () => {
       },
     });
     for (let at = 0; at < 10; at++) sender.send(new Uint8Array(1), receiver.address);
-    await until("the timer", () => takenBefore !== null);
+    await expect.poll(() => takenBefore, { timeout: 10_000 }).not.toBeNull();
     expect(takenBefore).toBeLessThan(50);
   });
 
@@ -97,7 +87,7 @@ describe("a socket", () => {
     const sender = await open();
     sender.send(new Uint8Array(65_508), receiver.address);
     sender.send(new Uint8Array(65_507), receiver.address);
-    await until("the largest datagram", () => heard === 1);
+    await expect.poll(() => heard, { timeout: 10_000 }).toBe(1);
     await sender.close();
     sender.send(new Uint8Array(1), receiver.address);
   });

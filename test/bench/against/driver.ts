@@ -2,21 +2,26 @@
  *  use. Reads what to do from its standard input, a line of JSON each (`DriverWork`), and answers
  *  each with a line (`DriverResult`); ends with its input. */
 import { createInterface } from "node:readline";
+import type { LoadTarget } from "../../../src/bench/load.ts";
+import { openKey, RaftClient } from "../../../src/index.ts";
+import { LibraryLoad, type Readable } from "../library-load.ts";
 import { processUse } from "../process-use.ts";
-import type { Numbers } from "./entry.ts";
-import { openEtcdPuts } from "./etcd-puts.ts";
-import { openHttpPuts } from "./http-puts.ts";
-import { openNatsPuts } from "./nats-puts.ts";
-import { NATS_SUBJECT } from "./nats.ts";
-import { openOurPuts } from "./ours.ts";
-import { runPuts, type PutWork } from "./put-loop.ts";
+import { EtcdClient } from "./etcd-client.ts";
+import { HttpClient } from "./http-client.ts";
+import { NatsClient } from "./nats-client.ts";
 import type { Target } from "./side.ts";
-import type { OpenPuts } from "./wire.ts";
 
-export interface DriverWork extends PutWork {
+export interface DriverWork {
   readonly target: Target;
   /** The servers' processes. */
   readonly pids: readonly number[];
+  readonly outstanding: number;
+  /** The entries under way are spread over these, each with so many clients on it. */
+  readonly connections: number;
+  readonly clientsEach: number;
+  readonly seconds: number;
+  /** Bytes of an entry. */
+  readonly size: number;
 }
 
 export interface DriverResult {
@@ -26,63 +31,48 @@ export interface DriverResult {
   /** Cores used while it was measured: 1 is one core, all the time. */
   readonly clientCores: number;
   readonly serverCores: number;
-  readonly numbers: Numbers;
+  /** Entries that were read back. */
+  readonly verified: number;
 }
 
 async function drive(work: DriverWork): Promise<DriverResult> {
-  const [client, servers] = [new Cores([process.pid]), new Cores(work.pids)];
-  const { latencies, measuredMs, numbers } = await runPuts(opening(work.target), work, {
-    begin: () => [client, servers].forEach((cores) => cores.begin()),
-    end: () => [client, servers].forEach((cores) => cores.end()),
-  });
-  const { p50Us, p99Us } = latencies.percentiles();
-  const seconds = measuredMs / 1_000;
-  return {
-    entriesPerSecond: latencies.count / seconds,
-    p50Ms: p50Us / 1_000,
-    p99Ms: p99Us / 1_000,
-    clientCores: client.over(seconds),
-    serverCores: servers.over(seconds),
-    numbers,
-  };
+  const clients: (Readable & { close(): unknown })[] = [];
+  for (let number = 0; number < work.connections; number++) clients.push(await open(work.target));
+  const targets = clients.flatMap((client): readonly LoadTarget[] =>
+    client instanceof RaftClient
+      ? [client, ...Array.from({ length: work.clientsEach - 1 }, () => client.session())]
+      : [client],
+  );
+  const load = new LibraryLoad(targets as [Readable, ...LoadTarget[]], work.size);
+  /** What the client and the servers have used of the CPU when each phase began, s. */
+  const used: (readonly number[])[] = [];
+  load.onPhase = () =>
+    used.push(
+      [[process.pid], work.pids].map((pids) =>
+        pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0),
+      ),
+    );
+  const { entriesPerSecond, p50Us, p99Us } = await load.run(work.outstanding, work.seconds);
+  const [, before = [], after = []] = used;
+  const [clientCores = NaN, serverCores = NaN] = after.map(
+    (cpu, at) => (cpu - before[at]!) / work.seconds,
+  );
+  const verified = await load.verify();
+  for (const client of clients) await client.close();
+  const latencies = { p50Ms: p50Us / 1_000, p99Ms: p99Us / 1_000 };
+  return { entriesPerSecond, ...latencies, clientCores, serverCores, verified };
 }
 
-/** What processes use of the CPU between `begin` and `end`. */
-class Cores {
-  readonly #pids: readonly number[];
-  #before = 0;
-  #used = 0;
-
-  constructor(pids: readonly number[]) {
-    this.#pids = pids;
+async function open(target: Target) {
+  if (target.side === "raft") {
+    const { cluster, multicastPort } = target;
+    return RaftClient.connect({ key: openKey(cluster), multicastPort, loopbackOnly: true });
   }
-
-  begin(): void {
-    this.#before = this.#cpuSeconds();
-  }
-
-  end(): void {
-    this.#used = this.#cpuSeconds() - this.#before;
-  }
-
-  over(seconds: number): number {
-    return this.#used / seconds;
-  }
-
-  #cpuSeconds(): number {
-    return this.#pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0);
-  }
+  const { side, port } = target;
+  if (side === "nats") return new NatsClient(port);
+  if (side === "etcd") return new EtcdClient(port);
+  return new HttpClient(side === "raft over HTTP" ? "raft" : "etcd", port);
 }
 
-function opening(target: Target): OpenPuts {
-  if (target.side === "ours") return (answers, clients) => openOurPuts(target, answers, clients);
-  if (target.side === "etcd") return (answers) => openEtcdPuts(target.port, answers);
-  if (target.side === "http") return (answers) => openHttpPuts(target, answers);
-  return (answers) => openNatsPuts(target.port, NATS_SUBJECT, answers);
-}
-
-if (import.meta.main) {
-  for await (const line of createInterface({ input: process.stdin })) {
-    console.log(JSON.stringify(await drive(JSON.parse(line) as DriverWork)));
-  }
-}
+for await (const line of createInterface({ input: process.stdin }))
+  console.log(JSON.stringify(await drive(JSON.parse(line) as DriverWork)));

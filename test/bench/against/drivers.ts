@@ -3,8 +3,9 @@ import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { Running } from "../../e2e/world.ts";
 import type { DriverResult, DriverWork } from "./driver.ts";
-import { RUN_NUMBERS, type Numbers } from "./entry.ts";
+import { figure, type RunResult } from "../scenario.ts";
 import type { Servers } from "./side.ts";
+import type { Level, Measure } from "./turns.ts";
 
 const script = fileURLToPath(new URL("driver.ts", import.meta.url));
 /** Longer than it measures, a client may need this long. */
@@ -14,78 +15,39 @@ const PATIENCE_MS = 40_000;
  *  of others were slower here: etcd by a fifth at 10, by two fifths at 100. */
 const CONNECTIONS_MAX = 10;
 
-/** One kind of load. */
-export interface Level {
-  readonly name: string;
-  readonly outstanding: number;
-  /** Clients among which that is shared. */
-  readonly clients: number;
-  /** Processes in which they are. */
-  readonly processes: number;
-}
-
-/** One level of one side in one round. Latencies of several processes are the worst of them. */
-export interface Sample {
-  readonly entriesPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly clientCores: number;
-  readonly serverCores: number;
-}
-
-export interface Measure {
-  readonly warmUpMs: number;
-  readonly measuredMs: number;
-  readonly size: number;
-}
-
 /** The clients of one start of a side. */
 export class Drivers {
   readonly #servers: Servers;
   readonly #processes: Running[] = [];
-  readonly #runs: Numbers[] = [];
 
   constructor(servers: Servers) {
     this.#servers = servers;
   }
 
-  /** What they wrote so far. */
-  get runs(): readonly Numbers[] {
-    return this.#runs;
-  }
-
-  async run(level: Level, measure: Measure): Promise<Sample> {
+  /** Latencies of several processes are the worst of them. */
+  async run(level: Level, measure: Measure): Promise<RunResult> {
     while (this.#processes.length < level.processes) {
       this.#processes.push(new Running(spawn(process.execPath, [script], { stdio: "pipe" })));
     }
     const { pids, target } = this.#servers;
-    const most = target.side === "http" ? level.clients : CONNECTIONS_MAX;
+    const most = target.side.endsWith("HTTP") ? level.clients : CONNECTIONS_MAX;
     const connections = Math.ceil(Math.min(level.clients, most) / level.processes);
     const clientsEach = Math.ceil(level.clients / level.processes / connections);
+    const outstanding = Math.ceil(level.outstanding / level.processes);
+    const work = { ...measure, target, pids, outstanding, connections, clientsEach };
     const results = await Promise.all(
-      this.#processes.slice(0, level.processes).map((driver, at) => {
-        const first = (this.#runs.length + at) * RUN_NUMBERS;
-        const outstanding = Math.ceil(level.outstanding / level.processes);
-        return ask(driver, {
-          ...measure,
-          target,
-          pids,
-          outstanding,
-          connections,
-          clientsEach,
-          first,
-        });
-      }),
+      this.#processes.slice(0, level.processes).map((driver) => ask(driver, work)),
     );
-    this.#runs.push(...results.map(({ numbers }) => numbers));
-    const total = (of: (result: DriverResult) => number) => results.reduce((n, r) => n + of(r), 0);
-    return {
-      entriesPerSecond: total(({ entriesPerSecond }) => entriesPerSecond),
-      p50Ms: Math.max(...results.map(({ p50Ms }) => p50Ms)),
-      p99Ms: Math.max(...results.map(({ p99Ms }) => p99Ms)),
-      clientCores: total(({ clientCores }) => clientCores),
-      serverCores: results[0]?.serverCores ?? Number.NaN,
-    };
+    const all = (key: keyof DriverResult) => results.map((one) => one[key]);
+    const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
+    const figures = [
+      figure("entries/s", total(all("entriesPerSecond")), ""),
+      figure("p50 ms", Math.max(...all("p50Ms")), ""),
+      figure("p99 ms", Math.max(...all("p99Ms")), ""),
+      figure("cores: servers", all("serverCores")[0] ?? NaN, ""),
+      figure("clients", total(all("clientCores")), ""),
+    ].map((one) => ({ ...one, load: level.name }));
+    return { figures, verified: total(all("verified")) };
   }
 
   async end(): Promise<void> {
@@ -96,10 +58,6 @@ export class Drivers {
 async function ask(driver: Running, work: DriverWork): Promise<DriverResult> {
   const from = driver.lines.length;
   driver.write(`${JSON.stringify(work)}\n`);
-  const [line] = await driver.waitForLine(
-    /^\{.*\}$/,
-    work.warmUpMs + work.measuredMs + PATIENCE_MS,
-    from,
-  );
+  const [line] = await driver.waitForLine(/^\{.*\}$/, work.seconds * 1_000 + PATIENCE_MS, from);
   return JSON.parse(line) as DriverResult;
 }

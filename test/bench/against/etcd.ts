@@ -1,21 +1,23 @@
 /** Three members of etcd on loopback, with the defaults of Debian's package. It syncs its log
  *  before it acknowledges, as we do; it seals nothing. */
 import { execFileSync } from "node:child_process";
-import { type Running, until } from "../../e2e/world.ts";
+import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
+import type { LogIndex } from "../../../src/index.ts";
+import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { digitsOf, Expected, type Numbers } from "./entry.ts";
 import { installed, startServers, stopServers } from "./side.ts";
-import type { Servers, Side, Target } from "./side.ts";
+import type { Servers, Side } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /** Entries read back at once, and bytes of them: an answer comes as one piece of JSON. */
 const PAGE = 5_000;
 const PAGE_BYTES = 8 << 20;
+/** Of an entry's number, which end its key. */
+const DIGITS = 10;
 
 export const etcd: Side = {
   name: "etcd",
   about: "defaults: fdatasync before each acknowledgement; nothing sealed",
-  checked: "all read back, each once, whole",
   unavailable: () =>
     installed("etcd") === null ? "etcd is not installed: apt-get install etcd-server" : null,
   version: () => {
@@ -38,63 +40,51 @@ async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
     ...["--listen-client-urls", client(id), "--advertise-client-urls", client(id)],
     ...["--listen-peer-urls", peer(id), "--initial-advertise-peer-urls", peer(id)],
   ]);
+  const stop = () => stopServers(servers);
   try {
     const ask = () => leaderOf([1, 2, 3].map(client));
     const leader = await until("etcd elects a leader", ask, READY_TIMEOUT_MS);
-    return new EtcdServers(servers, leader, isHttp);
+    const port = Number(new URL(leader).port);
+    const pids = servers.map(({ pid }) => pid);
+    return { pids, target: { side: isHttp ? "etcd over HTTP" : "etcd", port }, stop };
   } catch (error) {
-    await stopServers(servers);
+    await stop();
     throw new Error(`etcd did not start:\n${servers[0]?.lines.slice(-5).join("\n")}`, {
       cause: error,
     });
   }
 }
 
-class EtcdServers implements Servers {
-  readonly #servers: readonly Running[];
-  readonly #leader: string;
-  readonly #isHttp: boolean;
+/** What tells an entry from all others: its run, then its number. */
+export function keyOf(entry: string): string {
+  return entry.slice(0, ENTRY_BYTES_LEAST);
+}
 
-  constructor(servers: readonly Running[], leader: string, isHttp: boolean) {
-    this.#servers = servers;
-    this.#leader = leader;
-    this.#isHttp = isHttp;
-  }
+/** Keys have no indexes: the entry's number stands for one. */
+export function placeOf(entry: string): LogIndex {
+  return Number(entry.slice(ENTRY_BYTES_LEAST - DIGITS, ENTRY_BYTES_LEAST)) + 1;
+}
 
-  get pids(): readonly number[] {
-    return this.#servers.map(({ pid }) => pid);
-  }
-
-  get target(): Target {
-    const port = Number(new URL(this.#leader).port);
-    return this.#isHttp ? { side: "http", to: "etcd", port } : { side: "etcd", port };
-  }
-
-  /** Reads every key and its value back. */
-  async verify(size: number, runs: readonly Numbers[]): Promise<number> {
-    const expected = new Expected("etcd", size, runs);
-    const limit = Math.max(1, Math.min(PAGE, Math.floor(PAGE_BYTES / size)));
-    for (let from = keyOf(0), more = true; more;) {
-      const page = await range(this.#leader, from, LAST_KEY, limit);
-      for (const { value } of page.kvs) expected.found(value, 0);
-      from = `${page.kvs.at(-1)?.key}\0`;
-      more = page.more;
+/** All that is there of the run of that entry. */
+export async function* readEtcd(port: number, entry: string) {
+  const run = entry.slice(0, ENTRY_BYTES_LEAST - DIGITS);
+  const limit = Math.max(1, Math.min(PAGE, Math.floor(PAGE_BYTES / entry.length)));
+  for (let from = run, more = true; more;) {
+    // No digit stands behind a colon.
+    const request = { key: btoa(from), range_end: btoa(`${run}:`), limit };
+    const page = (await ask(`http://127.0.0.1:${port}`, "kv/range", request)) as Page | null;
+    if (page === null) throw new Error("etcd does not answer");
+    for (const { key, value } of page.kvs ?? []) {
+      from = `${atob(key)}\0`;
+      yield { index: placeOf(from), bytes: Buffer.from(value, "base64") };
     }
-    return expected.all();
-  }
-
-  stop(): Promise<void> {
-    return stopServers(this.#servers);
+    more = page.more ?? false;
   }
 }
 
-const KEY_PREFIX = "bench/";
-/** Behind every key of the load. */
-const LAST_KEY = "bench0";
-
-/** The key of an entry. */
-export function keyOf(number: number): string {
-  return KEY_PREFIX + digitsOf(number);
+interface Page {
+  readonly kvs?: readonly { readonly key: string; readonly value: string }[];
+  readonly more?: boolean;
 }
 
 /** The client address of the member that leads and whom all members know as the leader; null while
@@ -114,26 +104,6 @@ async function leaderOf(addresses: readonly string[]): Promise<string | null> {
 interface Status {
   readonly header?: { readonly member_id?: string };
   readonly leader?: string;
-}
-
-interface Page {
-  readonly kvs: readonly { readonly key: string; readonly value: Buffer }[];
-  readonly more: boolean;
-}
-
-async function range(address: string, from: string, to: string, limit: number): Promise<Page> {
-  const base64 = (text: string) => Buffer.from(text, "latin1").toString("base64");
-  const request = { key: base64(from), range_end: base64(to), limit, sort_target: "KEY" };
-  const page = (await ask(address, "kv/range", { ...request, sort_order: "ASCEND" })) as {
-    readonly kvs?: readonly { readonly key: string; readonly value: string }[];
-    readonly more?: boolean;
-  } | null;
-  if (page === null) throw new Error(`etcd at ${address} does not answer`);
-  const kvs = (page.kvs ?? []).map(({ key, value }) => ({
-    key: Buffer.from(key, "base64").toString("latin1"),
-    value: Buffer.from(value, "base64"),
-  }));
-  return { kvs, more: page.more ?? false };
 }
 
 /** Asks through that gateway. */

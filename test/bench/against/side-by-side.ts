@@ -11,7 +11,7 @@
  *      --seconds S         how long each level measures (2)
  *      --outstanding LIST  entries under way of one client (1,64,1000)
  *      --clients N         and of so many clients on ten connections, one each; 0: not (1000)
- *      --size B            bytes of an entry, 10 to 1048576 (100); what is under way at once may
+ *      --size B            bytes of an entry, 16 to 1048576 (100); what is under way at once may
  *                          be 64 MiB: that bounds --outstanding and --clients
  *      --seed N            the order (1)
  *      --dir DIR           where the data lies while it runs; a real disk
@@ -24,28 +24,26 @@
  *  verified, so that more entries are verified than the figures tell of. It needs Linux. Exit code
  *  1 when a side does not hold what it acknowledged, 2 when it is not installed or what was asked
  *  cannot be done, 130 after Ctrl-C or SIGTERM, which print what there is. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { ENTRY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { BENCH } from "../../../src/cli/settings.ts";
 import { executable } from "../../e2e/world.ts";
 import { lengthOf, namesOf, UsageError, wholeOf } from "../../prove/typed.ts";
 import { headLines, type Setting, settingOf } from "../machine.ts";
-import { type Comparison, compare, renderComparison, type Round } from "./comparison.ts";
-import { counted, notQuietLine } from "../report.ts";
-import type { Level } from "./drivers.ts";
+import { counted, quietLines } from "../report.ts";
+import { type Run, runAll } from "../runner.ts";
+import { renderComparison } from "./comparison.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
 import { ours, oursOverHttp } from "./ours.ts";
-import { runRounds } from "./rounds.ts";
 import type { Side } from "./side.ts";
+import { floorsTurn, type Level, type Measure, turnOf } from "./turns.ts";
 
 const PEERS: readonly Side[] = [etcd, nats, natsSynced];
 /** Entries in one request over HTTP: etcd takes 128 at once. */
 const BATCH = 100;
-const WARM_UP_MS = 1_000;
-const ENTRY_BYTES_LEAST = 10;
 /** With fewer rounds than these a median says little. */
 const ROUNDS_TELLING = 5;
 
@@ -59,62 +57,36 @@ export const ONLY_AGAINST = {
 } as const;
 
 /** `directory` is where data is written unless `--dir` says otherwise. Returns the exit code. */
-export async function sideBySide(
-  words: readonly string[],
-  root: string,
-  directory: string,
-): Promise<number> {
+export async function sideBySide(words: readonly string[], directory: string): Promise<number> {
   const asked = typed(words, directory);
-  const { sides, levels, measure, seed } = asked;
-  const work = { sides: sides.map(({ name }) => name), levels, measure };
-  const setting = settingOf({
-    root,
-    directory: asked.directory,
-    executable,
-    scenarios: [],
-    seconds: measure.measuredMs / 1_000,
-    seed: 0,
-    more: work,
+  const { sides, levels, measure, keep } = asked;
+  const scenarios = [floorsTurn, ...sides.map((side) => turnOf(side, levels, measure))];
+  const work = { scenarios, seconds: measure.seconds, directory: asked.directory };
+  const setting = settingOf({ ...work, executable, seed: 0 });
+  const runs = kept(keep, setting);
+  const { failures, isInterrupted } = await runAll({
+    ...{ ...work, runs: asked.rounds, seed: asked.seed, keepsFiles: true },
+    firstRound: 1 + Math.max(-1, ...runs.map(({ round }) => round)),
+    onRun(run) {
+      runs.push(run);
+      if (keep !== undefined) writeFileSync(keep, JSON.stringify({ setting, runs }));
+    },
   });
-  const earlier = kept(asked.keep, setting);
-  const interrupted = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
-    process.on(signal, () => interrupted.abort());
-  const own = mkdtempSync(join(asked.directory, "raft-against-"));
-  try {
-    const rounds = [...earlier];
-    const unfinished = await runRounds({
-      ...{ sides, levels, measure, rounds: asked.rounds, directory: own },
-      seed: seed + earlier.length,
-      signal: interrupted.signal,
-      say: (line) => process.stderr.write(`${line}\n`),
-      onRound(round) {
-        rounds.push(round);
-        if (asked.keep !== null) writeFileSync(asked.keep, JSON.stringify({ setting, rounds }));
-      },
-    });
-    const whole = rounds.length;
-    if (unfinished !== null) rounds.push(unfinished);
-    const comparison = compare(rounds, work.sides, levels);
-    if (asked.json) console.log(JSON.stringify({ setting, ...work, comparison, rounds }));
-    else console.log(render(setting, asked, whole, rounds, comparison));
-    return interrupted.signal.aborted ? 130 : 0;
-  } catch (error) {
-    console.error(`FAILED: ${error instanceof Error ? error.message : String(error)}`);
-    return 1;
-  } finally {
-    rmSync(own, { recursive: true, force: true, maxRetries: 5 });
-  }
+  if (asked.json) console.log(JSON.stringify({ setting, levels, measure, runs, failures }));
+  else console.log(render(setting, asked, runs));
+  for (const failure of failures) console.error(`FAILED: ${failure}`);
+  if (isInterrupted) return 130;
+  return failures.length > 0 ? 1 : 0;
 }
 
 interface Asked {
   readonly sides: readonly Side[];
   readonly levels: readonly Level[];
-  readonly measure: { warmUpMs: number; measuredMs: number; size: number };
+  readonly measure: Measure;
   readonly rounds: number;
   readonly seed: number;
   readonly directory: string;
-  readonly keep: string | null;
+  readonly keep: string | undefined;
   readonly json: boolean;
 }
 
@@ -163,16 +135,12 @@ function typed(words: readonly string[], directory: string): Asked {
   const seconds = lengthOf("--seconds", values.seconds);
   return {
     sides: [values.http ? oursOverHttp : ours, ...peers],
-    levels: values.http ? httpLevelsOf(outstanding) : levelsOf(outstanding, clients),
-    measure: {
-      warmUpMs: Math.min(WARM_UP_MS, seconds * 1_000),
-      measuredMs: seconds * 1_000,
-      size,
-    },
+    levels: levelsOf(outstanding, clients, values.http),
+    measure: { seconds, size },
     rounds: wholeOf("--runs", values.runs, 1),
     seed: wholeOf("--seed", values.seed),
     directory: values.dir,
-    keep: values.keep ?? null,
+    keep: values.keep,
     json: values.json,
   };
 }
@@ -197,96 +165,60 @@ function needRoom(flag: string, entries: number, size: number): void {
     );
 }
 
-function levelsOf(outstanding: readonly number[], clients: number): readonly Level[] {
+function levelsOf(outstanding: readonly number[], clients: number, isHttp: boolean): Level[] {
+  const level = (name: string, entries: number, shares: number, processes = 1): Level => ({
+    ...{ name, outstanding: entries, clients: shares, processes },
+  });
   const most = outstanding.at(-1) ?? 1;
   const number = (value: number) => value.toLocaleString("en");
+  if (isHttp)
+    return [
+      ...outstanding.map((one) => level(counted(one, "connection"), one, one)),
+      ...(most < 2 ? [] : [level(`${counted(most, "connection")}, two processes`, most, most, 2)]),
+      level(`${BATCH} entries a request`, BATCH, 1),
+    ];
   return [
-    ...outstanding.map((one) => ({
-      ...{ name: `${number(one)} outstanding`, outstanding: one, clients: 1, processes: 1 },
-    })),
-    ...(most < 2
-      ? []
-      : [
-          {
-            name: `${number(most)} over two processes`,
-            outstanding: most,
-            clients: 2,
-            processes: 2,
-          },
-        ]),
-    ...(clients === 0
-      ? []
-      : [{ name: `${number(clients)} clients`, outstanding: clients, clients, processes: 1 }]),
-  ];
-}
-
-function httpLevelsOf(connections: readonly number[]): readonly Level[] {
-  const most = connections.at(-1) ?? 1;
-  const level = (name: string, outstanding: number, clients: number, processes = 1): Level => ({
-    ...{ name, outstanding, clients, processes },
-  });
-  return [
-    ...connections.map((one) => level(counted(one, "connection"), one, one)),
-    ...(most < 2 ? [] : [level(`${counted(most, "connection")}, two processes`, most, most, 2)]),
-    level(`${BATCH} entries a request`, BATCH, 1),
+    ...outstanding.map((one) => level(`${number(one)} outstanding`, one, 1)),
+    ...(most < 2 ? [] : [level(`${number(most)} over two processes`, most, 2, 2)]),
+    ...(clients === 0 ? [] : [level(`${number(clients)} clients`, clients, clients)]),
   ];
 }
 
 /** The rounds of earlier calls, which must have been about the same. The commit may be another one,
  *  and is when the file itself lies in the repository: the executable's hash decides. */
-function kept(file: string | null, setting: Setting): readonly Round[] {
-  if (file === null || !existsSync(file)) return [];
-  const earlier = JSON.parse(readFileSync(file, "utf8")) as { setting: Setting; rounds: Round[] };
+function kept(file: string | undefined, setting: Setting): Run[] {
+  if (file === undefined || !existsSync(file)) return [];
+  const earlier = JSON.parse(readFileSync(file, "utf8")) as { setting: Setting; runs?: Run[] };
   const told = (one: Setting) => JSON.stringify({ ...one, commit: null });
-  const isCounted = earlier.rounds.every(({ notQuiet }) => Array.isArray(notQuiet));
-  if (isCounted && told(earlier.setting) === told(setting)) return earlier.rounds;
+  if (earlier.runs !== undefined && told(earlier.setting) === told(setting)) return earlier.runs;
   throw new UsageError(`--keep ${file}: those rounds are of another executable, machine or work`);
 }
 
-/** `whole`: how many of the rounds came to their end. */
-function render(
-  setting: Setting,
-  { measure, sides }: Asked,
-  whole: number,
-  rounds: readonly Round[],
-  comparison: Comparison,
-): string {
-  const verified = (side: string) =>
-    rounds.reduce((sum, round) => sum + (round.verified[side] ?? 0), 0);
-  const seconds = measure.measuredMs / 1_000;
-  const part = rounds.length > whole ? " and a part of one" : "";
-  const told = rounds.length === 0 ? [] : [...renderComparison(comparison, ours.name), ""];
+function render(setting: Setting, { measure, sides, levels }: Asked, runs: readonly Run[]): string {
+  const names = sides.map(({ name }) => name);
+  const sizes = [...Map.groupBy(runs, ({ round }) => round).values()].map(({ length }) => length);
+  const whole = sizes.filter((size) => size > sides.length).length;
+  const part = sizes.length > whole ? " and a part of one" : "";
   return [
     ...headLines(setting),
-    `work:       ${setting.work}: entries of ${measure.size} bytes, ${seconds} s a level, ${counted(whole, "round")}${part}; in each the floors, then every`,
-    "            side in random order, started for its turn and ended after it; median (range)",
+    `work:       ${setting.work}: entries of ${measure.size} bytes, ${measure.seconds} s a level, ${counted(whole, "round")}${part}; in each the floors and`,
+    "            every side in random order, started for its turn and ended after it; median (range)",
     ...sides.map((side) => `${`${side.name}:`.padEnd(12)}${side.version()}; ${side.about}`),
     "",
-    ...told,
-    ...trustLines(whole, rounds),
-    ...(rounds.length === 0
-      ? ["nothing was finished"]
-      : sides.map(({ name, checked }) =>
-          verified(name) === 0
-            ? `${name}: nothing was finished`
-            : `verified: ${name}: ${verified(name).toLocaleString("en")} entries, ${checked}`,
-        )),
-  ].join("\n");
-}
-
-/** What makes the figures worth less. */
-function trustLines(whole: number, rounds: readonly Round[]): readonly string[] {
-  const sum = (of: (round: Round) => number) => rounds.reduce((n, round) => n + of(round), 0);
-  const notQuiet = sum((round) => round.notQuiet.length);
-  // The floors have a turn of their own.
-  const turns = sum(({ samples }) => 1 + Object.keys(samples).length);
-  const lines = [
-    ...(rounds.length > 0 && whole < ROUNDS_TELLING
+    ...(runs.length === 0 ? [] : [...renderComparison(runs, names, levels), ""]),
+    ...(runs.length > 0 && whole < ROUNDS_TELLING
       ? [
           `${counted(whole, "whole round")}: so few prove little; from ${ROUNDS_TELLING} on (--runs) a median means something`,
+          "",
         ]
       : []),
-    ...(notQuiet > 0 ? [notQuietLine(notQuiet, counted(turns, "run"))] : []),
-  ];
-  return lines.length === 0 ? [] : [...lines, ""];
+    ...quietLines(runs),
+    ...sides.map(({ name }) => {
+      const own = runs.filter(({ scenario }) => scenario === name);
+      const verified = own.reduce((sum, run) => sum + run.verified, 0).toLocaleString("en");
+      return own.length === 0
+        ? `${name}: nothing was finished`
+        : `verified: ${name}: all ${verified} entries read back, each once, whole`;
+    }),
+  ].join("\n");
 }

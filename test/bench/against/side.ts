@@ -5,15 +5,12 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { Running } from "../../e2e/world.ts";
-import type { Numbers } from "./entry.ts";
 
 export interface Side {
   /** As typed behind `--against`, and in the report. */
   readonly name: string;
   /** What a reader must know to compare: settings, and what is promised with them. */
   readonly about: string;
-  /** How `verify` looks at what is there. */
-  readonly checked: string;
   /** Why it cannot run here, in words that say what to install; null when it can. */
   unavailable(): string | null;
   version(): string;
@@ -27,25 +24,16 @@ export interface Servers {
   /** What a client in another process connects to: of other people's servers the one that leads,
    *  so that no entry is passed on. */
   readonly target: Target;
-  /** How many entries were read back, or counted where it says so. Throws when the servers do not
-   *  hold exactly the entries of `runs`. */
-  verify(size: number, runs: readonly Numbers[]): Promise<number>;
   /** Ends them. The data stays. */
   stop(): Promise<void>;
 }
 
 /** Where entries are to go, in words that can be handed to another process. */
 export type Target =
-  | { readonly side: "etcd" | "nats"; readonly port: number }
-  | { readonly side: "http"; readonly to: "raft" | "etcd"; readonly port: number }
-  | {
-      readonly side: "ours";
-      readonly cluster: string;
-      readonly multicastPort: number;
-    };
+  | { readonly side: "etcd" | "nats" | "etcd over HTTP" | "raft over HTTP"; readonly port: number }
+  | { readonly side: "raft"; readonly cluster: string; readonly multicastPort: number };
 
-const SERVERS = 3;
-const ids = Array.from({ length: SERVERS }, (_, at) => at + 1);
+const IDS = [1, 2, 3];
 
 /** Starts one server of each id, with its arguments and a directory of its own. */
 export function startServers(
@@ -53,7 +41,7 @@ export function startServers(
   directory: string,
   argumentsOf: (id: number, own: string) => readonly string[],
 ): Running[] {
-  return ids.map((id) => {
+  return IDS.map((id) => {
     const own = join(directory, String(id));
     mkdirSync(own, { recursive: true });
     return new Running(spawn(command, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));

@@ -1,83 +1,89 @@
-/** What the loads of all peers share: a TCP connection on which many requests are under way, each
- *  known by the slot of the closed loop that waits for it. */
+/** A TCP connection to a server of others on which many entries are under way. What is sent in one
+ *  turn leaves together, as it does in our own client. */
 import { connect, type Socket } from "node:net";
+import type { LogIndex } from "../../../src/index.ts";
 
-/** A connection over which entries are put. Answers come in any order. */
-export interface Puts {
-  /** Queues the entry of `slot`, which stays as it is until it is acknowledged. What is queued
-   *  while an answer is told is sent after all that arrived with that answer were told; anything
-   *  else by `flush`. */
-  put(slot: number, number: number, entry: Uint8Array): void;
-  flush(): void;
-  close(): void | Promise<void>;
+/** Where an entry is. */
+export interface Place {
+  readonly index: LogIndex;
 }
 
-/** Who is told of what comes back. */
-export interface Answers {
-  /** The entry of `slot` is committed, at that place of the log; 0 where that is not told. */
-  acknowledged(slot: number, place: number): void;
-  /** The connection cannot go on: nothing of it counts. */
-  failed(reason: string): void;
-}
+const OUTBOX_BYTES = 65_536;
 
-const QUEUE_BYTES = 65_536;
+type Waiting<Answer> = Pick<PromiseWithResolvers<Answer>, "resolve" | "reject">;
 
-/** Bytes to be sent together, in one buffer that grows. */
-export class Outbox {
-  #bytes: Buffer = Buffer.allocUnsafe(QUEUE_BYTES);
-  #length = 0;
+export abstract class Wire<Answer> {
+  readonly #socket: Socket;
+  /** Requests that were not answered, by their numbers. */
+  readonly #asked = new Map<number, Waiting<Answer>>();
+  /** What leaves next, in one buffer that grows. */
+  #outbox: Buffer = Buffer.allocUnsafe(OUTBOX_BYTES);
+  #queued = 0;
+  /** Bytes that arrived and are not understood yet. */
+  #heard: Buffer = Buffer.alloc(0);
+  #leavesSoon = false;
 
-  get length(): number {
-    return this.#length;
-  }
-
-  /** Where `bytes` more may be written; they count as queued. */
-  claim(bytes: number): { into: Buffer; at: number } {
-    const at = this.#length;
-    if (at + bytes > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, at + bytes));
-      this.#bytes.copy(larger, 0, 0, at);
-      this.#bytes = larger;
-    }
-    this.#length += bytes;
-    return { into: this.#bytes, at };
-  }
-
-  /** Everything queued, as bytes of their own: a socket may keep them. */
-  take(): Uint8Array {
-    const taken = Uint8Array.prototype.slice.call(this.#bytes, 0, this.#length);
-    this.#length = 0;
-    return taken;
-  }
-}
-
-/** Bytes that arrived and are not understood yet. */
-export class Inbox {
-  #bytes: Buffer = Buffer.alloc(0);
-
-  /** The unread rest and what arrived, in one piece. */
-  add(chunk: Buffer): Buffer {
-    this.#bytes = this.#bytes.length === 0 ? chunk : Buffer.concat([this.#bytes, chunk]);
-    return this.#bytes;
-  }
-
-  /** The first `bytes` were understood. */
-  drop(bytes: number): void {
-    this.#bytes = this.#bytes.subarray(bytes);
-  }
-}
-
-/** An open TCP connection to a port of this machine, unbuffered. */
-export function connectTo(port: number): Promise<Socket> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ host: "127.0.0.1", port, noDelay: true });
-    socket.once("error", reject);
-    socket.once("connect", () => {
-      socket.removeListener("error", reject);
-      resolve(socket);
+  constructor(port: number) {
+    this.#socket = connect({ host: "127.0.0.1", port, noDelay: true });
+    this.#socket.on("error", (error) => this.fail(error.message));
+    this.#socket.on("data", (chunk: Buffer) => {
+      const bytes = this.#heard.length === 0 ? chunk : Buffer.concat([this.#heard, chunk]);
+      this.#heard = bytes.subarray(this.hear(bytes));
+      this.leaveSoon();
     });
-  });
-}
+  }
 
-/** Opens a connection to the servers of a side; so many clients share it. */
-export type OpenPuts = (answers: Answers, clients: number) => Promise<Puts>;
+  /** How many of these bytes were understood. */
+  protected abstract hear(bytes: Buffer): number;
+
+  /** Writes what waits for its turn. */
+  protected fill(): void {}
+
+  protected write(part: Uint8Array | string): void {
+    const at = this.#queued;
+    this.#queued += part.length;
+    if (this.#queued > this.#outbox.length) {
+      const larger = Buffer.allocUnsafe(2 * this.#queued);
+      this.#outbox.copy(larger, 0, 0, at);
+      this.#outbox = larger;
+    }
+    if (typeof part === "string") this.#outbox.write(part, at, "latin1");
+    else this.#outbox.set(part, at);
+    this.leaveSoon();
+  }
+
+  /** Once all that arrived with an answer were told of it. */
+  protected leaveSoon(): void {
+    if (this.#leavesSoon) return;
+    this.#leavesSoon = true;
+    queueMicrotask(() => {
+      this.fill();
+      this.#leavesSoon = false;
+      if (this.#queued === 0) return;
+      // The socket may keep them.
+      this.#socket.write(Uint8Array.prototype.slice.call(this.#outbox, 0, this.#queued));
+      this.#queued = 0;
+    });
+  }
+
+  /** The answer to the request of that number. */
+  protected answerTo(request: number): Promise<Answer> {
+    return new Promise((resolve, reject) => void this.#asked.set(request, { resolve, reject }));
+  }
+
+  protected answered(request: number, answer: Answer): void {
+    this.#asked.get(request)?.resolve(answer);
+    this.#asked.delete(request);
+  }
+
+  /** The connection cannot go on: nothing that is under way counts. */
+  protected fail(reason: string): void {
+    for (const { reject } of this.#asked.values()) reject(new Error(reason));
+    this.#asked.clear();
+  }
+
+  close(): void {
+    this.fail("closed");
+    this.#socket.destroy();
+  }
+}

@@ -7,28 +7,9 @@ import type { Member } from "../../../src/node/member.ts";
 import { DEFAULT_LIMITS } from "../../../src/node/types.ts";
 import type { Core, Role } from "../../../src/raft/types.ts";
 import { CLIENTS_MAX, NODES_MAX } from "../../../src/transport/endpoint.ts";
-import { type DurableDisk, haveSameContents } from "../disks.ts";
+import type { DurableDisk } from "../disks.ts";
 import type { Machine } from "../machine.ts";
 import type { Invariant } from "../watch.ts";
-
-/** One index and term have one chain on every disk: the chain is a function of the log. */
-export const chain: Invariant = {
-  name: "Chain",
-  watch({ disks: { tree } }) {
-    let looked = 0;
-    return {
-      synced() {
-        while (looked < tree.conflicts.length) {
-          const pair = tree.conflicts[looked++];
-          if (pair === undefined || !haveSameContents(...pair)) continue;
-          const { lastIndex, term } = pair[0].head;
-          return `two disks hold entry ${lastIndex} of term ${term} with different chains`;
-        }
-        return null;
-      },
-    };
-  },
-};
 
 /** The terms that a core remembers are those of the records on its disk. A start takes most of them
  *  from the heads of segments, and nobody looks at the records again. */

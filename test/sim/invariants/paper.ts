@@ -5,24 +5,21 @@ import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/type
 import { majorityOf, votersOf } from "../../../src/raft/membership.ts";
 import type { Core, Member } from "../../../src/raft/types.ts";
 import { RECORD_KIND } from "../../../src/storage/types.ts";
-import { type DurableDisk, type DurableRecord, haveSameContents } from "../disks.ts";
-import type { Machine } from "../machine.ts";
+import { Properties } from "../../../src/sim/properties.ts";
+import type { DurableDisk, DurableRecord } from "../disks.ts";
 import { type Evidence, hiddenText, type Invariant } from "../watch.ts";
 
-/** At most one leader can be elected in a given term; a process that was started again is another
- *  one. §5.2; TLA+: ElectionSafety. */
-export const electionSafety: Invariant = {
-  name: "Election Safety",
+/** The properties of Figure 3, as `raft simulate` watches them in what cores and logs say. TLA+:
+ *  ElectionSafety, AppendOnlyProp, LogMatching, LeaderCompleteness, StateMachineSafety. */
+export const figure3: Invariant = {
+  name: "Figure 3",
   watch() {
-    const leaders = new Map<Term, { readonly core: Core; readonly machine: Machine }>();
+    const broken: string[] = [];
+    const properties = new Properties((sentence) => broken.push(sentence));
     return {
-      turned(machine, { core }) {
-        if (core.role !== "leader") return null;
-        const other = leaders.get(core.term);
-        if (other === undefined) leaders.set(core.term, { core, machine });
-        if (other === undefined || other.core === core) return null;
-        const again = other.machine === machine ? " (started again)" : "";
-        return `nodes ${other.machine.id} and ${machine.id}${again} both lead in term ${core.term}`;
+      turned({ id }, member) {
+        properties.look(id, member);
+        return broken.shift() ?? null;
       },
     };
   },
@@ -82,17 +79,19 @@ export const hardState: Invariant = {
 
 /** A process's term and commit index never fall, nor does a disk's term. §5.1, §5.3, Figure 2;
  *  TLA+: MonotonicTermProp and MonotonicCommitIndexProp. */
-export const monotonicTerm: Invariant = {
-  name: "Monotonic term",
+export const monotonic: Invariant = {
+  name: "Monotonic term and commitIndex",
   watch({ disks }) {
-    const seen = new WeakMap<Core, Term>();
+    const seen = new WeakMap<Core, { readonly term: Term; readonly commitIndex: LogIndex }>();
     const onDisk = new WeakMap<DurableDisk, Term>();
     return {
       turned({ id }, { core }) {
-        const before = seen.get(core) ?? 0;
-        seen.set(core, core.term);
-        if (core.term >= before) return null;
-        return `node ${id} fell from term ${before} to ${core.term}`;
+        const { term, commitIndex } = core;
+        const before = seen.get(core) ?? { term: 0, commitIndex: 0 };
+        seen.set(core, { term, commitIndex });
+        if (commitIndex < before.commitIndex)
+          return `node ${id} lowered its commit index from ${before.commitIndex} to ${commitIndex}`;
+        return term < before.term ? `node ${id} fell from term ${before.term} to ${term}` : null;
       },
       synced(machine) {
         const durable = disks.of(machine);
@@ -106,67 +105,20 @@ export const monotonicTerm: Invariant = {
   },
 };
 
-export const monotonicCommitIndex: Invariant = {
-  name: "Monotonic commitIndex",
-  watch() {
-    const seen = new WeakMap<Core, LogIndex>();
-    return {
-      turned({ id }, { core }) {
-        const before = seen.get(core) ?? 0;
-        seen.set(core, core.commitIndex);
-        if (core.commitIndex >= before) return null;
-        return `node ${id} lowered its commit index from ${before} to ${core.commitIndex}`;
-      },
-    };
-  },
-};
-
-/** What a leader's log ended with. */
-interface End {
-  readonly term: Term;
-  readonly lastIndex: LogIndex;
-  readonly lastChain: number;
-}
-
-/** A leader never overwrites or deletes entries in its log; it only appends new ones. §5.3; TLA+:
- *  AppendOnlyProp. */
-export const leaderAppendOnly: Invariant = {
-  name: "Leader Append-Only",
-  watch() {
-    const ends = new WeakMap<Core, End>();
-    return {
-      turned(machine, { core, log }) {
-        if (core.role !== "leader") return null;
-        const { term } = core;
-        const before = ends.get(core);
-        const { lastIndex, lastChain } = log;
-        ends.set(core, { term, lastIndex, lastChain });
-        if (before === undefined || before.term !== term || before.lastIndex === 0) return null;
-        const now = log.chainAt(before.lastIndex);
-        if (now === undefined && before.lastIndex <= lastIndex)
-          return hiddenText(machine, log, before.lastIndex);
-        if (now?.lastIndex === before.lastIndex && now.chain === before.lastChain) return null;
-        return `leader ${machine.id} of term ${term} no longer has its entry ${before.lastIndex}`;
-      },
-    };
-  },
-};
-
 /** If two logs contain an entry with the same index and term, then they are identical in all
  *  entries up to it. By contents, whatever the chain says: records with the same bytes and the same
- *  past are one object in the tree, so each is compared with those of its own index only. §5.3;
- *  TLA+: LogMatching. */
+ *  past are one object in the tree, so each is compared with those of its own index only. The chain
+ *  is a function of the log, so it is the same, too. §5.3; TLA+: LogMatching. */
 export const logMatching: Invariant = {
   name: "Log Matching",
   watch({ disks: { tree } }) {
     let looked = 0;
     return {
       synced() {
-        while (looked < tree.conflicts.length) {
-          const pair = tree.conflicts[looked++];
-          if (pair !== undefined && !haveSameContents(...pair)) return conflictText(...pair);
-        }
-        return null;
+        const pair = tree.conflicts[looked];
+        if (pair === undefined) return null;
+        looked += 1;
+        return conflictText(...pair);
       },
     };
   },
@@ -175,53 +127,10 @@ export const logMatching: Invariant = {
 function conflictText(a: DurableRecord, b: DurableRecord): string {
   const { term } = a.head;
   const index = Math.max(a.head.firstIndex, b.head.firstIndex);
-  const what = a.bodyHash === b.bodyHash ? "what is before it" : "its contents";
+  const isSame = a.bodyHash === b.bodyHash;
+  const what = !isSame ? "its contents" : a.before === b.before ? "its chain" : "what is before it";
   return `two disks hold entry ${index} of term ${term} and differ in ${what}`;
 }
-
-/** If an entry was committed in a given term, it is in the logs of the leaders of all higher terms.
- *  Equal chains at one index are equal logs up to there, so one comparison suffices. §5.4; TLA+:
- *  LeaderCompleteness. */
-export const leaderCompleteness: Invariant = {
-  name: "Leader Completeness",
-  watch({ committed }) {
-    const seen = new WeakMap<Core, number>();
-    return {
-      turned(machine, { core, log }) {
-        const { id } = machine;
-        const { term } = core;
-        if (core.role !== "leader" || seen.get(core) === term) return null;
-        seen.set(core, term);
-        const tip = committed.tipBefore(term);
-        if (tip === null) return null;
-        const { lastIndex, chain } = tip.head;
-        const own = log.chainAt(lastIndex);
-        if (own === undefined && lastIndex <= log.lastIndex)
-          return hiddenText(machine, log, lastIndex);
-        if (own?.chain === chain && core.termAt(lastIndex) === tip.head.term) return null;
-        return `leader ${id} of term ${term} misses entry ${lastIndex} of term ${tip.head.term}, which was committed before`;
-      },
-    };
-  },
-};
-
-/** No two processes ever know different entries to be committed at one index; and a record is
- *  committed as a whole. §5.4.3; TLA+: StateMachineSafety. */
-export const stateMachineSafety: Invariant = {
-  name: "State Machine Safety",
-  watch() {
-    return {
-      committed({ machine: { id }, index, term, recordEnd, contradicted }) {
-        if (contradicted !== null) {
-          const { lastIndex, term: other } = contradicted.head;
-          return `node ${id} committed entry ${index} of term ${term}, but entry ${lastIndex} of term ${other} was committed there`;
-        }
-        if (recordEnd === index) return null;
-        return `node ${id} committed entry ${index} without the rest of its record, which ends at ${recordEnd}`;
-      },
-    };
-  },
-};
 
 /** Whatever becomes committed is at that moment on the disks of a majority of the voters in force,
  *  counted by (id, incarnation). A disk that was lost since it acknowledged counts as it was. §5.3,
@@ -237,7 +146,9 @@ export const committedIsDurable: Invariant = {
         seen.set(core, index);
         return log.chainAt(index) === undefined ? hiddenText(machine, log, index) : null;
       },
-      committed({ machine, member, index, term, record, fresh }) {
+      committed({ machine, member, index, term, recordEnd, record, fresh }) {
+        if (recordEnd !== index)
+          return `node ${machine.id} committed entry ${index} without the rest of its record, which ends at ${recordEnd}`;
         if (record === null)
           return `node ${machine.id} committed entry ${index} of term ${term}, which is on no disk`;
         if (fresh.length === 0) return null;

@@ -2,13 +2,11 @@
  *  that lose what was synced. */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { ClusterId, Incarnation, LogIndex } from "../../../src/base/types.ts";
+import type { LogIndex } from "../../../src/base/types.ts";
 import { between, pick } from "../../../src/sim/chance.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/hard-state.ts";
 import { clusterIdOf, readIdentity } from "../../../src/storage/identity.ts";
 import { findLog } from "../../../src/storage/recovery.ts";
-import type { SegmentFile } from "../../../src/storage/segment-file.ts";
-import type { Scan } from "../../../src/storage/segment-scan.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/memory-disk.ts";
 import type { Cluster } from "../cluster.ts";
@@ -114,41 +112,24 @@ interface LogPlace {
   readonly to: LogIndex;
 }
 
-/** The log as the next start will find it: its segments, oldest first. */
-function logOn(
-  disk: MemoryDisk,
-  clusterId: ClusterId,
-  incarnation: Incarnation,
-  limits: LogLimits,
-): { readonly segments: readonly SegmentFile[]; readonly lastScan: Scan } {
-  // A copy: looking at a directory may make it durable.
-  const found = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
-  return { segments: found.segments, lastScan: found.scan };
-}
-
-/** The same of a member; null: there is none yet. */
-function memberLogOn(disk: MemoryDisk, limits: LogLimits): ReturnType<typeof logOn> | null {
-  const read = disk.spare(() => readIdentity(disk));
-  if (read?.ok !== true || read.identity.founding === null || !read.identity.member) return null;
-  const { founding, logIncarnation } = read.identity;
-  return logOn(disk, clusterIdOf(founding), logIncarnation, limits);
-}
-
-/** Every record that something valid was written behind, oldest first. */
+/** Every record that something valid was written behind, oldest first, as the next start of a
+ *  member will find them. */
 export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] {
-  const { segments, lastScan } = memberLogOn(disk, limits) ?? { segments: [], lastScan: null };
+  const read = disk.spare(() => readIdentity(disk));
+  if (read?.ok !== true || read.identity.founding === null || !read.identity.member) return [];
+  const { founding, logIncarnation: incarnation } = read.identity;
+  const clusterId = clusterIdOf(founding);
+  // A copy: looking at a directory may make it durable.
+  const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
   return segments.flatMap((segment) => {
-    const scan = segment === segments.at(-1) ? lastScan : segment.scan();
-    const end = scan === lastScan ? (lastScan?.lastBatch?.offset ?? 0) : Infinity;
-    return (scan?.records ?? [])
+    const isLast = segment === segments.at(-1);
+    const end = isLast ? (scan.lastBatch?.offset ?? 0) : Infinity;
+    return (isLast ? scan : segment.scan()).records
       .filter(({ offset }) => offset < end)
-      .map(({ offset, head }) => ({
-        file: segment.name,
-        offset,
-        bytes: head.bytes,
-        from: head.firstIndex,
-        to: head.lastIndex,
-      }));
+      .map(({ offset, head }) => {
+        const { bytes, firstIndex: from, lastIndex: to } = head;
+        return { file: segment.name, offset, bytes, from, to };
+      });
   });
 }
 

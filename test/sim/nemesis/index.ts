@@ -4,49 +4,32 @@ import { setBuggify, type BuggifyPlace } from "../../../src/base/buggify.ts";
 import type { Cluster } from "../cluster.ts";
 import { ln } from "../ln.ts";
 import { attacker } from "./attacker.ts";
-import {
-  clockRate,
-  crash,
-  crashInTurn,
-  orderlyStop,
-  pause,
-  powerCut,
-  wallJump,
-} from "./processes.ts";
-import {
-  bitRot,
-  diskError,
-  fullDisk,
-  headRot,
-  killThenPower,
-  slotRot,
-  slowDisk,
-  wipe,
-} from "./disks.ts";
+import * as disks from "./disks.ts";
+import * as processes from "./processes.ts";
 import { badLinks, flapping, leaderAside, partition } from "./network.ts";
 import { learner, operatorStop, removal, transfer, trim } from "./orders.ts";
 import { doubledId, foreignCluster, garbage } from "./strangers.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 export const NEMESES: readonly Nemesis[] = [
-  crash,
-  powerCut,
-  crashInTurn,
+  processes.crash,
+  processes.powerCut,
+  processes.crashInTurn,
   partition,
   flapping,
   badLinks,
-  diskError,
-  killThenPower,
-  fullDisk,
-  slowDisk,
-  pause,
-  orderlyStop,
-  clockRate,
-  wallJump,
-  bitRot,
-  slotRot,
-  headRot,
-  wipe,
+  disks.diskError,
+  disks.killThenPower,
+  disks.fullDisk,
+  disks.slowDisk,
+  processes.pause,
+  processes.orderlyStop,
+  processes.clockRate,
+  processes.wallJump,
+  disks.bitRot,
+  disks.slotRot,
+  disks.headRot,
+  disks.wipe,
   learner,
   removal,
   transfer,

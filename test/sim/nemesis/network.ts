@@ -5,7 +5,6 @@ import type { Random } from "../../../src/base/random.ts";
 import { between, pick } from "../../../src/sim/chance.ts";
 import type { LinkQuality } from "../../../src/sim/network.ts";
 import type { Cluster } from "../cluster.ts";
-import type { Machine } from "../machine.ts";
 import { later, type Nemesis } from "./nemesis.ts";
 
 type Link = readonly [from: string, to: string];
@@ -68,7 +67,7 @@ export const leaderAside: Nemesis = {
   name: "leader aside",
   everyElections: 10,
   strike(cluster, random) {
-    const leader = leaderIn([...cluster.machines.values()]);
+    const [leader] = cluster.leaders();
     const life = leader?.life ?? null;
     if (leader === undefined || life === null || life.paused) return;
     const hosts = [...cluster.machines.values()].map(({ host }) => host);
@@ -136,17 +135,13 @@ function mend(cluster: Cluster, links: readonly Link[]): void {
  *  out. Half the time that is a leader. */
 function shuffledHosts(cluster: Cluster, random: Random): readonly string[] {
   const all = shuffled(random, [...cluster.machines.values()]);
-  const first = random() < 0.5 ? leaderIn(all) : undefined;
+  const first = random() < 0.5 ? cluster.leaders()[0] : undefined;
   const rest = all.filter((machine) => machine !== first);
   const machines = [...(first === undefined ? [] : [first]), ...rest].map(({ host }) => host);
   const programs = cluster.customers
     .map(({ host }) => host)
     .filter((host) => !machines.includes(host));
   return [...machines, ...shuffled(random, [...new Set(programs)])];
-}
-
-function leaderIn(machines: readonly Machine[]): Machine | undefined {
-  return machines.find(({ process }) => process?.member?.core.role === "leader");
 }
 
 function sides(hosts: readonly string[], random: Random): ReadonlyMap<string, boolean> {
@@ -166,7 +161,7 @@ function linksWhere(
   );
 }
 
-function shuffled<T>(random: Random, list: readonly T[]): readonly T[] {
+export function shuffled<T>(random: Random, list: readonly T[]): readonly T[] {
   const places = list.map((item) => ({ item, at: random() }));
   return places.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
 }

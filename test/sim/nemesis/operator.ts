@@ -73,11 +73,7 @@ export function incarnationOf(cluster: Cluster, id: NodeId): string | null {
 
 /** As the newest leader knows it, if it has committed it; else null. */
 function committedConfiguration(cluster: Cluster): Configuration | null {
-  const cores = [...cluster.machines.values()].flatMap(({ process }) => {
-    const core = process?.member?.core;
-    return core?.role === "leader" ? [core] : [];
-  });
-  const newest = cores.toSorted((a, b) => b.term - a.term)[0];
+  const newest = cluster.leaders().at(-1)?.process?.member?.core;
   if (newest === undefined || newest.configuration.index > newest.commitIndex) return null;
   return newest.termAt(newest.commitIndex) === newest.term ? newest.configuration : null;
 }

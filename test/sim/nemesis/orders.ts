@@ -80,9 +80,7 @@ export const trim: Nemesis = {
   name: "trim",
   everyElections: 5,
   strike(cluster, random) {
-    const leader = [...cluster.machines.values()].find(({ life, process }) => {
-      return life?.alive === true && !life.paused && process?.member?.core.role === "leader";
-    });
+    const leader = cluster.leaders().find(({ life }) => life?.paused === false);
     const member = leader?.process?.member ?? null;
     if (leader === undefined || member === null) return;
     const { commitIndex } = member.core;

@@ -67,9 +67,9 @@ export const pause: Nemesis = {
   name: "pause",
   everyElections: 15,
   strike(cluster, random) {
-    const machines = [...cluster.machines.values()];
-    const leader = machines.find(({ process }) => process?.member?.core.role === "leader");
-    const machine = random() < 0.5 && leader !== undefined ? leader : pick(random, machines);
+    const [leader] = cluster.leaders();
+    const isLeader = random() < 0.5 && leader !== undefined;
+    const machine = isLeader ? leader : pick(random, [...cluster.machines.values()]);
     const { life } = machine;
     if (life === null || life.paused) return;
     life.pause();

@@ -1,0 +1,19 @@
+/** Lines of any bytes, as people pipe them in and programs send them over HTTP. */
+
+const LINE_FEED = 10;
+const CARRIAGE_RETURN = 13;
+
+/** The lines that end there, with LF or CRLF; `rest`: what stands behind the last of them. */
+export function splitLines(bytes: Uint8Array): {
+  readonly lines: readonly Uint8Array[];
+  readonly rest: Uint8Array;
+} {
+  const lines: Uint8Array[] = [];
+  let start = 0;
+  for (let end = bytes.indexOf(LINE_FEED); end >= 0; end = bytes.indexOf(LINE_FEED, start)) {
+    const line = bytes.subarray(start, end);
+    lines.push(line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
+    start = end + 1;
+  }
+  return { lines, rest: bytes.subarray(start) };
+}

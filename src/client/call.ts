@@ -1,0 +1,153 @@
+/** One request under way, and what can be said of it at any moment, from the fates of its copies.
+ *
+ *  A copy is one frame handed to the wire. Whether it was lost is never known, so a copy is open
+ *  until a refusal of that very copy came back; a copy that another node hands on is open until the
+ *  refusal of that one came back through it. "Safe to send again" is said only when no copy is
+ *  open. */
+
+import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
+import {
+  encodeRequest,
+  type RefusalCode,
+  type Request,
+  type Response,
+} from "../transport/requests.ts";
+
+/** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
+export type Verdict = "safe" | "unknown";
+
+export type Refusal = Extract<Response, { type: "refused" }>;
+
+/** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
+ *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
+export const REFUSALS: Readonly<Record<RefusalCode, "elsewhere" | "after" | "stop">> = {
+  "not leader": "elsewhere",
+  "no leader": "elsewhere",
+  "not founded": "elsewhere",
+  "not member": "elsewhere",
+  transferring: "elsewhere",
+  stopping: "elsewhere",
+  busy: "after",
+  expected: "after",
+  "disk full": "after",
+  unknown: "after",
+  damaged: "after",
+  forgotten: "stop",
+  "if last": "stop",
+  "too large": "stop",
+  "configuration changed": "stop",
+  outdated: "stop",
+  forbidden: "stop",
+  trimmed: "stop",
+  "bad request": "stop",
+  "lock lost": "stop",
+};
+
+/** What each request is answered with, unless it is refused. */
+const ANSWERS = {
+  append: "appended",
+  lockedAppend: "appended",
+  read: "records",
+  readIndex: "readIndex",
+  status: "status",
+  leader: "leader",
+  stop: "done",
+  transfer: "done",
+  members: "done",
+  keep: "kept",
+  trim: "kept",
+  names: "names",
+} as const satisfies Record<Request["type"], Response["type"]>;
+
+type Answers = {
+  readonly [T in Request["type"]]: Extract<Response, { readonly type: (typeof ANSWERS)[T] }>;
+};
+export type AnswerTo<R extends Request> = Answers[R["type"]];
+
+export type Target = "leader" | "any" | NodeId;
+
+export abstract class Call<R extends Request = Request> {
+  readonly request: R;
+  readonly target: Target;
+  /** Infinity: until it is cancelled. */
+  deadlineMs: MonotonicMs;
+  /** What its copies carry; null: none has left. */
+  body: Uint8Array | null = null;
+  /** A copy follows after this, ms, however often there was no answer; null: they become rarer. */
+  everyMs: number | null = null;
+  /** Since the last answer of any kind. */
+  unanswered = 0;
+  refusals = 0;
+  /** Attempts in a row without a way to the target. */
+  wayless = 0;
+  lastCopy = 0;
+  /** The node that the last copy was sent to, or that refused the call. */
+  lastTo: NodeId | null = null;
+  /** The last copy was on its way when it was last looked at, and has to wait for its turn. */
+  travels = false;
+  /** Why it was not done so far. */
+  lastRefusal: Refusal | null = null;
+  /** What ended it, if it was refused for good. */
+  endedBy: Refusal | null = null;
+  /** Whatever refuses it ends it, once no copy is open. */
+  isAbandoned = false;
+  /** The highest term whose leader was tried: a redirect within it is followed only after a
+   *  rest. */
+  followedTerm = 0;
+  resting = false;
+  done = false;
+  /** When its next copy is due. */
+  attemptMs: MonotonicMs = Infinity;
+  /** Copies that were not refused: they may still be answered. Hardly ever more than one. */
+  open: number[] = [];
+  /** Whatever became of them, none can enter the log any more. */
+  #settled = false;
+
+  constructor(request: R, target: Target, deadlineMs: MonotonicMs) {
+    this.request = request;
+    this.target = target;
+    this.deadlineMs = deadlineMs;
+  }
+
+  /** Called once, with its answer or with null: it was refused, or its time is over. Then a
+   *  returned deadline lets it go on. */
+  abstract ended(answer: AnswerTo<R> | null, nowMs: MonotonicMs): MonotonicMs | void;
+
+  /** Makes its body, before the first copy leaves; null: not enough is known of the cluster.
+   *  `birth`: see `Finder`. */
+  encode(_birth: LogIndex | null): Uint8Array | null {
+    return encodeRequest(this.request);
+  }
+
+  isAnsweredBy(response: Response): response is AnswerTo<R> {
+    return response.type === ANSWERS[this.request.type];
+  }
+
+  sent(copy: number, to: NodeId): void {
+    this.open.push(copy);
+    this.lastCopy = copy;
+    this.lastTo = to;
+  }
+
+  /** That copy was answered with a refusal. "unknown" leaves it open: it may be in the log. */
+  refused(copy: number, refusal: Refusal): void {
+    this.lastRefusal = refusal;
+    if (refusal.code === "unknown") return;
+    // The last committed user entry is behind `ifLast` for ever, for every copy; and a lock that is
+    // lost is never had again by the same token.
+    const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
+    const isPassed =
+      refusal.code === "if last" && ifLast !== null && (refusal.number ?? 0) > ifLast;
+    if (isPassed || refusal.code === "lock lost") this.#settled = true;
+    this.open = this.open.filter((other) => other !== copy);
+  }
+
+  /** Whether that refusal of one copy ends it, whatever becomes of the others. */
+  isEndedBy({ code }: Refusal): boolean {
+    return REFUSALS[code] === "stop";
+  }
+
+  get verdict(): Verdict {
+    return this.#settled || this.open.length === 0 ? "safe" : "unknown";
+  }
+}

@@ -1,0 +1,110 @@
+/** Networks that change while everything runs. The cluster has a leader again within a second or
+ *  two, and whoever sends and reads meanwhile waits that long and notices nothing else. */
+import { describe, expect, it } from "vitest";
+import { sleep, until } from "./harness.ts";
+import { found, lan, type Machine, noLanReason } from "./lan.ts";
+
+/** Two seconds, and what a busy machine adds to it. */
+const GAP_MS_MAX = 5_000;
+/** So long is sent after the change. */
+const AFTER_MS = 2_500;
+
+interface Stage {
+  readonly leader: Machine;
+  readonly others: readonly Machine[];
+  /** Where entries are sent and followed. */
+  readonly client: Machine;
+}
+
+interface Change {
+  readonly what: string;
+  /** The client is on the machine of a follower; otherwise on one of its own. */
+  readonly isWithNode?: boolean;
+  /** Before anything runs. */
+  readonly prepare?: (machines: readonly Machine[]) => void;
+  readonly change: (stage: Stage) => void | Promise<void>;
+}
+
+const CHANGES: readonly Change[] = [
+  {
+    what: "one machine after another gets another address, the client's too",
+    change: async ({ leader, others, client }) => {
+      for (const [at, machine] of [leader, ...others, client].entries()) {
+        machine.renumber(`10.77.0.${101 + at}`);
+        await sleep(1_000);
+      }
+    },
+  },
+  {
+    what: "the leader's cable is moved to another port",
+    change: ({ leader }) => {
+      leader.plug(false);
+      leader.addCable("10.77.0.101");
+    },
+  },
+  {
+    what: "of the leader's two cables the one in use dies",
+    prepare: (machines) => {
+      for (const [at, machine] of machines.entries()) machine.addCable(`10.77.0.${101 + at}`);
+    },
+    change: ({ leader }) => leader.plug(false),
+  },
+  {
+    // Nobody reaches a node elsewhere that never asked: clients talk to the one beside them.
+    what: "firewalls that drop what is unasked come up on all machines",
+    isWithNode: true,
+    change: ({ leader, others }) => {
+      for (const machine of [leader, ...others]) machine.dropUnasked();
+    },
+  },
+  {
+    what: "a router in front of the client translates to another port each second",
+    prepare: (machines) => machines.at(-1)?.translate(1),
+    change: async ({ client }) => {
+      for (let key = 2; key <= 4; key++) {
+        client.translate(key);
+        await sleep(1_000);
+      }
+    },
+  },
+];
+
+describe.skipIf(noLanReason !== null)("while entries are sent and followed", () => {
+  it.each(CHANGES)("$what", async ({ what, isWithNode, prepare, change }) => {
+    const machines = lan(4);
+    prepare?.(machines);
+    // What is asked is whether the change makes an election, not whether a busy machine does.
+    const { leader, others } = await found(machines.slice(0, 3), "--election", "600ms");
+    const client = isWithNode === true ? others[0] : (machines[3] as Machine);
+    const follower = client.start(["log", "--follow", "--raw"]);
+    const sender = client.start(["send", "-"]);
+    const waitsMs: number[] = [];
+    const state = { over: false };
+    const sending = (async () => {
+      while (!state.over) {
+        const startedMs = performance.now();
+        sender.write(`entry ${waitsMs.length}\n`);
+        const isThere = () => sender.stdoutLines.length > waitsMs.length;
+        await until("an acknowledgement", isThere, 20_000, 1);
+        waitsMs.push(performance.now() - startedMs);
+      }
+    })();
+    // It fails where that is awaited.
+    sending.catch(() => undefined);
+    await until("entries flow", () => waitsMs.length > 1);
+    await change({ leader, others, client });
+    await sleep(AFTER_MS);
+    state.over = true;
+    await sending;
+    await until("all are followed", () => follower.stdoutLines.length >= waitsMs.length);
+    const longestMs = Math.round(Math.max(...waitsMs));
+    const count = `${waitsMs.length} entries were acknowledged`;
+    console.info(`${what}: ${count}, none for ${longestMs} ms at most`);
+    expect([...sender.stderrLines, ...follower.stderrLines]).toEqual([]);
+    expect(follower.stdoutLines).toEqual(waitsMs.map((_, at) => `entry ${at}`));
+    expect(longestMs).toBeLessThan(GAP_MS_MAX);
+    sender.end();
+    expect(await sender.exited).toMatchObject({ code: 0 });
+    await client.healthy();
+  });
+});
