@@ -27,8 +27,8 @@ import type { Role, Vote } from "./types.ts";
  *     +-------------------------- or higher term -----+--- higher term, no quorum, -----+
  *                                                          own disk stalled, removed        */
 
-/** Votes are asked again from whoever has not answered: first after a heartbeat's time, but within
- *  these bounds, then half as often every time. */
+/** Whoever has not answered is asked again as often as a leader sends heartbeats, within these
+ *  bounds. There is no backoff: a bare majority needs every answer before its timeout is over. */
 const VOTE_RESEND_MIN_MS = 10;
 const VOTE_RESEND_MAX_MS = 250;
 
@@ -66,7 +66,6 @@ export function becomePreCandidate(state: CoreState): void {
     granted: new Map([[state.self.id, state.self.incarnation]]),
     answered: new Set([state.self.id]),
     resendAtMs: Infinity,
-    resends: 0,
     asideUntilMs: null,
     steppedAside: false,
   };
@@ -89,7 +88,6 @@ export function becomeCandidate(state: CoreState, ordered: boolean, reason: stri
     granted: new Map(),
     answered: new Set([id]),
     resendAtMs: Infinity,
-    resends: 0,
     asideUntilMs: null,
     steppedAside: false,
   };
@@ -137,8 +135,7 @@ export function requestVotes(state: CoreState): void {
         : { type: "vote", term: state.hard.term, round, lastIndex, lastTerm, ordered },
     );
   }
-  candidacy.resendAtMs = state.nowMs + voteResendMs(state) * 2 ** candidacy.resends;
-  candidacy.resends += 1;
+  candidacy.resendAtMs = state.nowMs + voteResendMs(state);
 }
 
 /** An election's first step has been answered by then, if nothing was lost. */

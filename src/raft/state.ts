@@ -54,7 +54,6 @@ interface Candidacy {
   readonly granted: Map<NodeId, Incarnation>;
   readonly answered: Set<NodeId>;
   resendAtMs: MonotonicMs;
-  resends: number;
   /** A pre-candidate lets another one go first until then; null: not now. */
   asideUntilMs: MonotonicMs | null;
   /** It did so once; not again in this candidacy. */

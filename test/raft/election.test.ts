@@ -2,6 +2,7 @@
  *  (thesis §4.2.3, §9.6). */
 
 import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../src/base/random.ts";
 import { Cluster } from "./cluster.ts";
 import { append, heartbeat, preVote, recordOf, Solo, vote } from "./solo.ts";
 import { identityOf, membersOf, TIMINGS } from "./test-node.ts";
@@ -37,6 +38,19 @@ describe("§5.2 leader election", () => {
     cluster.restart(1);
     cluster.run(10);
     expect([cluster.core(1).term, cluster.core(1).commitIndex]).toEqual([2, 3]);
+  });
+
+  it("four of seven, each of whom is needed, elect soon though 30% of all messages are lost", () => {
+    const late = Array.from({ length: 2_000 }, (_, seed) => seed).filter((seed) => {
+      const cluster = new Cluster({ voters: [1, 2, 3, 4, 5, 6, 7], seed });
+      for (const id of [5, 6, 7]) cluster.crash(id);
+      const random = seededRandom(seed);
+      const endMs = cluster.nowMs + 4 * TIMINGS.electionMaxMs;
+      while (cluster.leaders().length === 0 && cluster.nowMs < endMs)
+        cluster.run(TIMINGS.heartbeatMs, () => random() < 0.3);
+      return cluster.leaders().length === 0;
+    });
+    expect(late).toEqual([]);
   });
 });
 
