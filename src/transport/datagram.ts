@@ -78,9 +78,10 @@ export function isShortSealed(key: Uint8Array, datagram: Uint8Array): boolean {
   );
 }
 
-/** The offered public key and the cookie. */
+/** The offered public key, and a copy of the cookie: that is kept longer than a datagram is
+ *  lent. */
 export function readCookie(datagram: Uint8Array): readonly [Uint8Array, Uint8Array] {
-  return [datagram.slice(8, 40), datagram.slice(40, 56)];
+  return [datagram.subarray(8, 40), new Uint8Array(datagram.subarray(40, 56))];
 }
 
 /** The opener's connection and public key, as they stand in an OPEN. */
@@ -92,7 +93,7 @@ export function writeOpening(connection: number, publicKey: Uint8Array): Uint8Ar
 }
 
 export function readOpening(datagram: Uint8Array): Uint8Array {
-  return datagram.slice(HEADER_BYTES, OPENING_MAC_AT);
+  return datagram.subarray(HEADER_BYTES, OPENING_MAC_AT);
 }
 
 export function isOpeningSealed(

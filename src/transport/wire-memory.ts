@@ -26,17 +26,18 @@ const FREED_BYTES_MIN = 4_096;
 /** The runtime allocates a little more than it gives; what is larger holds something else too. */
 const SURPLUS_BYTES_MAX = 64;
 
-const kept = new Map<number, Buffer[]>(SIZES.map((size) => [size, []]));
+const kept = new Map<number, ArrayBufferLike[]>(SIZES.map((size) => [size, []]));
 /** Tells the memory of these buffers from any other. */
 const owned = new WeakSet<ArrayBufferLike>();
 
-/** `bytes` bytes of any content; whoever has them alone may write to them. */
-export function takeWireMemory(bytes: number): Buffer {
+/** `bytes` bytes of any content; whoever has them alone may write to them. They are no Buffer,
+ *  whose `slice()` would not copy. */
+export function takeWireMemory(bytes: number): Uint8Array {
   const size = SIZES.find((candidate) => bytes <= candidate);
-  if (size === undefined) return Buffer.allocUnsafe(bytes);
-  const buffer = kept.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
-  owned.add(buffer.buffer);
-  return buffer.subarray(0, bytes);
+  if (size === undefined) return new Uint8Array(bytes);
+  const buffer = kept.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size).buffer;
+  owned.add(buffer);
+  return new Uint8Array(buffer, 0, bytes);
 }
 
 /** What was in it was sent or taken in, or never will be: nobody looks at its bytes again. Does
@@ -46,7 +47,7 @@ export function giveBackWireMemory(bytes: Uint8Array): void {
   if (!owned.delete(buffer)) return;
   const alike = kept.get(buffer.byteLength);
   if (alike === undefined) return;
-  if ((alike.length + 1) * buffer.byteLength <= KEPT_BYTES_MAX) alike.push(Buffer.from(buffer));
+  if ((alike.length + 1) * buffer.byteLength <= KEPT_BYTES_MAX) alike.push(buffer);
 }
 
 /** Frees what the runtime allocated for `bytes` alone, and nobody else looks at; they are empty

@@ -34,6 +34,13 @@ describe("memory of datagrams", () => {
     expect(takeWireMemory(65_536).buffer).not.toBe(foreign.buffer);
   });
 
+  it("is no Buffer, whose slice() is a view: whoever copies a datagram so has a copy", () => {
+    for (const bytes of [100, 2_600_000]) {
+      const lent = takeWireMemory(bytes);
+      expect(lent.slice().buffer).not.toBe(lent.buffer);
+    }
+  });
+
   it("has the length that was asked for, whatever that is", () => {
     for (const bytes of [1, 2_048, 2_049, 65_507, 100_000, 2_600_000])
       expect(takeWireMemory(bytes)).toHaveLength(bytes);
