@@ -8,6 +8,7 @@
  *      --seconds S    how long each one measures (2)
  *      --seed N       the order of the runs and whatever else is chosen at random (1)
  *      --dir DIR      where the data lies while it runs; a real disk
+ *      --before FILE  each run also with that executable, and this one's figure by that one's
  *      --json         the whole report as one JSON object
  *      --against LIST beside etcd, nats and nats-sync, which it starts on this machine for that; it
  *                     cannot measure one that runs elsewhere: --against etcd --help
@@ -19,7 +20,7 @@
  *  asked, 130 after Ctrl-C or SIGTERM, which print what there is. */
 import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { executable } from "../e2e/world.ts";
@@ -66,6 +67,7 @@ function typed() {
       seconds: { type: "string", default: "2" },
       seed: { type: "string", default: "1" },
       dir: { type: "string", default: realDisk },
+      before: { type: "string" },
       json: { type: "boolean", default: false },
       ...ONLY_AGAINST,
     },
@@ -74,6 +76,9 @@ function typed() {
     if (flag in values) throw new UsageError(`--${flag}: only with --against`);
   if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: there is no such folder`);
   if (!existsSync(executable)) throw new UsageError(`${executable} is missing: npm run build`);
+  const before = values.before === undefined ? undefined : resolve(values.before);
+  if (before !== undefined && !existsSync(before))
+    throw new UsageError(`--before ${values.before}: there is no such file`);
   const known = SCENARIOS.map(({ name }) => name);
   const named = positionals.flatMap((word) => namesOf("scenario", word, known));
   if (named.length > 0 && values.all)
@@ -88,6 +93,7 @@ function typed() {
     seconds: lengthOf("--seconds", values.seconds),
     seed: wholeOf("--seed", values.seed),
     directory: values.dir,
+    before,
     json: values.json,
   };
 }

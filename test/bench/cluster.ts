@@ -8,15 +8,17 @@ export interface ClusterOptions {
   readonly args?: readonly string[];
   /** The port on which node 1 answers over HTTP. */
   readonly http?: number;
+  /** Another build than that of these sources. */
+  readonly executable?: string;
 }
 
 export class Cluster extends World {
   /** Three nodes; node N has its data in `DIRECTORY/N`. Resolves when all are ready. */
   static async start(
     directory: string,
-    { args = [], http }: ClusterOptions = {},
+    { args = [], http, ...build }: ClusterOptions = {},
   ): Promise<Cluster> {
-    const cluster = new Cluster();
+    const cluster = new Cluster(build);
     try {
       for (const id of [1, 2, 3]) {
         const gateway = id === 1 && http !== undefined ? ["--http", String(http)] : [];

@@ -36,16 +36,25 @@ function verifiedLines(runs: readonly Run[]): readonly string[] {
   ];
 }
 
-/** A row for each figure of each scenario. */
+/** A row for each figure of each scenario. Two executables are compared round by round: the runs of
+ *  one round followed each other, and had much the same machine. */
 function renderTable(runs: readonly Run[]): readonly string[] {
-  const rows = [["SCENARIO", "FIGURE", "MEDIAN (RANGE)", "RUNS"]];
-  for (const [scenario, own] of Map.groupBy(runs, (run) => run.scenario))
+  const compares = runs.some(({ isBefore }) => isBefore);
+  const beside = (...cells: string[]) => (compares ? cells : []);
+  const rows = [["SCENARIO", "FIGURE", "MEDIAN (RANGE)", ...beside("BEFORE", "RATIO"), "RUNS"]];
+  for (const [scenario, all] of Map.groupBy(runs, (run) => run.scenario)) {
+    const own = all.filter(({ isBefore }) => !isBefore);
+    const others = own.map(({ round }) => all.find((run) => run.isBefore && run.round === round));
     for (const [at, { name, unit }] of (own[0]?.figures ?? []).entries()) {
-      const values = own.map(({ figures }) => figures[at]?.value ?? NaN);
-      const title = at === 0 ? scenario : "";
-      rows.push([title, name, `${spreadText(values)} ${unit}`.trim(), String(values.length)]);
+      const valueOf = (run: Run | undefined) => run?.figures[at]?.value ?? NaN;
+      const [values, before] = [own.map(valueOf), others.map(valueOf)];
+      const ratios = values.map((value, round) => value / (before[round] ?? NaN));
+      const compared = beside(spreadText(before), spreadText(ratios));
+      const measured = `${spreadText(values)} ${unit}`.trim();
+      rows.push([at === 0 ? scenario : "", name, measured, ...compared, String(values.length)]);
     }
-  return rows.length === 1 ? [] : [...aligned(rows, 3), ""];
+  }
+  return rows.length === 1 ? [] : [...aligned(rows, rows[0]!.length - 1), ""];
 }
 
 /** "41,000 (38,900 .. 42,100)" of what was measured; "-" where nothing was. */

@@ -20,6 +20,8 @@ export interface RunnerOptions {
   readonly directory: string;
   /** Whether these stay until all is over: to remove them disturbs what is measured next. */
   readonly keepsFiles?: boolean;
+  /** Another executable: each run is made with it, too, right before or after. */
+  readonly before?: string | undefined;
   readonly onRun?: (run: Run) => void;
 }
 
@@ -27,6 +29,8 @@ export interface RunnerOptions {
 export interface Run extends RunResult {
   readonly scenario: string;
   readonly round: number;
+  /** With the other executable. */
+  readonly isBefore: boolean;
   /** Whether the machine was quiet when it began. */
   readonly isQuiet: boolean;
 }
@@ -46,30 +50,36 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
     process.on(signal, () => interrupted.abort());
   const { signal } = interrupted;
   const random = seededRandom(options.seed + firstRound);
+  const builds = options.before === undefined ? [{}] : [{}, { executable: options.before }];
   const turns = Array.from({ length: options.runs }, (_, at) =>
-    shuffled(scenarios, random).map((scenario) => ({ scenario, round: firstRound + at })),
+    shuffled(scenarios, random).flatMap((scenario) =>
+      shuffled(builds, random).map((build) => ({ scenario, build, round: firstRound + at })),
+    ),
   ).flat();
   const runs: Run[] = [];
   const failures: string[] = [];
   const own = mkdtempSync(join(options.directory, "raft-bench-"));
-  for (const [at, { scenario, round }] of turns.entries()) {
+  for (const [at, { scenario, build, round }] of turns.entries()) {
     if (signal.aborted) break;
     const { name } = scenario;
+    const isBefore = "executable" in build;
+    const which = `${name}${isBefore ? " before" : ""}, round ${round + 1}`;
     const say = (line: string) =>
-      process.stderr.write(`${at + 1}/${turns.length} ${name}, round ${round + 1}: ${line}\n`);
+      process.stderr.write(`${at + 1}/${turns.length} ${which}: ${line}\n`);
     const isQuiet = await settle(signal, seconds);
     if (!isQuiet && !signal.aborted) say("the machine does not become quiet");
     const directory = mkdtempSync(join(own, "run-"));
     const ends: (() => unknown)[] = [];
     const defer = (end: () => unknown) => void ends.unshift(end);
     const cluster: Bench["cluster"] = (wanted) => {
-      const starting = Cluster.start(directory, wanted);
+      const starting = Cluster.start(directory, { ...wanted, ...build });
       defer(() => starting.then((started) => started.end()).catch(() => undefined));
       return starting;
     };
     try {
       const running = scenario.run({ seconds, directory, signal, say, cluster, defer }, round);
-      const run = { scenario: name, round, isQuiet, ...(await orAborted(running, signal)) };
+      const result = await orAborted(running, signal);
+      const run = { scenario: name, round, isBefore, isQuiet, ...result };
       runs.push(run);
       options.onRun?.(run);
       // Of several loads the first figure of each.
@@ -82,7 +92,7 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
       say(told.join(", "));
     } catch (error) {
       if (signal.aborted) break;
-      failures.push(`${name}, round ${round + 1}: ${String(error)}`);
+      failures.push(`${which}: ${String(error)}`);
       say(`FAILED: ${String(error)}`);
     } finally {
       for (const end of ends) await end();

@@ -244,16 +244,16 @@ export class World {
   readonly env: Record<string, string>;
   /** Every start of a node, in order. */
   readonly starts: Start[] = [];
-  readonly #executable: string;
+  readonly executable: string;
   readonly #within: readonly string[];
   readonly #processes = new Set<Running>();
   readonly #clients: RaftClient[] = [];
 
   constructor(options: WorldOptions = {}) {
-    this.#executable = options.executable ?? executable;
+    this.executable = options.executable ?? executable;
     this.#within = options.within ?? [];
-    if (!existsSync(this.#executable))
-      throw new Error(`${this.#executable} is missing: npm run build`);
+    if (!existsSync(this.executable))
+      throw new Error(`${this.executable} is missing: npm run build`);
     worlds++;
     this.cluster = options.cluster ?? `t${runName}-${worlds.toString(36)}`;
     const port = FIRST_PORT + ((process.pid + threadId * 7_919 + worlds) % PORTS);
@@ -405,7 +405,7 @@ export class World {
 
   #spawn(args: readonly string[], options: RunOptions): Running {
     const within = [...this.#within, ...(options.within ?? [])];
-    const [command = "", ...words] = [...within, this.#executable, ...args];
+    const [command = "", ...words] = [...within, this.executable, ...args];
     const child = spawn(command, words, {
       cwd: options.cwd ?? join(this.directory, "work"),
       env: { ...this.env, ...options.env },

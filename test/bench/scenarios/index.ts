@@ -2,5 +2,6 @@
 import type { Scenario } from "../scenario.ts";
 import { loads } from "./loads.ts";
 import { longLogs } from "./long-logs.ts";
+import { waits } from "./waits.ts";
 
-export const SCENARIOS: readonly Scenario[] = [...loads, ...longLogs];
+export const SCENARIOS: readonly Scenario[] = [...loads, ...longLogs, waits];

@@ -31,6 +31,15 @@ export const loads: readonly Scenario[] = [
   closed("size-64k", 64, 65_536, "64 KiB", false),
   closed("size-64k-1000", 1_000, 65_536, "64 KiB", false),
   closed("size-1m", 16, 1_048_576, "1 MiB", false),
+  ...[1, 64, 1_000].map((outstanding) =>
+    scenario(
+      `mtu-1200-${outstanding}`,
+      `closed-${outstanding} with datagrams of 1,200 bytes between nodes, as between machines`,
+      { outstanding, size: 100 },
+      false,
+      ["--mtu", "1200"],
+    ),
+  ),
 ];
 
 function closed(
@@ -49,14 +58,15 @@ function scenario(
   about: string,
   load: Omit<LoadOptions, "seconds">,
   main: boolean,
+  args: readonly string[] = [],
 ): Scenario {
   return {
     name,
     about,
     main,
-    settings: { ...load },
+    settings: { ...load, args },
     async run(bench) {
-      const cluster = await bench.cluster();
+      const cluster = await bench.cluster({ args });
       const first = await drive(cluster, FIRST_LOAD);
       const { figures, verified } = await drive(cluster, { ...load, seconds: bench.seconds });
       return { figures, verified: first.verified + verified };

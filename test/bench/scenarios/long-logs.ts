@@ -3,7 +3,7 @@
  *  one. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { executable, until } from "../../e2e/world.ts";
+import { until } from "../../e2e/world.ts";
 import type { Cluster } from "../cluster.ts";
 import { LibraryLoad } from "../library-load.ts";
 import { processUse } from "../process-use.ts";
@@ -43,7 +43,7 @@ export const longLogs: readonly Scenario[] = [
       /** The whole process, which nobody's reading holds up, s. */
       const readWhole = async (form: string): Promise<number> => {
         const startedMs = performance.now();
-        const log = spawn(executable, ["log", form], { env: cluster.env, stdio: "ignore" });
+        const log = spawn(cluster.executable, ["log", form], { env: cluster.env, stdio: "ignore" });
         const [code] = await once(log, "exit");
         if (code !== 0) throw new Error(`raft log ${form}: exit code ${String(code)}`);
         return (performance.now() - startedMs) / 1_000;
