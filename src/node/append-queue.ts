@@ -221,9 +221,9 @@ export class AppendQueue {
         "bad request",
         `that request id was used for fewer entries, at index ${row?.lastIndex ?? 0} the last of them. Choose another id`,
       );
-    if (row === undefined && request.bornAt < log.forgottenAt) {
+    if (row === undefined && request.bornAt < log.summary.forgottenAt) {
       // Nobody can be born later than what this leader knows to be committed.
-      if (core.commitIndex < log.forgottenAt) return refused("busy");
+      if (core.commitIndex < log.summary.forgottenAt) return refused("busy");
       return refused("forgotten", "this session was forgotten: look in the log");
     }
     if (first > last + 1) return "hold";
@@ -253,7 +253,7 @@ export class AppendQueue {
    *  after a round: a leader that was deposed unawares does not know of what came since. */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#parts;
-    const last = log.lastUserIndex;
+    const last = log.summary.lastUserIndex;
     if (last === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
     const committed = log.lastUserIndexAt(core.commitIndex);

@@ -39,7 +39,7 @@ export class Keeping {
     const { after, rule } = request;
     const wallMs = machines.agreedTimeMs();
     const response = { type: "kept", firstEntry: firstKept(rule, log, core, wallMs) } as const;
-    const before = log.keep;
+    const before = log.summary.keep;
     if (after === null) return { index: 0, response };
     if (isSame(before.rule, rule)) return { index: before.index, response };
     if (before.index !== after)
@@ -50,7 +50,7 @@ export class Keeping {
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
     const { core, log, machines } = this.#parts;
-    const { index, rule } = log.keep;
+    const { index, rule } = log.summary.keep;
     if (!this.#isSettled() || index > core.commitIndex) return;
     this.#letGo(firstKept(rule, log, core, machines.steadyTimeMs(nowMs)));
   }
@@ -58,7 +58,7 @@ export class Keeping {
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
   get isTimeless(): boolean {
     const { log, machines } = this.#parts;
-    return log.keep.rule.ageMs !== null && machines.agreedTimeMs() === null;
+    return log.summary.keep.rule.ageMs !== null && machines.agreedTimeMs() === null;
   }
 
   #letGo(firstEntry: LogIndex): Pending {
@@ -68,7 +68,7 @@ export class Keeping {
       const text = `there is no entry ${firstEntry} yet, the last one is ${core.commitIndex}`;
       return refusal("bad request", text);
     }
-    const { trim } = log;
+    const { trim } = log.summary;
     const response = { type: "kept", firstEntry: Math.max(firstEntry, trim.firstEntry) } as const;
     if (firstEntry <= trim.firstEntry) return { index: trim.index, response };
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
@@ -93,11 +93,17 @@ const UNSETTLED = "this leader has not committed an entry of its term yet";
  *  entry that is stays. `wallMs` null: nobody knows how old anything is. */
 export function firstKept(
   { bytes, ageMs }: KeepRule,
-  { closedSegments, recordBytes, trim }: Pick<LogStore, "closedSegments" | "recordBytes" | "trim">,
+  {
+    closedSegments,
+    recordBytes,
+    summary,
+  }: Pick<LogStore, "closedSegments" | "recordBytes"> & {
+    readonly summary: Pick<LogStore["summary"], "trim">;
+  },
   { commitIndex }: Pick<Core, "commitIndex">,
   wallMs: WallMs | null,
 ): LogIndex {
-  let firstEntry = trim.firstEntry;
+  let { firstEntry } = summary.trim;
   let leftBytes = recordBytes;
   for (const { lastIndex, recordBytes: segmentBytes, newestTimeMs } of closedSegments) {
     leftBytes -= segmentBytes;

@@ -124,7 +124,7 @@ export class Machines {
       .toSorted((a, b) => a - b);
     // One that is in the middle, or two.
     const [lowMs = ownMs, highMs = ownMs] = [all[(all.length - 1) >> 1], all[all.length >> 1]];
-    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.newestTimeMs;
+    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.summary.newestTimeMs;
     const middleMs = isBehind ? highMs : lowMs;
     return Math.abs(middleMs - ownMs) > CLOCKS_APART_MS ? middleMs : ownMs;
   }

@@ -294,7 +294,7 @@ export class Member {
   /** What this release has brought is written once all members are here and know it. Until then
    *  each can go back to the release before. */
   #maybeRaiseFormat(nowMs: MonotonicMs): void {
-    if (this.log.format >= FORMAT) return;
+    if (this.log.summary.format >= FORMAT) return;
     const { self, peers } = this.#parts;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
       const met = peers.connectionTo(id, incarnation);

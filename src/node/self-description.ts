@@ -119,7 +119,7 @@ export class SelfDescription {
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: member?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: member?.log.keep ?? KEEPS_ALL,
+      keep: member?.log.summary.keep ?? KEEPS_ALL,
       configuration: status?.configuration ?? null,
       mute: status?.mute ?? null,
       lostData: status?.lostData ?? false,
@@ -139,7 +139,7 @@ export class SelfDescription {
     const log = peers.membership?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
-    const { rule } = log?.keep ?? KEEPS_ALL;
+    const { rule } = log?.summary.keep ?? KEEPS_ALL;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,

@@ -4,7 +4,7 @@
 import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import type { Histogram } from "../base/histogram.ts";
-import type { ClusterId, KeepRule, LogIndex, MonotonicMs, Term, WallMs } from "../base/types.ts";
+import type { ClusterId, LogIndex, MonotonicMs, Term } from "../base/types.ts";
 import type { WriteId } from "../raft/types.ts";
 import type { DamageNote } from "./hard-state.ts";
 import { Derived, type NameTable, termInRuns } from "./derived.ts";
@@ -27,7 +27,7 @@ import {
   readHead,
   type RecordFields,
 } from "./record.ts";
-import { decodeSegmentHead, type DerivedHead } from "./segment-head.ts";
+import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-head.ts";
 import { ReadMemory, type SegmentFile, SegmentList } from "./segment-file.ts";
 import { STEP_BYTES, type Steps } from "./segment-scan.ts";
 import { Tail } from "./tail.ts";
@@ -253,36 +253,16 @@ export class LogStore {
   // -------------------------------------------------------------------------------------------
   // Reading.
 
-  /** The last index whose record is a user's, at or below lastIndex; 0 if none. For --if-last. */
-  get lastUserIndex(): LogIndex {
-    return this.derived.summary.lastUserIndex;
-  }
-
-  /** The highest index at which a client was forgotten; a first request born before it is
-   *  refused. */
-  get forgottenAt(): LogIndex {
-    return this.derived.summary.forgottenAt;
-  }
-
-  /** The newest keep record of this log; index 0: nobody ever set a rule. */
-  get keep(): { readonly index: LogIndex; readonly rule: KeepRule } {
-    return this.derived.summary.keep;
-  }
-
-  /** The newest record of this log that lets entries go; index 0: none does. */
-  get trim(): { readonly index: LogIndex; readonly firstEntry: LogIndex } {
-    return this.derived.summary.trim;
-  }
-
-  /** What stands behind this log's last entry may be of that release, and not of a later one. */
-  get format(): number {
-    return this.derived.summary.format;
+  /** What the whole log says, committed or not. */
+  get summary(): Summary {
+    return this.derived.summary;
   }
 
   /** The last record by which the cluster looks after itself, such as one that cures a full
    *  disk. */
   get lastOwnIndex(): LogIndex {
-    const { runs, configurations, keep, trim } = this;
+    const { runs, configurations } = this;
+    const { keep, trim } = this.summary;
     const members = configurations.at(-1)?.index ?? 0;
     return Math.max(runs.at(-1)?.firstIndex ?? 0, members, keep.index, trim.index);
   }
@@ -295,11 +275,6 @@ export class LogStore {
   /** Of those that are still here. */
   get recordBytes(): number {
     return this.grownBytes - (this.segments.first.head.derived?.summary.recordBytes ?? 0);
-  }
-
-  /** The latest time that any record ever had. */
-  get newestTimeMs(): WallMs {
-    return this.derived.summary.newestTimeMs;
   }
 
   /** Oldest first, for whoever decides what to let go. */
@@ -328,8 +303,8 @@ export class LogStore {
     return this.derived.configurations;
   }
 
-  /** The same, at or below `index` (index >= the highest committed index ever given to
-   *  `committed`). */
+  /** The last entry of a user at or below `index`, which is not below what was given to
+   *  `committed`. */
   lastUserIndexAt(index: LogIndex): LogIndex {
     return this.derived.summaryAt(index).lastUserIndex;
   }

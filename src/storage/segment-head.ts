@@ -52,7 +52,9 @@ const SEGMENT_HEAD_BYTES_MAX = 4_194_304;
 
 /** What a prefix of the log says, as far as it does not grow. */
 export interface Summary {
+  /** The last entry that is a user's; 0: none. For --if-last. */
   readonly lastUserIndex: LogIndex;
+  /** The highest index at which a client was forgotten: a session that began before is refused. */
   readonly forgottenAt: LogIndex;
   /** The newest record that lets entries go; index 0: none. */
   readonly trim: { readonly index: LogIndex; readonly firstEntry: LogIndex };

@@ -64,6 +64,10 @@ export class FakeLeader {
   get lastIndex(): number {
     return this.heads.at(-1)?.lastIndex ?? 0;
   }
+  get summary(): this {
+    return this;
+  }
+
   get lastUserIndex(): number {
     return this.lastUserIndexAt(Infinity);
   }

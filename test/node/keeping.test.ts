@@ -21,8 +21,7 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
       newestTimeMs: at + 1,
     })),
     recordBytes: closed.reduce((sum, bytes) => sum + bytes, inUse),
-    trim: { index: 0, firstEntry },
-    keep: { index: 0, rule: ALL },
+    summary: { trim: { index: 0, firstEntry }, keep: { index: 0, rule: ALL } },
   };
 }
 
@@ -79,30 +78,30 @@ describe("a rule that is typed", () => {
     const { keeping, written, log } = leader();
     const answer = { index: 33, response: { type: "kept", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.keep = { index: 33, rule };
+    log.summary.keep = { index: 33, rule };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([{ kind: RECORD_KIND.keep, payload: encodeKeep(rule) }]);
-    log.keep = { index: 40, rule: ALL };
+    log.summary.keep = { index: 40, rule: ALL };
     expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
     expect(written).toHaveLength(1);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {
     const { keeping, written, log } = leader();
-    log.keep = { index: 33, rule };
+    log.summary.keep = { index: 33, rule };
     keeping.look(0);
     expect(written).toEqual([]);
-    log.keep = { index: 32, rule };
+    log.summary.keep = { index: 32, rule };
     keeping.look(0);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
-    log.trim = { index: 33, firstEntry: 11 };
+    log.summary.trim = { index: 33, firstEntry: 11 };
     keeping.look(1_000);
     expect(written).toHaveLength(1);
   });
 
   it("waits for a leader that knows what it inherited", () => {
     const { keeping, written, log, core } = leader();
-    log.keep = { index: 5, rule };
+    log.summary.keep = { index: 5, rule };
     core.commitIndex = 31;
     keeping.look(0);
     expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
@@ -116,7 +115,7 @@ describe("entries that are let go once", () => {
     const request = { type: "trim", firstEntry: 15 } as const;
     const answer = { index: 33, response: { type: "kept", firstEntry: 15 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.trim = { index: 33, firstEntry: 15 };
+    log.summary.trim = { index: 33, firstEntry: 15 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(keeping.offer({ ...request, firstEntry: 2 })).toEqual(answer);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(15) }]);
@@ -135,7 +134,7 @@ describe("entries that are let go once", () => {
 it("entries go by their age once most voters have agreed on the time for long enough", () => {
   const { keeping, log, written, time } = leader();
   expect(keeping.isTimeless).toBe(false);
-  log.keep = { index: 5, rule: { bytes: null, ageMs: 5 } };
+  log.summary.keep = { index: 5, rule: { bytes: null, ageMs: 5 } };
   keeping.look(0);
   expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
   time.steady = 8;

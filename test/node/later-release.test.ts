@@ -43,8 +43,12 @@ it("they refuse that record, elect another leader, and it is taken back", () => 
   const leader = world.parts.find(isLeader)!;
   later = leader;
   const index = leader.member.appendOwn(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
-  expect(leader.member.log.format).toBe(LATER);
+  expect(leader.member.log.summary.format).toBe(LATER);
   until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
-  expect(world.parts.map(({ member }) => member.log.format)).toEqual([FORMAT, FORMAT, FORMAT]);
+  expect(world.parts.map(({ member }) => member.log.summary.format)).toEqual([
+    FORMAT,
+    FORMAT,
+    FORMAT,
+  ]);
   expect(isLeader(leader)).toBe(false);
 });

@@ -12,7 +12,7 @@ function leader(count: number, roomBytes = Infinity) {
   const members = Array.from({ length: count }, (_, at) => {
     return { id: at + 1, role: "voter", incarnation: String(at + 1) };
   });
-  const log = { grownBytes: 1_000, newestTimeMs: 0 };
+  const log = { grownBytes: 1_000, summary: { newestTimeMs: 0 } };
   const time = { nowMs: 0, wallMs: 0 };
   const machines = new Machines({
     core: { configuration: { index: 1, members } },
@@ -81,7 +81,7 @@ it.each([
   ["its own is", 0, YEAR_MS],
 ])("where only two are known and %s, the log has the time that goes on", (_, ownMs, otherMs) => {
   const { machines, log, time } = leader(3);
-  log.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
+  log.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
   time.wallMs = ownMs;
   machines.heard("2", { type: "machine", wallMs: otherMs, fullAtBytes: 0 }, 0);
   expect(machines.timeMs()).toBe(YEAR_MS);

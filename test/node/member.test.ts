@@ -23,14 +23,18 @@ it("tells an operator what became of an order once that is decided, or that nobo
   const { world, member } = led();
   const answers: string[] = [];
   const keep = (bytes: number): void => {
-    const request = { type: "keep", after: member.log.keep.index, rule: { bytes, ageMs: null } };
+    const request = {
+      type: "keep",
+      after: member.log.summary.keep.index,
+      rule: { bytes, ageMs: null },
+    };
     const answer = (response: Response): void =>
       void answers.push(response.type === "refused" ? response.code : response.type);
     member.offerKeep(request as KeepRequest, answer);
   };
   keep(7);
   world.turn(10);
-  expect([answers, member.log.keep.rule.bytes]).toEqual([[], 7]);
+  expect([answers, member.log.summary.keep.rule.bytes]).toEqual([[], 7]);
   world.until(() => answers.length > 0);
   keep(8);
   // Nothing is delivered any more.

@@ -251,7 +251,11 @@ describe("a truncation", () => {
     log.install(empty);
     setBuggify(null);
     log.tick(1);
-    expect([log.lastIndex, log.lastUserIndex, log.session(CLIENT)]).toEqual([0, 0, undefined]);
+    expect([log.lastIndex, log.summary.lastUserIndex, log.session(CLIENT)]).toEqual([
+      0,
+      0,
+      undefined,
+    ]);
     log.close();
   });
 

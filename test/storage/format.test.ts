@@ -81,7 +81,7 @@ describe("a log that a later release has written to", () => {
     log.close();
     for (let start = 0; start < 3; start++) {
       const again = open(disk).log;
-      expect(again.format).toBe(LATER);
+      expect(again.summary.format).toBe(LATER);
       await written(again, 1, ["more"]);
       disk.crash();
       expectRefused(disk);
@@ -107,7 +107,7 @@ describe("a log that a later release has written to", () => {
     await raise(log);
     await append(log, 5);
     log.truncate(4);
-    expect(log.format).toBe(FORMAT);
+    expect(log.summary.format).toBe(FORMAT);
     await append(log, 1);
     log.close();
     release.knows = FORMAT;

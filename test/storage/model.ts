@@ -317,7 +317,7 @@ export class Model {
       runsOf(kept.filter((record) => !isPast(record))),
       configurationsOf(kept, baseIndex),
     ]);
-    expect(log.keep).toEqual(summaryOf(kept).keep);
+    expect(log.summary.keep).toEqual(summaryOf(kept).keep);
     expect(namesIn(log.names)).toEqual(namesOf(kept));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstEntry;
@@ -329,7 +329,7 @@ export class Model {
     const { summary } = snapshot.derived;
     const derived = new Derived(snapshot.derived, SMALL.sessionsMax);
     const session = derived.session.bind(derived);
-    expectTold({ ...summary, session }, kept.filter(isPast));
+    expectTold({ summary: summary, session }, kept.filter(isPast));
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
     expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
   }
@@ -407,10 +407,7 @@ function summaryOf(records: readonly Kept[]): Omit<Summary, "lastUserIndex" | "f
 }
 
 /** Sessions and users' entries as these records make them. */
-function expectTold(
-  told: Pick<LogStore, "session" | "forgottenAt" | "lastUserIndex">,
-  records: readonly Kept[],
-): void {
+function expectTold(told: Pick<LogStore, "session" | "summary">, records: readonly Kept[]): void {
   const users = records.flatMap(({ head }) => (head.kind === RECORD_KIND.user ? [head] : []));
   const sessions = new Map<string, SessionRow>();
   let forgottenAt = 0;
@@ -422,8 +419,8 @@ function expectTold(
     forgottenAt = Math.max(forgottenAt, row?.lastIndex ?? 0);
     sessions.delete(oldest);
   }
-  expect(told.lastUserIndex).toBe(users.at(-1)?.lastIndex ?? 0);
-  expect(told.forgottenAt).toBe(forgottenAt);
+  expect(told.summary.lastUserIndex).toBe(users.at(-1)?.lastIndex ?? 0);
+  expect(told.summary.forgottenAt).toBe(forgottenAt);
   for (const { clientId } of users) expect(told.session(clientId)).toEqual(sessions.get(clientId));
 }
 

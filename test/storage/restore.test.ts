@@ -154,7 +154,7 @@ describe.each([
       for (const index of [20, 31, log.lastIndex]) log.committed(index);
       await flushed(log);
       expect(log.firstEntry).toBe(1);
-      expect(log.keep).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
+      expect(log.summary.keep).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
       expect(texts(log).at(-1)).toBe(`new ${start}`);
       log.close();
       expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
