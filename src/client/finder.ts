@@ -266,18 +266,20 @@ export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly
     .sort((a, b) => (a.cluster < b.cluster ? -1 : 1));
 }
 
+/** `hints`: one at least. */
 function oneCluster(hints: readonly Hint[], own: ClusterKey): HeardCluster {
   const nodes = hints.toSorted((a, b) => a.beacon.id - b.beacon.id);
-  const first = nodes[0]?.beacon;
-  const { cluster, auth, keyTag } = first ?? { cluster: "", auth: "open", keyTag: 0 };
-  const version = first === undefined ? "same" : relativeVersion(first);
+  const beacons = nodes.map(({ beacon }) => beacon);
+  const first = beacons[0]!;
+  const { cluster, auth, keyTag } = first;
+  const version = relativeVersion(first);
   return {
     cluster,
     auth,
     keyDiffers: cluster === own.cluster && (version !== "same" || !hasKeyTag(own, keyTag)),
     version,
-    leader: leaderOf(nodes.map(({ beacon }) => beacon)),
-    waitingFor: waitingFor(nodes.map(({ beacon }) => beacon)),
+    leader: leaderOf(beacons),
+    waitingFor: waitingFor(beacons),
     nodes: nodes.map(({ beacon, address }) => ({
       id: beacon.id,
       userHost: beacon.userHost,
@@ -290,8 +292,9 @@ function oneCluster(hints: readonly Hint[], own: ClusterKey): HeardCluster {
 function leaderOf(beacons: readonly Beacon[]): HeardCluster["leader"] {
   let best: { readonly id: number; readonly term: number } | null = null;
   for (const { id, state } of beacons) {
-    const leader = state.type === "leader" ? id : state.type === "member" ? state.leader : null;
-    if (leader === null || (state.type !== "leader" && state.type !== "member")) continue;
+    if (state.type !== "leader" && state.type !== "member") continue;
+    const leader = state.type === "leader" ? id : state.leader;
+    if (leader === null) continue;
     if (best === null || state.term > best.term) best = { id: leader, term: state.term };
   }
   if (best === null) return null;
