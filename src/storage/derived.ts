@@ -175,8 +175,8 @@ function summaryOf(summary: Summary): Summary {
   return { lastUserIndex, forgottenAt, trim, keep, recordBytes, newestTimeMs, format };
 }
 
-/** A child keeps what it has until it decides otherwise (child.ts). */
-const KEEPS_ALL = {
+/** A new cluster keeps what it has until it decides otherwise, a child too (child.ts). */
+export const KEEPS_ALL = {
   trim: { index: 0, firstEntry: 1 },
   keep: { index: 0, rule: { bytes: null, ageMs: null } },
 };

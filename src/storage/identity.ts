@@ -31,7 +31,7 @@ import { checksum } from "./bytes.ts";
 import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
 import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
 import { removeLock } from "./lock.ts";
-import { NO_NAMES } from "./derived.ts";
+import { KEEPS_ALL, NO_NAMES } from "./derived.ts";
 import { openRealDisk } from "./real-disk.ts";
 import { creationOf, type DerivedHead } from "./segment-head.ts";
 import type { Disk, DiskError, IdentityProblem } from "./types.ts";
@@ -347,8 +347,7 @@ export function foundingHead(record: FoundingRecord): DerivedHead {
     summary: {
       lastUserIndex: 0,
       forgottenAt: 0,
-      trim: { index: 0, firstEntry: 1 },
-      keep: { index: 0, rule: { bytes: null, ageMs: null } },
+      ...KEEPS_ALL,
       recordBytes: 0,
       newestTimeMs: 0,
       format: FIRST_FORMAT,

@@ -88,6 +88,8 @@ export class LogWriter {
   installing = false;
   /** It replaced one that a job waits to write: that job will not tell of it. */
   private untold = false;
+  /** The log was closed, or the disk has failed. */
+  stopped = false;
   private readonly options: WriterStart;
   private readonly source: LogStore;
   private readonly segments: SegmentList;
@@ -110,7 +112,6 @@ export class LogWriter {
   private sealed: boolean;
   private sealAtMs: MonotonicMs;
   private lastTickMs: MonotonicMs;
-  private isStopped = false;
 
   constructor(options: WriterStart, segments: SegmentList, source: LogStore) {
     this.options = options;
@@ -134,16 +135,12 @@ export class LogWriter {
     this.preallocator.want(this.nextBytes, 0);
   }
 
-  get stopped(): boolean {
-    return this.isStopped;
-  }
-
   get writing(): boolean {
     return this.job !== null;
   }
 
   get acceptsEntries(): boolean {
-    return !this.preallocator.full && !this.isStopped;
+    return !this.preallocator.full && !this.stopped;
   }
 
   private get need(): Need {
@@ -154,7 +151,7 @@ export class LogWriter {
   /** Begins a job for everything up to `lastIndex`; false when there is nothing to do or one is
    *  under way. */
   flush(lastIndex: LogIndex, started: () => WriteId, done: (id: WriteId) => void): boolean {
-    if (this.isStopped || this.job !== null) return false;
+    if (this.stopped || this.job !== null) return false;
     if (this.writtenIndex >= lastIndex && !this.installing && !this.untold) return false;
     this.untold = false;
     this.job = { lastIndex, installs: this.installing, id: started(), done };
@@ -222,7 +219,7 @@ export class LogWriter {
     if (this.stepping) return;
     this.stepping = true;
     try {
-      while (this.flight === null && !this.isStopped) {
+      while (this.flight === null && !this.stopped) {
         const { job } = this;
         // A snapshot waits for a job, which says when it is durable.
         if (job === null && (!this.trimDue || this.installing)) break;
@@ -364,7 +361,7 @@ export class LogWriter {
   }
 
   private synced(flight: Flight, startedMs: MonotonicMs): void {
-    if (this.isStopped) return;
+    if (this.stopped) return;
     this.flight = null;
     const { clock } = this.options;
     if (clock !== undefined && !flight.seal) this.syncs.add(clock() - startedMs);
@@ -400,7 +397,7 @@ export class LogWriter {
 
   tick(nowMs: MonotonicMs): void {
     this.lastTickMs = nowMs;
-    if (this.isStopped) return;
+    if (this.stopped) return;
     this.preallocator.tick(nowMs);
     // A job without a write in flight waits for a segment. On a full disk that may last, and a
     // start finds no room to copy what is not sealed.
@@ -414,7 +411,7 @@ export class LogWriter {
   }
 
   nextDeadlineMs(): MonotonicMs {
-    if (this.isStopped) return Number.POSITIVE_INFINITY;
+    if (this.stopped) return Number.POSITIVE_INFINITY;
     const waiting = this.flight !== null || this.beginNext;
     return Math.min(
       this.preallocator.nextDeadlineMs(),
@@ -428,15 +425,15 @@ export class LogWriter {
   /** A failed write or sync is never tried again: what is in the page cache may be gone from the
    *  disk. */
   fail(error: DiskError): void {
-    if (this.isStopped) return;
-    this.isStopped = true;
+    if (this.stopped) return;
+    this.stopped = true;
     this.preallocator.close();
     this.options.onFatal(error);
   }
 
   close(): void {
-    if (!this.isStopped && this.flight === null && !this.beginNext && !this.sealed) this.sealNow();
-    this.isStopped = true;
+    if (!this.stopped && this.flight === null && !this.beginNext && !this.sealed) this.sealNow();
+    this.stopped = true;
     this.preallocator.close();
     this.segments.close();
     for (const segment of this.replaced) segment.close();
