@@ -4,15 +4,13 @@
 import type { KeepRule, LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { KeptLog, LogEntry } from "../client/types.ts";
-import { dayOf, sizeText } from "../explain/wording.ts";
+import { DAY_MS, dayOf, HOUR_MS, sizeText } from "../explain/wording.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { FLAGS, type Parsed, parseIndex, type SettingsReader } from "./settings.ts";
 import { CLIENT_FLAGS, withClient } from "./with-client.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 const AGES: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 
 export const keepCommand: RaftCommand = {

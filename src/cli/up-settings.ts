@@ -6,6 +6,7 @@ import { MEMBERS_MAX } from "../base/limits.ts";
 import type { NodeId } from "../base/types.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../node/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
+import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -38,7 +39,6 @@ const ELECTION_MS_MAX = 60_000;
 /** Two heartbeats may be lost before anybody campaigns. */
 const HEARTBEATS_PER_ELECTION_MIN = 3;
 const DATAGRAM_BYTES_MIN = 576;
-const DATAGRAM_BYTES_MAX = 65_507;
 
 /** Flags that mean one node of several machines. */
 const OF_ONE_NODE = ["id", "size", "voters", "peers", "listen", "port", "mtu", "unit"] as const;

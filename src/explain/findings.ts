@@ -9,13 +9,11 @@ import type { ClosedSegment } from "../storage/types.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { Fact, FoundersSaid } from "./facts.ts";
-import type { PeerName } from "./wording.ts";
+import { DAY_MS, HOUR_MS, type PeerName } from "./wording.ts";
 
 // ---------------------------------------------------------------------------------------------
 // Disks that are full or will be, and whether it helps to keep less of the log.
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 /** The rate at which a log grows is that of so long. */
 const LATELY_MS = 7 * DAY_MS;
 /** A disk that is full later than that is no news. */

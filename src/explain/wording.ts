@@ -22,8 +22,8 @@ const FEW = 3;
 
 const SECOND_MS = 1_000;
 const MINUTE_MS = 60_000;
-const HOUR_MS = 3_600_000;
-const DAY_MS = 86_400_000;
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 86_400_000;
 
 function twoDigits(value: number): string {
   return String(Math.floor(value)).padStart(2, "0");
