@@ -62,7 +62,10 @@ export class Formation {
    *  changed. A single founder signs at once. */
   look(processes: readonly NodeHello[]): void {
     this.processes = processes;
-    this.#proceed();
+    if (this.member) return;
+    this.record ??= this.#shownRecord() ?? this.#ownRecord();
+    if (this.record === null || this.standing === "copy") return;
+    this.member = this.#recordIsComplete(this.record);
   }
 
   /** Whether a member's committed configuration may let this directory in under `record`: nothing
@@ -110,14 +113,6 @@ export class Formation {
    *  conversation has not ended yet. */
   metAs(id: NodeId): readonly NodeHello[] {
     return this.processes.filter((hello) => hello.id === id);
-  }
-
-  /** All decisions, at the top; what is decided on is computed below. */
-  #proceed(): void {
-    if (this.member) return;
-    this.record ??= this.#shownRecord() ?? this.#ownRecord();
-    if (this.record === null || this.standing === "copy") return;
-    this.member = this.#recordIsComplete(this.record);
   }
 
   /** A record that names this very directory, shown by somebody who is met. */
