@@ -35,7 +35,7 @@ export function buggify(place: BuggifyPlace): boolean {
   return decide !== null && decide(place);
 }
 
-/** Who decides from now on; null: never. For src/sim alone. */
+/** Who decides from now on; null: never. For tests alone. */
 export function setBuggify(by: Decide | null): void {
   decide = by;
 }

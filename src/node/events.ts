@@ -35,7 +35,8 @@ export type NodeEvent =
       readonly founders: readonly PeerName[];
       readonly self: NodeId;
       readonly canLose: number;
-      /** Founders of more than one user@. */ readonly mixed: boolean;
+      /** The founders run under more than one user name. */
+      readonly mixed: boolean;
     }
   | {
       readonly type: "leads";
@@ -62,7 +63,8 @@ export type NodeEvent =
       readonly type: "stopped by";
       readonly by: string;
       readonly kill: boolean;
-      /** As the leader, not by its id. */ readonly asLeader: boolean;
+      /** As the leader, not by its id. */
+      readonly asLeader: boolean;
     }
   | { readonly type: "admitted"; readonly role: Member["role"] }
   /** verbose: a message that was taken in, or what the core did. */

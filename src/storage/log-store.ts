@@ -440,14 +440,14 @@ export class LogStore {
   }
 
   /** Writes the batch that has collected, if none is in flight: calls `started` synchronously to
-   *  get a write id, then `done(id)` when durable. Returns false when there is nothing to write or
-   *  a write is in flight (it then calls `idle` semantics itself: flush again from `done`). */
+   *  get a write id, then `done(id)` when durable. False: there is nothing to write, or a write is
+   *  in flight; flush again from `done`. */
   flush(started: () => WriteId, done: (id: WriteId) => void): boolean {
     return this.writer.flush(this.lastIndex, started, done);
   }
 
-  /** Milliseconds clock for the seal (an empty batch 100 ms after the last one); call at
-   *  nextDeadlineMs. */
+  /** One step of a search or a replay, the next segment's zeros, and the seal (an empty batch 100
+   *  ms after the last one). Call at `nextDeadlineMs`. */
   tick(nowMs: MonotonicMs): void {
     this.searchOn();
     this.replayOn();

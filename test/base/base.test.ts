@@ -151,12 +151,10 @@ describe("nasty places", () => {
     expect(buggify("small batch")).toBe(false);
   });
 
-  it("are decided upon by src/sim alone", () => {
+  it("are switched on by nothing in src", () => {
     const deciders = readdirSync(SOURCES, { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".ts"))
       .filter((file) => readFileSync(join(SOURCES, file), "utf8").includes("setBuggify"));
-    expect(deciders.filter((file) => !file.startsWith("sim/")).toSorted()).toEqual([
-      "base/buggify.ts",
-    ]);
+    expect(deciders).toEqual(["base/buggify.ts"]);
   });
 });
