@@ -1,4 +1,4 @@
-/** Places in production code that may do something legal but nasty, which in practice happens too
+/** Places in production code that may do something legal but unusual, which in practice happens too
  *  seldom to be tested: one record to a batch, a new segment before its time, "busy". Only a
  *  simulation says yes; everywhere else `buggify` is one comparison with null, and false. */
 
@@ -11,7 +11,7 @@ export type BuggifyPlace =
   | "short read"
   /** What goes through a segment in steps rests after next to nothing. */
   | "short step"
-  /** An append, or an answer that heals, carries one record only. */
+  /** An append, or an answer for a repair, carries one record only. */
   | "small append"
   /** A follower that is behind is sent next to nothing while others commit. */
   | "slow catch-up"
@@ -30,7 +30,7 @@ type Decide = (place: BuggifyPlace) => boolean;
 
 let decide: Decide | null = null;
 
-/** Whether to be nasty here, this time. */
+/** Whether to do the unusual thing here, this time. */
 export function buggify(place: BuggifyPlace): boolean {
   return decide !== null && decide(place);
 }

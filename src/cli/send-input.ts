@@ -49,7 +49,7 @@ export class InputSending {
   #linesSent = 0;
   /** Of the first batch that was not acknowledged. */
   #failure: { readonly error: unknown } | null = null;
-  /** Ends what is under way behind a failure: the log is not to hold the input with a hole. */
+  /** Ends what is under way behind a failure: the log is not to hold the input with a gap. */
   readonly #rest = new AbortController();
   /** Nobody knows of the failed batch or of one behind it, or one behind it was acknowledged. */
   #isUnknown = false;

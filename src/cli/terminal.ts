@@ -105,7 +105,7 @@ export function sayByDay(terminal: Terminal, clock: Clock): (line: string) => vo
   };
 }
 
-/** What is written to stdout, up to the first refusal: results with a hole would pass for whole. */
+/** What is written to stdout, up to the first refusal: results with a gap would pass for whole. */
 export class Results {
   /** Settled when everything so far has been taken or refused. */
   written: Promise<void> = Promise.resolve();

@@ -208,7 +208,7 @@ export function localNodes(nodes: readonly NodeHere[], hints: Hints): readonly L
 // How a command fails, in sentences: what was tried, who answered, what to do next. Pure.
 
 /** What most commands wait unless told otherwise. */
-const PATIENT_SECONDS = CLIENT_TIMEOUT_MS / 1_000;
+const USUAL_SECONDS = CLIENT_TIMEOUT_MS / 1_000;
 
 /** A node that may be meant, whose data lies on this machine. */
 export interface LocalNode {
@@ -270,7 +270,7 @@ function nextSteps(
   // Whoever was not waited for may well run.
   const isHasty = seconds * 1_000 < HASTY_MS;
   if (isHasty)
-    steps.push(`more time: ${hints.command(`${name} --timeout ${PATIENT_SECONDS}s`, words)}`);
+    steps.push(`more time: ${hints.command(`${name} --timeout ${USUAL_SECONDS}s`, words)}`);
   // What was measured says what to do; another node or address is no help.
   const isMeasured = facts.some(({ type }) => type !== "problem");
   const stopped = here.flatMap(({ start }) => start ?? []);

@@ -114,8 +114,8 @@ export abstract class Call<R extends Request = Request> {
   abstract ended(answer: AnswerTo<R> | null, nowMs: MonotonicMs): MonotonicMs | void;
 
   /** Makes its body, before the first copy leaves; null: not enough is known of the cluster.
-   *  `birth`: see `Finder`. */
-  encode(_birth: LogIndex | null): Uint8Array | null {
+   *  `sessionStart`: see `Finder`. */
+  encode(_sessionStart: LogIndex | null): Uint8Array | null {
     return encodeRequest(this.request);
   }
 

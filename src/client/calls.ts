@@ -262,7 +262,7 @@ export class Calls {
     const { finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
     const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
-    if (route !== null) call.body ??= call.encode(finder.birth);
+    if (route !== null) call.body ??= call.encode(finder.sessionStart);
     if (route === null || call.body === null) {
       finder.look(nowMs);
       this.#askAround(nowMs);

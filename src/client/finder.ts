@@ -55,7 +55,7 @@ export class Finder {
   #ownHosts: ReadonlySet<string> = new Set();
   #conflict: RaftError | null = null;
 
-  /** `onChange`: a node was met, another leader is believed, or there is a `birth` now. */
+  /** `onChange`: a node was met, another leader is believed, or there is a `sessionStart` now. */
   constructor(wire: ClientWire, key: ClusterKey, onChange: () => void) {
     this.#wire = wire;
     this.key = key;
@@ -72,7 +72,7 @@ export class Finder {
 
   /** Since when a session is that begins now: an index that is committed. Null: none is known that
    *  is late enough. */
-  get birth(): LogIndex | null {
+  get sessionStart(): LogIndex | null {
     // 0 is said by who knows nothing yet; the log's first entry is nobody's.
     return this.#commitIndex > this.#forgottenAt ? this.#commitIndex : null;
   }
@@ -141,9 +141,9 @@ export class Finder {
   /** What any answer says of the cluster. */
   learn({ remote, rttMs }: NodeConnection, response: Response, nowMs: MonotonicMs): void {
     if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
-      const couldBegin = this.birth !== null;
+      const couldBegin = this.sessionStart !== null;
       if (this.#conflict === null) this.#commitIndex = response.commitIndex;
-      if (!couldBegin && this.birth !== null) this.#onChange();
+      if (!couldBegin && this.sessionStart !== null) this.#onChange();
     }
     if (response.type === "leader") this.heardLeader(response.leader, nowMs);
     if (response.type !== "status") return;

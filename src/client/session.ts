@@ -4,7 +4,7 @@
  *
  *  To the cluster a session is (client id, sequences from 1, bornAt). Calls of one turn, and
  *  whatever gathers while WINDOW requests are under way, become one request and so one record. A
- *  request that ends without an answer leaves a hole in its session: the session takes nothing new,
+ *  request that ends without an answer leaves a gap in its session: the session takes nothing new,
  *  what provably never entered the log moves to a fresh one, the rest ends by itself. */
 
 import { createHash } from "node:crypto";
@@ -174,7 +174,7 @@ export class Session {
 
   #refused(request: AppendCall, { code, number }: Refusal): void {
     const { session, name, verdict } = request;
-    // In a session that was forgotten or has a hole, and nothing of this request is open.
+    // In a session that was forgotten or has a gap, and nothing of this request is open.
     const isForgotten = code === "forgotten" && number === null;
     const moves = isForgotten || REFUSALS[code] !== "stop";
     // What was printed stands for copies that this process knows nothing of.
@@ -255,7 +255,7 @@ function payloadsOf(entries: Entry | readonly Entry[]): readonly Uint8Array[] {
 // One request for entries on its way into the log, and the calls whose entries are in it.
 
 /** A session as the cluster knows it: a row in its table. A `Session` uses one after the other, for
- *  each hole ends one, and a request with --request-id or --if-last is one by itself. As a
+ *  each gap ends one, and a request with --request-id or --if-last is one by itself. As a
  *  RequestId it is the name of its next request. */
 interface ClusterSession extends RequestId {
   firstSequence: number;
@@ -309,9 +309,9 @@ class AppendCall extends Call<AppendRequest> {
 
   /** The session is born with the first copy: by that a leader tells one that was forgotten from a
    *  new one, and no late copy of a call enters the log a second time. */
-  override encode(birth: LogIndex | null): Uint8Array | null {
+  override encode(sessionStart: LogIndex | null): Uint8Array | null {
     const { session, request } = this;
-    session.bornAt ||= birth ?? 0;
+    session.bornAt ||= sessionStart ?? 0;
     const { bornAt } = session;
     if (bornAt === 0) return null;
     const body = encodeRequest(request.bornAt === bornAt ? request : { ...request, bornAt });
@@ -436,7 +436,7 @@ interface RequestId {
   readonly clientId: string;
   readonly firstSequence: number;
   /** 0: a name that a user chose, remembered while its client is among the last 65,536. Each call
-   *  gives it a birth of its own before it leaves. */
+   *  gives it a `bornAt` of its own before it leaves. */
   readonly bornAt: LogIndex;
 }
 

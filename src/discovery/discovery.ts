@@ -80,8 +80,8 @@ const LOOK_UP_AGAIN_MS = 10_000;
 const LOOK_UPS_MAX = 8;
 /** Datagrams that are opened: a flood on the discovery port must not hold up the log, which needs
  *  no discovery. */
-const INTAKE_BURST = 4_000;
-const INTAKE_PER_SECOND = 2_000;
+const OPENED_BURST = 4_000;
+const OPENED_PER_SECOND = 2_000;
 /** Typed and remembered addresses that are asked, at most; the one known longest makes room. */
 export const ADDRESSES_MAX = 640;
 
@@ -105,7 +105,7 @@ export class Discovery {
   readonly #typed: ReturnType<typeof parsePeers>;
   readonly #voice: string;
   readonly #heard = new HeardTable();
-  readonly #intake = new Allowance(INTAKE_BURST, INTAKE_PER_SECOND);
+  readonly #opened = new Allowance(OPENED_BURST, OPENED_PER_SECOND);
   readonly #limit = new HostLimit();
   readonly #selfHearing = new SelfHearing();
   readonly #names = new Map<string, { readonly isKnown: boolean; readonly againMs: number }>();
@@ -168,7 +168,7 @@ export class Discovery {
   /** A discovery datagram (isDiscoveryDatagram) that arrived at the node's data socket. Returns
    *  the answer that this socket must send back to `from`, or null. */
   receive(datagram: Uint8Array, from: Address): Uint8Array | null {
-    if (!this.#intake.take(this.#options.now())) return null;
+    if (!this.#opened.take(this.#options.now())) return null;
     const decoded = decodeDiscovery(datagram);
     if (typeof decoded === "string") return null;
     if (decoded.type === "beacon") {

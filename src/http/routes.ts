@@ -169,8 +169,8 @@ async function readLog(
     wait: parseTimeout,
     follow: parseFlag,
   });
-  const isPatient = follow === true || wait !== undefined;
-  if (isPatient && following.followers >= FOLLOWERS_MAX)
+  const mayWait = follow === true || wait !== undefined;
+  if (mayWait && following.followers >= FOLLOWERS_MAX)
     throw new Problem(429, `${FOLLOWERS_MAX} readers wait here already`);
   const { signal } = req.raw;
   const size = follow === true ? FOLLOWED : undefined;

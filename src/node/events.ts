@@ -89,7 +89,7 @@ const AFTER_MS = [2_000, 10_000, 60_000] as const;
 const EVERY_MS = 600_000;
 
 /** Told from the second time on: others are not here yet, and may be about to be started. */
-const PATIENT: ReadonlySet<Fact["type"]> = new Set([
+const TOLD_LATER: ReadonlySet<Fact["type"]> = new Set([
   "own multicast unheard",
   "problem",
   "not between them",
@@ -136,7 +136,7 @@ export class FactWatch {
       if (isTold) told.push({ type: "over", fact });
     }
     for (const [key, fact] of found) {
-      const at = PATIENT.has(fact.type) ? 1 : 0;
+      const at = TOLD_LATER.has(fact.type) ? 1 : 0;
       const standing = this.#standing.get(key) ?? { fact, sinceMs: nowMs, isTold: false, at };
       this.#standing.set(key, standing);
       const lastedMs = nowMs - standing.sinceMs;

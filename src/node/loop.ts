@@ -45,8 +45,8 @@ export class NodeLoop implements RunningNode {
   // ------------------------------------------------------------------------------------------
   // What comes in.
 
-  /** The one door: `run` takes in a timer, a datagram or an ended write. A broken invariant of ours
-   *  ends this node, loudly, and never the program around it. */
+  /** The one way in: `run` takes in a timer, a datagram or an ended write. A broken invariant of
+   *  ours ends this node, loudly, and never the program around it. */
   enter(run: () => void): void {
     try {
       run();
@@ -131,7 +131,7 @@ export class NodeLoop implements RunningNode {
 
   /** One that was typed or is remembered: greeted until somebody is met there. */
   takeAddress(address: Address): void {
-    this.#parts.peers.addContact(address);
+    this.#parts.peers.addAddress(address);
     this.#lookAtMs = 0;
     this.#parts.turns.ask();
   }

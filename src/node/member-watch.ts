@@ -11,7 +11,7 @@ import { KEEP_ALIVE_MS } from "./peers.ts";
 import type { NodeEdges, NodeParts } from "./types.ts";
 
 /** What a leader knows of a peer that does not vote. */
-const MUTE_PEERS: { readonly [State in CoreStatus["peers"][number]["state"]]?: string } = {
+const WHY_NO_VOTE: { readonly [State in CoreStatus["peers"][number]["state"]]?: string } = {
   "lost data": "its disk lost entries that it had acknowledged",
   diverged: "its log and this one differ at an entry that both hold as committed",
 };
@@ -93,7 +93,7 @@ export class MemberWatch {
       this.#lookForMissing(sights, status, nowMs);
     const type = "does not vote";
     const facts = status.peers.flatMap(({ id, state }): Fact[] => {
-      const reason = MUTE_PEERS[state];
+      const reason = WHY_NO_VOTE[state];
       const lostData = state === "lost data";
       return reason === undefined ? [] : [{ type, peer: peers.nameOf(id), reason, lostData }];
     });

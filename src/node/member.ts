@@ -88,10 +88,10 @@ export class Member {
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
-  #oldOrders: SendOrder[] = [];
-  /** What recovery found damaged and the core has not been told to be healed. */
+  #catchUpOrders: SendOrder[] = [];
+  /** What recovery found damaged and the core has not been told to be repaired. */
   #damage: "none" | "known members" | "unknown members";
-  readonly #yielding: Yielding;
+  readonly #handOver: HandOver;
   #secondMs: MonotonicMs = 0;
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
@@ -103,7 +103,7 @@ export class Member {
     this.#parts = parts;
     this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
-    this.#yielding = new Yielding(self.id, timings.electionMaxMs);
+    this.#handOver = new HandOver(self.id, timings.electionMaxMs);
     this.log = log;
     const damaged = log.derivedKnown ? "known members" : "unknown members";
     this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
@@ -271,10 +271,10 @@ export class Member {
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
     if (nowMs >= this.reads.nextDeadlineMs()) this.reads.sweep(nowMs);
     if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
-    this.#heal(nowMs);
+    this.#lookAtDamage(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
     const isFull = !this.log.acceptsEntries || buggify("yield");
-    this.#yielding.maybeYield(this.core, isFull ? this.#machines.withRoom(nowMs) : null, nowMs);
+    this.#handOver.maybeHandOver(this.core, isFull ? this.#machines.withRoom(nowMs) : null, nowMs);
     if (nowMs >= this.#secondMs) this.#everySecond(nowMs);
   }
 
@@ -348,7 +348,7 @@ export class Member {
 
   /** Entries for a follower. Old ones wait until everything else has left. */
   sendEntries(order: SendOrder, nowMs: MonotonicMs): void {
-    if (isOld(order)) this.#oldOrders.push(order);
+    if (isOld(order)) this.#catchUpOrders.push(order);
     else this.#fulfil(order, nowMs);
   }
 
@@ -405,13 +405,13 @@ export class Member {
 
   /** True while followers wait for old entries. */
   get owesOld(): boolean {
-    return this.#oldOrders.length > 0;
+    return this.#catchUpOrders.length > 0;
   }
 
   /** Old entries for followers that are behind. Returns their bytes. */
   sendOld(nowMs: MonotonicMs): number {
-    const orders = this.#oldOrders;
-    this.#oldOrders = [];
+    const orders = this.#catchUpOrders;
+    this.#catchUpOrders = [];
     return orders.reduce((bytes, order) => bytes + this.#fulfil(order, nowMs), 0);
   }
 
@@ -440,12 +440,12 @@ export class Member {
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChain));
   }
 
-  #heal(nowMs: MonotonicMs): void {
+  #lookAtDamage(nowMs: MonotonicMs): void {
     if (!this.log.derivedKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
       this.core.logHidden();
     }
-    if (this.#damage !== "none") this.#noteHealed();
+    if (this.#damage !== "none") this.#noteRepaired();
     if (nowMs < this.#repair.nextDeadlineMs()) return;
     const { peers, endpoint } = this.#parts;
     const met = this.core.configuration.members.flatMap(
@@ -456,7 +456,7 @@ export class Member {
   }
 
   /** Whole again: nothing is missing, and nothing that was acknowledged was truncated meanwhile. */
-  #noteHealed(): void {
+  #noteRepaired(): void {
     const { damage, derivedKnown, lastIndex, damagedTo, runs, configurations } = this.log;
     const isWhole = damage.length === 0 && lastIndex >= damagedTo;
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
@@ -494,11 +494,11 @@ const LEADERS_OWN: ReadonlySet<RaftMessage["type"]> = new Set([
   "installSnapshot",
 ]);
 
-const GATHERED_BYTES_MAX = 262_144;
+const GROUP_BYTES_MAX = 262_144;
 /** The leader sends no more than the window before it hears what is durable here: a batch has to be
  *  written while the next one comes in. */
 const BATCHES_PER_WINDOW = 4;
-const GATHERED_MS = 4;
+const GROUP_WAIT_MS = 4;
 
 /** Lets a follower that is behind write in large batches.
  *
@@ -513,7 +513,7 @@ export class GroupCommit {
 
   /** `receiveWindowBytes`: what others may have in flight to this node. */
   constructor(receiveWindowBytes: number) {
-    this.#enoughBytes = Math.min(GATHERED_BYTES_MAX, receiveWindowBytes / BATCHES_PER_WINDOW);
+    this.#enoughBytes = Math.min(GROUP_BYTES_MAX, receiveWindowBytes / BATCHES_PER_WINDOW);
   }
 
   /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
@@ -524,7 +524,7 @@ export class GroupCommit {
       this.#untilMs = Infinity;
       return false;
     }
-    if (this.#untilMs === Infinity) this.#untilMs = nowMs + GATHERED_MS;
+    if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
     if (nowMs < this.#untilMs) return true;
     this.#untilMs = Infinity;
     return false;
@@ -559,7 +559,7 @@ type Leader = Pick<
   "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
 >;
 
-export class Yielding {
+export class HandOver {
   readonly #stuckMs: number;
   #pauseMs = PAUSE_MIN_MS;
   #notBeforeMs: MonotonicMs = 0;
@@ -576,7 +576,7 @@ export class Yielding {
 
   /** Call in every turn. `heirs`: voters that have room, when this node's disk is full; else
    *  null. */
-  maybeYield(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
+  maybeHandOver(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
     if (heirs === null && !this.#isStuck(core, nowMs)) {
       this.#pauseMs = PAUSE_MIN_MS;
       this.#notBeforeMs = 0;

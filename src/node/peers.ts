@@ -34,7 +34,7 @@ const MET_MS = 2 * KEEP_ALIVE_MS;
 const ANSWERED_MS = 250;
 
 /** More addresses than any cluster has; the one added longest ago makes room. */
-const CONTACTS_MAX = 256;
+const ADDRESSES_MAX = 256;
 
 /** Processes that said goodbye and may still have datagrams under way. */
 const GONE_MAX = 64;
@@ -67,7 +67,7 @@ export class Peers {
   membership: Member | null = null;
   /** Since when this node has known the leader. */
   leaderSinceMs: MonotonicMs | null = null;
-  readonly #contacts = new Contacts();
+  readonly #addressBook = new AddressBook();
   readonly #gone = new Set<BootId>();
   readonly #parts: Omit<NodeEdges, "peers">;
 
@@ -75,8 +75,8 @@ export class Peers {
     this.#parts = parts;
   }
 
-  addContact(address: Address): void {
-    this.#contacts.add(address);
+  addAddress(address: Address): void {
+    this.#addressBook.add(address);
   }
 
   remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
@@ -84,7 +84,7 @@ export class Peers {
     this.memories.set(hello.id, { hello, address, lastHeardMs: nowMs, stopped: false });
     // Another cluster of this name is not looked for on the next network.
     if (!this.isForeign(hello)) this.#parts.directory.rememberAddress(hello.id, address);
-    this.#contacts.add(address);
+    this.#addressBook.add(address);
   }
 
   /** That process said goodbye just now; its connection, which knows when, is dropped. */
@@ -126,7 +126,7 @@ export class Peers {
       .filter(({ remote, lastHeardMs }) => remote.kind === "node" && nowMs - lastHeardMs < MET_MS);
     const isMet = (address: Address): boolean =>
       met.some(({ remote }) => sameAddress(remote.address, address));
-    return this.#contacts.due(isMet, nowMs);
+    return this.#addressBook.due(isMet, nowMs);
   }
 
   /** The live connection to that very (id, incarnation); null: to whoever counts for that id. */
@@ -304,7 +304,7 @@ function addressOf(node: Connection | undefined): Address | null {
 
 /** Addresses worth a greeting: typed, remembered, heard. Hints only; a node is believed after it
  *  was met. */
-export class Contacts {
+export class AddressBook {
   readonly #greetedMs = new Map<string, { readonly address: Address; greetedMs: MonotonicMs }>();
 
   add(address: Address): void {
@@ -312,16 +312,16 @@ export class Contacts {
     if (this.#greetedMs.has(key)) return;
     this.#greetedMs.set(key, { address, greetedMs: -Infinity });
     const oldest = this.#greetedMs.keys().next();
-    if (this.#greetedMs.size > CONTACTS_MAX && !oldest.done) this.#greetedMs.delete(oldest.value);
+    if (this.#greetedMs.size > ADDRESSES_MAX && !oldest.done) this.#greetedMs.delete(oldest.value);
   }
 
   /** Those to greet now: never, or not for a while, and nobody is met there. */
   due(isMet: (address: Address) => boolean, nowMs: MonotonicMs): Address[] {
     const due: Address[] = [];
-    for (const contact of this.#greetedMs.values()) {
-      if (nowMs - contact.greetedMs < GREET_AGAIN_MS || isMet(contact.address)) continue;
-      contact.greetedMs = nowMs;
-      due.push(contact.address);
+    for (const known of this.#greetedMs.values()) {
+      if (nowMs - known.greetedMs < GREET_AGAIN_MS || isMet(known.address)) continue;
+      known.greetedMs = nowMs;
+      due.push(known.address);
     }
     return due;
   }

@@ -1,4 +1,4 @@
-/** Damage is noticed and healed with the help of the other members. */
+/** Damage is noticed and repaired with the help of the other members. */
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
@@ -8,7 +8,7 @@ import type { Clock } from "../transport/clock.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { assertTermHeld } from "./replication.ts";
 
-/** One question a second: damage is rare and healing is not in a hurry. */
+/** One question a second: damage is rare and repair is not in a hurry. */
 const ASK_AGAIN_MS = 1_000;
 /** One answer; the rest is asked for again. */
 const HEAL_BYTES_MAX = 1 << 20;
@@ -48,16 +48,16 @@ export class Repair {
     return { type: "heal", firstIndex: read.firstIndex, bytes: read.bytes };
   }
 
-  /** `healed`: the range that these records closed is whole again. */
+  /** `repaired`: the range that these records closed is whole again. */
   take(
     frame: Extract<Frame, { type: "heal" }>,
-    healed: (from: LogIndex, to: LogIndex) => void,
+    repaired: (from: LogIndex, to: LogIndex) => void,
   ): void {
     const [range] = this.#log.damage;
     if (range === undefined) return;
-    this.#log.heal(new Uint8Array(frame.bytes), () => {
+    this.#log.fillGap(new Uint8Array(frame.bytes), () => {
       this.#nextAskMs = 0;
-      healed(range.from, range.to);
+      repaired(range.from, range.to);
     });
     // Records that brought nothing are nowhere yet, or wait for the disk: no hurry to ask again.
     if ((this.#log.damage[0]?.from ?? 0) > range.from) this.#nextAskMs = 0;
@@ -128,7 +128,7 @@ export class ChainCheck {
 
 // ---------------------------------------------------------------------------------------------
 // Looks for rot: reads all old entries from the disk, slowly, and again every day. What has
-// changed there, or cannot be read, is damage from then on, and healed as any is.
+// changed there, or cannot be read, is damage from then on, and repaired as any is.
 
 const ROUND_MS = 86_400_000;
 /** A start is work enough for a machine. */

@@ -111,7 +111,7 @@ export class Life {
   readonly clock: Clock;
   /** False: nothing that it does has an effect any more. */
   alive = true;
-  /** The door of what runs in it. */
+  /** The way into what runs in it. */
   enter: Enter = (run) => run();
   readonly #schedule: Schedule;
   /** Run after every event of this life. */

@@ -61,7 +61,7 @@ export function inspectDisk(disk: Disk): Inspection | null {
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
   const parent = identity?.founding?.parent ?? null;
-  return { ...about, ...(owner === null ? NOTHING : surveyOf(disk, owner, parent)) };
+  return { ...about, ...(owner === null ? NOTHING : endOfLog(disk, owner, parent)) };
 }
 
 const NOTHING = { entries: 0, lastIndex: 0, lastTerm: 0 };
@@ -77,7 +77,7 @@ function lastUseOf(disk: Disk, identity: Identity): WallMs {
 
 /** Newest first, up to the one that the log ends in: what a running node shows does not take longer
  *  when its log is longer. */
-function surveyOf(
+function endOfLog(
   disk: Disk,
   owner: LogOwner,
   parent: FoundingRecord["parent"],

@@ -497,7 +497,7 @@ export class LogStore {
   // -------------------------------------------------------------------------------------------
   // Damage.
 
-  /** Unhealed damage, oldest first. */
+  /** Damage that is not repaired yet, oldest first. */
   get damage(): readonly DamagedRange[] {
     // Asked in every turn, and there is hardly ever any.
     if (!this.mayHaveGaps) return NO_DAMAGE;
@@ -513,18 +513,18 @@ export class LogStore {
   }
 
   /** Takes what another member sends for the first gap: records, or the head that its log begins
-   *  with. Calls `healed` when the chain closed on both sides, and all is durable and was read
+   *  with. Calls `repaired` when the chain closed on both sides, and all is durable and was read
    *  again. */
-  heal(bytes: Uint8Array, healed: () => void): void {
+  fillGap(bytes: Uint8Array, repaired: () => void): void {
     if (this.replay !== null || this.writer.stopped) return;
     this.replay = this.repair.take(bytes, (segment, gap) => {
       const done = (): void => {
         if (segment.inGap(gap.from)) return;
         if (!this.derivedKnown) this.beginReplay();
         this.settle();
-        healed();
+        repaired();
       };
-      // It counts as healed when all of it was read again.
+      // It counts as repaired when all of it was read again.
       this.search = { segment, steps: segment.look(), done };
       this.searchOn();
     });

@@ -72,7 +72,7 @@ interface Job {
 }
 
 /** One write on its way to the disk. */
-interface Flight {
+interface InflightWrite {
   lastIndex: LogIndex;
   readonly seal: boolean;
   readonly begun: boolean;
@@ -104,7 +104,7 @@ export class LogWriter {
   /** A new segment is to say so, though nobody may write. */
   private trimDue = false;
   private job: Job | null = null;
-  private flight: Flight | null = null;
+  private inflight: InflightWrite | null = null;
   private stepping = false;
   private nextBatch: number;
   private nextBytes: number;
@@ -183,11 +183,11 @@ export class LogWriter {
   hasLeft(segment: SegmentFile): boolean {
     const isLast = (): boolean => segment === this.segments.current || this.beginNext;
     if (isLast()) this.tellStart();
-    return !isLast() && this.flight?.begun !== true;
+    return !isLast() && this.inflight?.begun !== true;
   }
 
   /** Whether a damaged segment can be written anew beside the old one, which then goes. */
-  hasRoomToHeal({ endOffset }: SegmentFile): boolean {
+  hasRoomToRepair({ endOffset }: SegmentFile): boolean {
     return this.options.mayTake?.(endOffset, "own") ?? true;
   }
 
@@ -210,7 +210,8 @@ export class LogWriter {
 
   private clip(lastIndex: LogIndex): void {
     if (this.job !== null) this.job.lastIndex = Math.min(this.job.lastIndex, lastIndex);
-    if (this.flight !== null) this.flight.lastIndex = Math.min(this.flight.lastIndex, lastIndex);
+    if (this.inflight !== null)
+      this.inflight.lastIndex = Math.min(this.inflight.lastIndex, lastIndex);
   }
 
   /** Does what can be done now: the next batch of the job, or its end. Called again by every
@@ -219,7 +220,7 @@ export class LogWriter {
     if (this.stepping) return;
     this.stepping = true;
     try {
-      while (this.flight === null && !this.stopped) {
+      while (this.inflight === null && !this.stopped) {
         const { job } = this;
         // A snapshot waits for a job, which says when it is durable.
         if (job === null && (!this.trimDue || this.installing)) break;
@@ -319,12 +320,12 @@ export class LogWriter {
 
   private put(segment: SegmentFile, run: TailRun | null, head: Uint8Array | null): void {
     this.write(segment, run, head);
-    const flight = { lastIndex: this.writtenIndex, seal: this.sealed, begun: head !== null };
-    this.flight = flight;
+    const inflight = { lastIndex: this.writtenIndex, seal: this.sealed, begun: head !== null };
+    this.inflight = inflight;
     const startedMs = this.options.clock?.() ?? 0;
     const file = segment.opened();
     file.sync((error) => {
-      if (error === null) this.synced(flight, startedMs);
+      if (error === null) this.synced(inflight, startedMs);
       else this.fail(error);
     });
   }
@@ -360,14 +361,14 @@ export class LogWriter {
     this.sealed = run === null && head === null;
   }
 
-  private synced(flight: Flight, startedMs: MonotonicMs): void {
+  private synced(inflight: InflightWrite, startedMs: MonotonicMs): void {
     if (this.stopped) return;
-    this.flight = null;
+    this.inflight = null;
     const { clock } = this.options;
-    if (clock !== undefined && !flight.seal) this.syncs.add(clock() - startedMs);
+    if (clock !== undefined && !inflight.seal) this.syncs.add(clock() - startedMs);
     this.sealAtMs = this.sealed ? Number.POSITIVE_INFINITY : this.lastTickMs + SEAL_AFTER_MS;
     try {
-      if (flight.begun) this.tidyUp();
+      if (inflight.begun) this.tidyUp();
     } catch (thrown) {
       this.fail(toDiskError(thrown, "log"));
     }
@@ -375,7 +376,7 @@ export class LogWriter {
     // Only now: a start takes a later file for proof that this one's first write was synced
     // (checkBehind in recovery.ts).
     this.preallocator.want(this.nextBytes, current.endOffset / current.head.segmentBytes);
-    this.source.synced(flight.lastIndex);
+    this.source.synced(inflight.lastIndex);
     this.step();
   }
 
@@ -401,7 +402,7 @@ export class LogWriter {
     this.preallocator.tick(nowMs);
     // A job without a write in flight waits for a segment. On a full disk that may last, and a
     // start finds no room to copy what is not sealed.
-    if (nowMs < this.sealAtMs || this.flight !== null || this.beginNext) return;
+    if (nowMs < this.sealAtMs || this.inflight !== null || this.beginNext) return;
     this.sealAtMs = Number.POSITIVE_INFINITY;
     try {
       this.put(this.segments.current, null, null);
@@ -412,7 +413,7 @@ export class LogWriter {
 
   nextDeadlineMs(): MonotonicMs {
     if (this.stopped) return Number.POSITIVE_INFINITY;
-    const waiting = this.flight !== null || this.beginNext;
+    const waiting = this.inflight !== null || this.beginNext;
     return Math.min(
       this.preallocator.nextDeadlineMs(),
       waiting ? Number.POSITIVE_INFINITY : this.sealAtMs,
@@ -432,7 +433,7 @@ export class LogWriter {
   }
 
   close(): void {
-    if (!this.stopped && this.flight === null && !this.beginNext && !this.sealed) this.sealNow();
+    if (!this.stopped && this.inflight === null && !this.beginNext && !this.sealed) this.sealNow();
     this.stopped = true;
     this.preallocator.close();
     this.segments.close();

@@ -44,8 +44,8 @@ export function hasFullSync(): boolean {
   return process.platform !== "darwin" || fullSync !== null;
 }
 
-/** macOS: fdatasync stops at the drive's cache there; only fcntl(F_FULLFSYNC) reaches the platter.
- *  True on success; null when the library cannot be loaded. */
+/** macOS: fdatasync stops at the drive's cache there; only fcntl(F_FULLFSYNC) reaches stable
+ *  storage. True on success; null when the library cannot be loaded. */
 const fullSync = process.platform === "darwin" ? loadFullSync() : null;
 
 function loadFullSync(): ((fd: number) => boolean) | null {

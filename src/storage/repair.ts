@@ -1,6 +1,6 @@
-/** Damage, healed with what other members have. The chain on both sides of a gap says exactly which
- *  bytes fit: whoever sends them, only what was there once closes it. Then the segment is written
- *  anew beside the old one, whose name it takes once it is durable.
+/** Damage, repaired with what other members have. The chain on both sides of a gap says exactly
+ *  which bytes fit: whoever sends them, only what was there once closes it. Then the segment is
+ *  written anew beside the old one, whose name it takes once it is durable.
  *
  *  What others have let go nobody can give back. They send the head that their log begins with
  *  instead, and then this log begins there, too. */
@@ -107,7 +107,7 @@ export class Repair {
     const isKnown = head === null || head.firstIndex <= this.log.committedIndex + 1;
     if (segment === undefined || !isKnown) return;
     // What was sent is kept until there is.
-    if (!this.writer.hasRoomToHeal(segment) || !this.writer.hasLeft(segment)) return;
+    if (!this.writer.hasRoomToRepair(segment) || !this.writer.hasLeft(segment)) return;
     this.filling = null;
     const { creation, firstBatch, segmentBytes } = segment.head;
     let { firstIndex, chainBefore } = head ?? segment.head;

@@ -313,7 +313,7 @@ function withoutSessions(head: BriefHead): BriefHead {
 }
 
 /** The index that a whole segment gives. A reader cannot walk over a gap or a lost seal: behind
- *  one there is a place of its own. What healing wrote has no room for the gaps that it left. */
+ *  one there is a place of its own. What a repair wrote has no room for the gaps that it left. */
 function placesOf(scan: Scan, firstIndex: LogIndex): Place[] {
   const places: Place[] = [];
   let end = 0;

@@ -1,5 +1,5 @@
 /** Reads a whole segment and says what of it is good, torn, or damaged. Recovery, whoever meets
- *  damage, healing and `raft verify` all see a segment through this one function. */
+ *  damage, repair and `raft verify` all see a segment through this one function. */
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex } from "../base/types.ts";

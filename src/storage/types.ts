@@ -7,7 +7,7 @@ import type { LogStore } from "./log-store.ts";
 export type { Identity, LogStore };
 
 // ---------------------------------------------------------------------------------------------
-// Files. The only door to the operating system. Beside the real one (real-disk.ts) there is one for
+// Files. The only way to the operating system. Beside the real one (real-disk.ts) there is one for
 // simulations, and that of the tests, which loses any subset of what a power cut finds unsynced.
 
 export interface DiskFile {
@@ -135,7 +135,7 @@ export interface ClosedSegment {
   readonly newestTimeMs: WallMs;
 }
 
-/** Why a range cannot be read: damage waits to be healed. */
+/** Why a range cannot be read: damage waits to be repaired. */
 export interface DamagedRange {
   readonly from: LogIndex;
   readonly to: LogIndex;

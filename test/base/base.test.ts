@@ -1,4 +1,4 @@
-/** What two or more folders use: assertions, addresses, ids and text of others, nasty places. */
+/** What two or more folders use: assertions, addresses, ids and text of others, buggify places. */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -140,10 +140,10 @@ it("is the same JSON to a program, and no order to a terminal", () => {
 
 const SOURCES = join(import.meta.dirname, "../../src");
 
-describe("nasty places", () => {
+describe("buggify places", () => {
   afterEach(() => setBuggify(null));
 
-  it("are never nasty unless a simulation says so", () => {
+  it("are never taken unless a simulation says so", () => {
     expect(buggify("small batch")).toBe(false);
     setBuggify((place) => place === "small batch");
     expect([buggify("small batch"), buggify("yield")]).toEqual([true, false]);

@@ -21,7 +21,7 @@ it("nodes tell each happening once, and the next one again", () => {
   ]);
 });
 
-it("nodes that are started together say nothing of their meeting, and all else alike", () => {
+it("nodes that are started together say nothing of their handshakes, and all else alike", () => {
   const opened = (id: number) =>
     ({
       type: "opened",

@@ -86,7 +86,7 @@ describe("a name of the user's own", () => {
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
-  it("waits for a birth where nobody knows of anything committed, and asks 50 times a second at most", async () => {
+  it("waits for a session start where nobody knows of anything committed, and asks 50 times a second at most", async () => {
     const cluster = new FakeCluster(3);
     cluster.commitMs = 300;
     cluster.elect(1);

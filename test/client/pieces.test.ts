@@ -29,7 +29,7 @@ describe("request ids", () => {
     );
   });
 
-  it("any other text is a name of the user's own: the same client for the same text, without a birth", () => {
+  it("any other text is a name of the user's own: the same client for the same text, without a session start", () => {
     expect(parseRequestId("order 66")).toEqual({
       clientId: parseRequestId("order 66").clientId,
       firstSequence: 1,

@@ -210,7 +210,7 @@ describe("a page", () => {
     expect(entries.map(({ bytes }) => Buffer.from(bytes).toString())).toEqual(wanted);
   });
 
-  it("that is damaged, leaves a hole, or contradicts the one before is an error", () => {
+  it("that is damaged, leaves a gap, or contradicts the one before is an error", () => {
     const damaged = new Uint8Array(one.bytes);
     damaged[90] = (damaged[90] ?? 0) ^ 1;
     expect(() => new Cursor(1).take({ ...one, bytes: damaged })).toThrow(/damaged/);

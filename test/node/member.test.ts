@@ -1,7 +1,7 @@
 /** A member's one timer, the smallest deadline of all its parts; and what operators are told. */
 
 import { expect, it } from "vitest";
-import { type Member, Yielding } from "../../src/node/member.ts";
+import { type Member, HandOver } from "../../src/node/member.ts";
 import type { Core } from "../../src/raft/types.ts";
 import type { KeepRequest, Response } from "../../src/transport/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";
@@ -66,7 +66,7 @@ const ELECTION_MAX_MS = 400;
 function ordersOf(held: (nowMs: number) => number): readonly number[] {
   const orders: number[] = [];
   const members = [1, 2, 3].map((id) => ({ id, role: "voter", incarnation: String(id) }));
-  const yielding = new Yielding(1, ELECTION_MAX_MS);
+  const handOver = new HandOver(1, ELECTION_MAX_MS);
   for (let nowMs = 1; nowMs <= 10_000; nowMs += 50) {
     const core = {
       role: "leader",
@@ -78,7 +78,7 @@ function ordersOf(held: (nowMs: number) => number): readonly number[] {
         return { ok: true };
       },
     };
-    yielding.maybeYield(core as unknown as Core, null, nowMs);
+    handOver.maybeHandOver(core as unknown as Core, null, nowMs);
   }
   return orders;
 }
@@ -99,9 +99,9 @@ it("a leader without room hands over to one that has some, to another when that 
     role: "leader",
     transferLeadership: (to: number) => ({ ok: orders.push(to) > 0 }),
   } as unknown as Core;
-  const yielding = new Yielding(2, ELECTION_MAX_MS);
-  yielding.maybeYield(core, [], 1);
+  const handOver = new HandOver(2, ELECTION_MAX_MS);
+  handOver.maybeHandOver(core, [], 1);
   expect(orders).toEqual([]);
-  for (const nowMs of [2, 3, 1_002, 3_002]) yielding.maybeYield(core, [1, 3], nowMs);
+  for (const nowMs of [2, 3, 1_002, 3_002]) handOver.maybeHandOver(core, [1, 3], nowMs);
   expect(orders).toEqual([3, 1, 3]);
 });

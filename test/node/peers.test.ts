@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/member.ts";
-import { Contacts, Peers } from "../../src/node/peers.ts";
+import { AddressBook, Peers } from "../../src/node/peers.ts";
 import { peerReports } from "../../src/node/self-description.ts";
 import type { NodeEdges } from "../../src/node/types.ts";
 import type { Connection } from "../../src/transport/types.ts";
@@ -146,13 +146,13 @@ describe("a report", () => {
 });
 
 it("known addresses are greeted while nobody is met there, not more often than every 5 s", () => {
-  const contacts = new Contacts();
-  contacts.add({ host: "127.0.0.1", port: 7_401 });
-  expect(contacts.due(() => true, 0)).toEqual([]);
+  const addressBook = new AddressBook();
+  addressBook.add({ host: "127.0.0.1", port: 7_401 });
+  expect(addressBook.due(() => true, 0)).toEqual([]);
   const greeted: number[] = [];
   for (let nowMs = 0; nowMs <= 12_000; nowMs += 100)
-    if (contacts.due(() => false, nowMs).length > 0) greeted.push(nowMs);
+    if (addressBook.due(() => false, nowMs).length > 0) greeted.push(nowMs);
   expect(greeted).toEqual([0, 5_000, 10_000]);
-  for (let port = 1; port <= 1_000; port += 1) contacts.add({ host: "127.0.0.1", port });
-  expect(contacts.due(() => false, 20_000)).toHaveLength(256);
+  for (let port = 1; port <= 1_000; port += 1) addressBook.add({ host: "127.0.0.1", port });
+  expect(addressBook.due(() => false, 20_000)).toHaveLength(256);
 });

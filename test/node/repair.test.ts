@@ -16,9 +16,9 @@ function setUp(): { repair: Repair; log: { from: number; brings: number } } {
     get damage() {
       return log.from > 7 ? [] : [{ from: log.from, to: 7 }];
     },
-    heal(_: Uint8Array, healed: () => void) {
+    fillGap(_: Uint8Array, repaired: () => void) {
       log.from += log.brings;
-      if (log.from > 7) healed();
+      if (log.from > 7) repaired();
     },
   };
   return { repair: new Repair(store as unknown as LogStore), log };
@@ -31,7 +31,7 @@ function taken(repair: Repair): readonly number[] | null {
   return range;
 }
 
-describe("healing", () => {
+describe("repair", () => {
   it("asks on at once as long as answers bring something", () => {
     const { repair, log } = setUp();
     log.brings = 2;

@@ -245,9 +245,9 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: "src/storage/log-writer.ts",
-        find: "      if (error === null) this.synced(flight, startedMs);\n      else this.fail(error);\n    });\n",
+        find: "      if (error === null) this.synced(inflight, startedMs);\n      else this.fail(error);\n    });\n",
         replace:
-          "      if (error !== null) this.fail(error);\n    });\n    this.synced(flight, startedMs);\n",
+          "      if (error !== null) this.fail(error);\n    });\n    this.synced(inflight, startedMs);\n",
       },
     ],
     foundBy: [SIMULATOR, "power-cuts"],
@@ -260,7 +260,7 @@ export const BUGS: readonly Bug[] = [
         file: "src/storage/log-writer.ts",
         find: "      else this.fail(error);\n    });\n",
         replace:
-          "      else\n        file.sync((again) => {\n          if (again === null) this.synced(flight, startedMs);\n" +
+          "      else\n        file.sync((again) => {\n          if (again === null) this.synced(inflight, startedMs);\n" +
           "          else this.fail(again);\n        });\n    });\n",
       },
     ],

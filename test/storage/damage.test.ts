@@ -42,7 +42,7 @@ describe("a stopped log", () => {
 describe("damage", () => {
   const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
 
-  it("that is not healed does not keep a node from following, nor from restarting", async () => {
+  it("that is not repaired does not keep a node from following, nor from restarting", async () => {
     const disk = await sealedLog(entries);
     const last = segmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
@@ -151,7 +151,7 @@ function spoilt(disk: MemoryDisk, block: number): Disk {
   return Object.assign(other, { rename });
 }
 
-it("is damage that others heal, wherever it lies in an old segment", async () => {
+it("is damage that others repair, wherever it lies in an old segment", async () => {
   const whole = open(await sealedLog(ENTRIES)).log;
   let healed = 0;
   for (let block = 1; ; block++) {
@@ -174,7 +174,7 @@ it("is damage that others heal, wherever it lies in an old segment", async () =>
   expect(healed).toBeLessThan(100);
 });
 
-it("is healed by several answers, also where each comes once more when the next is awaited", async () => {
+it("is repaired by several answers, also where each comes once more when the next is awaited", async () => {
   const { log: whole } = open(await sealedLog(ENTRIES));
   const { log } = open(spoilt(await sealedLog(ENTRIES), 1));
   for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
@@ -191,7 +191,7 @@ it("is healed by several answers, also where each comes once more when the next 
 describe("a truncation", () => {
   afterEach(() => setBuggify(null));
 
-  it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is healed", async () => {
+  it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
     const long = "x".repeat(200);
     const { disk, log: first } = begun();
     for (let at = 1; at <= 6; at += 1) await written(first, 1, [`${at} ${long}`]);
@@ -259,7 +259,7 @@ describe("a truncation", () => {
     log.close();
   });
 
-  it("at any moment of a search for damage leaves none that could never heal", async () => {
+  it("at any moment of a search for damage leaves none that could never be repaired", async () => {
     const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
     const disk = await sealedLog(entries);
     for (let rotten = 1; rotten <= 4; rotten += 1)

@@ -187,7 +187,7 @@ export function found(log: LogStore, index: number, bytesMax = 1): LogRead | nul
 /** Offers what another member sends; true when that healed a gap. */
 export async function heal(log: LogStore, records: Uint8Array): Promise<boolean> {
   const healed: boolean[] = [];
-  log.heal(records, () => healed.push(true));
+  log.fillGap(records, () => healed.push(true));
   // The segment is written anew, a step a turn.
   for (let turn = 0; turn < 50 && healed.length === 0; turn += 1) {
     log.tick(0);

@@ -27,7 +27,7 @@ import { MemoryDisk } from "./memory-disk.ts";
 /** What is left of the disk is kept for the cluster itself. */
 const KEPT_FREE: Partial<StoreOptions> = { mayTake: (_, need) => need !== "entries" };
 
-it("damage waits on a full disk, and heals when there is room", async () => {
+it("damage waits on a full disk, and is repaired when there is room", async () => {
   const { disk, right } = await rottenLog();
   const { log } = open(disk);
   for (let turn = 0; turn < 50; turn += 1) {
@@ -45,7 +45,7 @@ it("damage waits on a full disk, and heals when there is room", async () => {
   log.close();
 });
 
-it("damage heals from what is kept free of a disk: until then its node has no vote", async () => {
+it("damage is repaired from what is kept free of a disk: until then its node has no vote", async () => {
   const { disk, right } = await rottenLog();
   const { log } = open(disk, SMALL, KEPT_FREE);
   expect([log.derivedKnown, log.acceptsEntries]).toEqual([false, false]);
@@ -78,7 +78,7 @@ it("damage that waits for room leaves a deletion what that needs", async () => {
   const files = disk.list();
   expect(found(log, 1)).toBe(null);
   for (let turn = 0; turn < 30; turn += 1) {
-    log.heal(right, () => {});
+    log.fillGap(right, () => {});
     log.tick(turn * 100);
     await settled();
   }

@@ -50,7 +50,7 @@ class Life {
       found(log, 5);
       if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.fullCode);
       for (let turn = 0; turn < 20 && this.errors.length === 0; turn++) {
-        log.heal(old, () => {});
+        log.fillGap(old, () => {});
         this.turn(log);
       }
       return log;

@@ -51,7 +51,7 @@ class RottingModel extends Model {
     const before = this.kept[at - 1]?.head.chain ?? chainSeed(CLUSTER_ID);
     const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
     const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
-    this.log.heal(this.pick(5) === 0 ? other : records, () => {});
+    this.log.fillGap(this.pick(5) === 0 ? other : records, () => {});
   }
 
   /** From the disk, as whoever looks for rot does. */
@@ -126,7 +126,7 @@ function bytesOf(records: readonly Kept[]): Uint8Array {
 
 afterEach(() => setBuggify(null));
 
-it("a log that rots is whole again when it has healed, with all that is derived from it", () => {
+it("a log that rots is whole again when it was repaired, with all that is derived from it", () => {
   let rots = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const model = new RottingModel(seededRandom(seed));

@@ -184,7 +184,7 @@ describe("a trim", () => {
   });
 });
 
-describe("damage that others cannot heal, having let those entries go,", () => {
+describe("damage that others cannot repair, having let those entries go,", () => {
   /** The same entries in segments of five, of which the oldest are gone. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
     const limits = { ...SMALL, segmentBytesMin: 32_768 };
@@ -200,7 +200,7 @@ describe("damage that others cannot heal, having let those entries go,", () => {
     for (let turn = 1; turn < 50 && log.damage.length > 0; turn++) {
       const from = log.damage[0]?.from ?? 0;
       const answer = from <= other.baseIndex ? null : found(other, from);
-      log.heal((answer?.bytes ?? other.snapshotHead()).slice(), () => {});
+      log.fillGap((answer?.bytes ?? other.snapshotHead()).slice(), () => {});
       await durable(log);
       log.endTurn();
     }
@@ -228,7 +228,7 @@ describe("damage that others cannot heal, having let those entries go,", () => {
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
     // Nothing goes that is not known to be committed.
-    log.heal(other.snapshotHead(), () => {});
+    log.fillGap(other.snapshotHead(), () => {});
     await durable(log);
     expect([log.baseIndex, log.damage.length]).toEqual([0, 1]);
     log.committed(10);
