@@ -49,7 +49,7 @@ export class Cluster {
   readonly key: ClusterKey = openKey(CLUSTER);
   /** By id. Founders from the start; others when `addMachine` makes them. */
   readonly machines = new Map<NodeId, Machine>();
-  readonly customers: Customer[] = [];
+  readonly clients: SimClient[] = [];
   readonly fingerprint = new Fingerprint();
   /** How often each kind of trouble befell machines or links on purpose. */
   readonly strikes = new Map<string, number>();
@@ -130,9 +130,9 @@ export class Cluster {
   }
 
   /** A program with a client; `host` gives it a machine of its own, or that of a node. */
-  addCustomer(options: Partial<ClientOptions> = {}, host?: string): Customer {
-    const number = this.customers.length + 1;
-    const customer = new Customer({
+  addClient(options: Partial<ClientOptions> = {}, host?: string): SimClient {
+    const number = this.clients.length + 1;
+    const simClient = new SimClient({
       schedule: this.schedule,
       network: this.network,
       random: this.stream(`customer ${number}`),
@@ -140,8 +140,8 @@ export class Cluster {
       client: { key: this.key, ...options },
       onPromise: () => this.#mustSettle(),
     });
-    this.customers.push(customer);
-    return customer;
+    this.clients.push(simClient);
+    return simClient;
   }
 
   /** Notes a fault; with a `sentence`, which says what happened for people, it is a strike. */
@@ -169,7 +169,7 @@ export class Cluster {
   /** Ends everything: no event has an effect any more. */
   end(): void {
     for (const machine of this.machines.values()) machine.kill();
-    for (const customer of this.customers) customer.end();
+    for (const simClient of this.clients) simClient.end();
   }
 
   #mustSettle(): void {
@@ -184,7 +184,7 @@ export class Cluster {
   }
 }
 
-interface CustomerOptions {
+interface SimClientOptions {
   readonly schedule: Schedule;
   readonly network: Network;
   readonly random: Random;
@@ -196,12 +196,12 @@ interface CustomerOptions {
 
 /** A program that uses the cluster: a process with the production client in it, on a simulated
  *  wire. */
-export class Customer {
+export class SimClient {
   readonly life: Life;
   readonly host: string;
-  readonly #options: CustomerOptions;
+  readonly #options: SimClientOptions;
 
-  constructor(options: CustomerOptions) {
+  constructor(options: SimClientOptions) {
     this.#options = options;
     this.host = options.host;
     this.life = new Life(options.schedule, 1, 0, options.onPromise);

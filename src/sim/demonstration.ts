@@ -166,11 +166,11 @@ interface Sending {
 
 /** Sends "entry 1", "entry 2", ..., each at its moment, whether or not the last is acknowledged. */
 function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
-  const customer = cluster.addCustomer({ timeoutMs: SEND_TIMEOUT_MS });
+  const simClient = cluster.addClient({ timeoutMs: SEND_TIMEOUT_MS });
   let settled = 0;
   const acknowledged = new Map<number, string>();
   const sending: Sending = { acknowledged, unknown: 0, settled: () => settled === entries };
-  const send = async (client: Awaited<ReturnType<typeof customer.connect>>, number: number) => {
+  const send = async (client: Awaited<ReturnType<typeof simClient.connect>>, number: number) => {
     const text = `entry ${number}`;
     say(`client: sends "${text}"`, true);
     try {
@@ -186,9 +186,9 @@ function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
     settled += 1;
   };
   void (async () => {
-    const client = await customer.connect();
+    const client = await simClient.connect();
     for (let number = 1; number <= entries; number++) {
-      await customer.sleep(number === 1 ? FIRST_ENTRY_MS : BETWEEN_ENTRIES_MS);
+      await simClient.sleep(number === 1 ? FIRST_ENTRY_MS : BETWEEN_ENTRIES_MS);
       void send(client, number);
     }
   })();

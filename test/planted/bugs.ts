@@ -19,7 +19,7 @@ export interface Bug {
 
 const RANDOM = "test/raft/random.test.ts";
 const SIMULATOR = "simulator";
-/** With many customers: what only a load shows. */
+/** With many clients: what only a load shows. */
 const LOADED = "simulator under load";
 
 export const BUGS: readonly Bug[] = [

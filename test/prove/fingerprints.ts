@@ -9,8 +9,8 @@ import { simulate } from "../sim/simulation.ts";
 
 /** Long enough for elections and most faults, in election timeouts. */
 const SHORT_ELECTIONS = 6;
-/** What differs between runtimes differs with one customer, too. */
-const QUIET = { customers: 1, outstanding: 2, strikes: 4 };
+/** What differs between runtimes differs with one client, too. */
+const QUIET = { clients: 1, outstanding: 2, strikes: 4 };
 const NODES = [3, 3, 5];
 
 const [from = 1, to = 1] = process.argv.slice(2).map(Number);

@@ -9,7 +9,7 @@ import type { ClusterKey } from "../../src/transport/types.ts";
 import { Machine } from "./machine.ts";
 import type { Plan } from "./plan.ts";
 
-export type { Customer } from "../../src/sim/cluster.ts";
+export type { SimClient } from "../../src/sim/cluster.ts";
 
 type Host = Pick<Machine, "host">;
 

@@ -11,7 +11,7 @@ import { type RunOutcome, simulate } from "./simulation.ts";
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 12);
 const NAMES = NEMESES.map(({ name }) => name);
 
-const SMALL = { customers: 1, outstanding: 1, thinkMs: 200 };
+const SMALL = { clients: 1, outstanding: 1, thinkMs: 200 };
 
 /** Short, and with every nemesis in turn. */
 function planOf(seed: number): Plan {

@@ -97,7 +97,7 @@ export class DoctoredWorld {
   readonly electionMs = 600;
   readonly machines = new Map();
   readonly plan = {
-    ...{ customers: 1, outstanding: 1, timings: { heartbeatMs: 50 } },
+    ...{ clients: 1, outstanding: 1, timings: { heartbeatMs: 50 } },
     limits: { sessionsMax: 64, tailBytesMax: 65_536 },
   };
   readonly #check: Check;

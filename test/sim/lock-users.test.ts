@@ -30,7 +30,7 @@ it(
     for (const plan of quickPlans().take(SEEDS)) {
       const { electionMaxMs } = plan.timings;
       const faultsMs = PERIODS * PERIOD_ELECTIONS * electionMaxMs;
-      const quiet = { customers: 1, outstanding: 1, thinkMs: 200, locks: true };
+      const quiet = { clients: 1, outstanding: 1, thinkMs: 200, locks: true };
       const outcome = await simulate({ ...plan, ...quiet, faultsMs });
       expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
       begun += outcome.begun;

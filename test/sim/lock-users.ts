@@ -14,7 +14,7 @@ import { RaftError } from "../../src/client/types.ts";
 import { PERIOD_ELECTIONS } from "../../src/node/names.ts";
 import { between, pick } from "../../src/sim/chance.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import type { Cluster, Customer } from "./cluster.ts";
+import type { Cluster, SimClient } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./disks.ts";
 import type { Operation } from "./history.ts";
 import { clockRate } from "./nemesis/processes.ts";
@@ -40,7 +40,7 @@ export class LockUsers {
   readonly #random: Random;
   readonly #untilMs: MonotonicMs;
   readonly #periodMs: number;
-  readonly #somebody: Customer;
+  readonly #somebody: SimClient;
   readonly #commands = new Map<string, Command>();
   /** Who ran a job. */
   readonly #jobs = new Map<string, string>();
@@ -49,14 +49,14 @@ export class LockUsers {
   readonly #contradictions: string[] = [];
   #processes = 0;
 
-  /** `operations`: what all customers did. */
+  /** `operations`: what all clients did. */
   constructor(cluster: Cluster, untilMs: MonotonicMs, operations: Operation[]) {
     this.#cluster = cluster;
     this.#operations = operations;
     this.#random = cluster.stream("lock users");
     this.#untilMs = untilMs;
     this.#periodMs = Math.max(PERIOD_MS, PERIOD_ELECTIONS * cluster.electionMs);
-    this.#somebody = cluster.addCustomer();
+    this.#somebody = cluster.addClient();
   }
 
   /** Where clocks run at half speed nobody can count on a lock. */
@@ -97,28 +97,28 @@ export class LockUsers {
   /** A program, and after its crash another one. */
   async #live(): Promise<void> {
     while (this.#cluster.nowMs < this.#untilMs) {
-      const customer = this.#cluster.addCustomer();
+      const simClient = this.#cluster.addClient();
       const rate = this.#nearlyOne();
-      customer.life.setRate(rate);
-      const client = await customer.connect();
-      this.#mind(this.#use(customer, client, rate));
+      simClient.life.setRate(rate);
+      const client = await simClient.connect();
+      this.#mind(this.#use(simClient, client, rate));
       await this.#somebody.sleep(this.#periodMs * between(this.#random, 1, 6));
-      customer.end();
+      simClient.end();
     }
   }
 
   /** Each command has a process of its own, for a token that was given up is nobody's again. */
-  async #use(customer: Customer, client: RaftClient, rate: number): Promise<void> {
+  async #use(simClient: SimClient, client: RaftClient, rate: number): Promise<void> {
     const process = this.#newProcess();
     const name = pick(this.#random, LOCKS);
     for (let another: Claimed | null = null; ;) {
       const waiting = another === null ? {} : { waitFor: another.row.token };
       const who = { process: this.#newProcess(), ...waiting };
-      const claimed = await this.#claim(customer, client, name, "lock", who);
-      if (claimed?.isYours === true) await this.#hold(customer, client, claimed.row, rate);
+      const claimed = await this.#claim(simClient, client, name, "lock", who);
+      if (claimed?.isYours === true) await this.#hold(simClient, client, claimed.row, rate);
       another = claimed?.isYours === false ? claimed : null;
-      await this.#runJob(customer, client, process);
-      await customer.sleep(this.#periodMs * this.#random() * 0.3);
+      await this.#runJob(simClient, client, process);
+      await simClient.sleep(this.#periodMs * this.#random() * 0.3);
     }
   }
 
@@ -127,7 +127,7 @@ export class LockUsers {
   }
 
   #claim(
-    { host }: Customer,
+    { host }: SimClient,
     client: RaftClient,
     name: string,
     kind: "lock" | "once",
@@ -139,9 +139,14 @@ export class LockUsers {
   }
 
   /** Holds it for some periods, or until nobody confirms it. */
-  async #hold(customer: Customer, client: RaftClient, lock: HeldLock, rate: number): Promise<void> {
+  async #hold(
+    simClient: SimClient,
+    client: RaftClient,
+    lock: HeldLock,
+    rate: number,
+  ): Promise<void> {
     const { name, token } = lock;
-    const { clock } = customer.life;
+    const { clock } = simClient.life;
     const endMs = clock.monotonicMs() + this.#periodMs * this.#random() * 4;
     let confirmedMs = -Infinity;
     let command: Command | null = null;
@@ -151,10 +156,10 @@ export class LockUsers {
       if (holds === true) confirmedMs = askedMs;
       const nowMs = clock.monotonicMs();
       if (holds === false || nowMs - confirmedMs > this.#periodMs / 2) break;
-      command ??= this.#begin(name, { by: customer.host, token, untilMs: 0 });
+      command ??= this.#begin(name, { by: simClient.host, token, untilMs: 0 });
       command.untilMs = this.#cluster.nowMs + (confirmedMs + 0.9 * this.#periodMs - nowMs) / rate;
       if (this.#random() < 0.2) await this.#send(client, lock);
-      await customer.sleep(this.#periodMs / 10);
+      await simClient.sleep(this.#periodMs / 10);
     }
     // It was told to end, and some take their time: until then the token is not given back.
     const restMs = (command?.untilMs ?? 0) - this.#cluster.nowMs;
@@ -190,16 +195,16 @@ export class LockUsers {
   }
 
   /** All run the same one, as by the same line in each machine's crontab. */
-  async #runJob(customer: Customer, client: RaftClient, process: string): Promise<void> {
+  async #runJob(simClient: SimClient, client: RaftClient, process: string): Promise<void> {
     const job = `job ${Math.floor(this.#cluster.nowMs / this.#periodMs)}`;
-    const claimed = await this.#claim(customer, client, job, "once", { process });
-    if (claimed?.isYours !== true || this.#jobs.get(job) === customer.host) return;
+    const claimed = await this.#claim(simClient, client, job, "once", { process });
+    if (claimed?.isYours !== true || this.#jobs.get(job) === simClient.host) return;
     const other = this.#jobs.get(job);
     if (other !== undefined)
-      this.#contradictions.push(`${job} was run by ${other}, and by ${customer.host}`);
-    this.#jobs.set(job, customer.host);
+      this.#contradictions.push(`${job} was run by ${other}, and by ${simClient.host}`);
+    this.#jobs.set(job, simClient.host);
     this.begun += 1;
-    await customer.sleep(this.#periodMs * this.#random() * 0.5);
+    await simClient.sleep(this.#periodMs * this.#random() * 0.5);
     await told(client.done(job, claimed.row.token, { exit: 0, tookMs: 1 }));
   }
 }

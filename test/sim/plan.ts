@@ -11,7 +11,7 @@ import { CALM, type LinkQuality } from "../../src/sim/network.ts";
 import type { LogLimits } from "../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./machine.ts";
 
-/** What a run is made of: a cluster, its troubles, and its customers. */
+/** What a run is made of: a cluster, its troubles, and its clients. */
 export interface Plan extends ClusterPlan {
   readonly disk: DiskQuality;
   /** How long faults strike, ms of the world; healing comes after. */
@@ -26,12 +26,12 @@ export interface Plan extends ClusterPlan {
   readonly worstDay: boolean;
   /** What part of all datagrams is lost after the faults, while all must go on. */
   readonly healingLoss: number;
-  readonly customers: number;
+  readonly clients: number;
   /** There are programs that use locks. */
   readonly locks: boolean;
-  /** Each customer's requests at a time. */
+  /** Each client's requests at a time. */
   readonly outstanding: number;
-  /** Mean pause between a customer's requests, ms. */
+  /** Mean pause between a client's requests, ms. */
   readonly thinkMs: number;
 }
 
@@ -102,7 +102,7 @@ export function swarmPlan(
     // Where elections are slow it takes as long as all the rest.
     worstDay: timings.heartbeatMs < 1_000 && maybe(stream(seed, "worst day?"), 0.4),
     healingLoss: pick(random, [0, 0, 0.1, 0.3]),
-    customers: between(random, 1, 4),
+    clients: between(random, 1, 4),
     locks: seed % 3 !== 0,
     outstanding: pick(random, [1, 4, 16]),
     thinkMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),

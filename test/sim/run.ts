@@ -6,7 +6,7 @@
  *      --nodes 5                                   so many in every seed, else 3, 5 or 7 by the seed
  *      --elections 40                              faults strike for so many election timeouts
  *      --strikes 6                                 so many times as often as usual
- *      --quiet                                     few customers
+ *      --quiet                                     few clients
  *      --first                                     ends with the first seed that breaks
  *      --faults                                    a line for each seed: what struck, the healing
  *      --verbose                                   every event and every fault of it

@@ -22,7 +22,7 @@ function stageThatMoves(): Stage {
 
 /** Returns when. */
 function moveAll({ cluster }: Stage): MonotonicMs {
-  const hosts = [...cluster.machines.values(), ...cluster.customers].map(({ host }) => host);
+  const hosts = [...cluster.machines.values(), ...cluster.clients].map(({ host }) => host);
   for (const [at, host] of hosts.entries()) cluster.network.move(host, `192.168.7.${at + 1}`);
   return cluster.nowMs;
 }

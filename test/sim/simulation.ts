@@ -1,4 +1,4 @@
-/** One run: a cluster under its plan, watched by every invariant, used by customers, troubled until
+/** One run: a cluster under its plan, watched by every invariant, used by clients, troubled until
  *  the faults end, healed, and judged. */
 
 import type { NodeEvent } from "../../src/node/events.ts";
@@ -33,7 +33,7 @@ export interface RunOutcome {
   readonly acknowledged: number;
   /** Commands under a lock, and jobs. */
   readonly begun: number;
-  /** Sends and reads of all customers. */
+  /** Sends and reads of all clients. */
   readonly operations: number;
   /** Of a random quorum, healed while the rest was not; null: nothing that was left could go on. */
   readonly liveness: Liveness | null;

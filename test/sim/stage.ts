@@ -36,7 +36,7 @@ const PLAN: Plan = {
   strikes: 1,
   worstDay: false,
   healingLoss: 0,
-  customers: 0,
+  clients: 0,
   locks: false,
   outstanding: 1,
   thinkMs: 0,
@@ -160,7 +160,7 @@ export class Stage {
   /** A client, on a machine of its own or on that of a node. */
   client(host?: string): Promise<RaftClient> {
     const timeoutMs = this.cluster.electionMs * 20;
-    return this.settled("a client", this.cluster.addCustomer({ timeoutMs }, host).connect());
+    return this.settled("a client", this.cluster.addClient({ timeoutMs }, host).connect());
   }
 
   async send(client: RaftClient, entry: string): Promise<LogIndex> {

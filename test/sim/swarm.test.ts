@@ -23,7 +23,7 @@ test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))(
 );
 
 afterAll(() => {
-  expect(tally.acknowledged, "customers were served").toBeGreaterThan(SEEDS);
+  expect(tally.acknowledged, "clients were served").toBeGreaterThan(SEEDS);
   const struck = [...tally.strikes.keys()].map((name) => name.replace(/:.*/, ""));
   expect(struck).toEqual(expect.arrayContaining(["kill", "power cut", "pause", "partition"]));
   expect(tally.faults, "faults of single datagrams").toBeGreaterThan(SEEDS);

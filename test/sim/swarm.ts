@@ -11,7 +11,7 @@ export interface SeedWish {
   /** How many times as often as usual nemeses strike. */
   readonly strikes?: number | undefined;
   readonly verbose?: boolean;
-  /** Few customers, who think for long: for tests that must be quick. */
+  /** Few clients, who think for long: for tests that must be quick. */
   readonly quiet?: boolean;
 }
 
@@ -42,7 +42,7 @@ export async function runSeed(
   const plan: Plan = {
     ...drawn,
     ...(elections !== undefined && { faultsMs: electionMaxMs * elections }),
-    ...(quiet && { customers: 1, outstanding: 2, thinkMs: heartbeatMs * 2 }),
+    ...(quiet && { clients: 1, outstanding: 2, thinkMs: heartbeatMs * 2 }),
   };
   const flags = Object.entries({ seed, nodes: wish.nodes, elections, strikes: wish.strikes })
     .filter(([, value]) => value !== undefined)

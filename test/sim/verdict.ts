@@ -1,4 +1,4 @@
-/** What customers were told, held against the log as disks hold it in the end. */
+/** What clients were told, held against the log as disks hold it in the end. */
 
 import { digestOfRange, digestPrefixes, type FinalLog } from "./history.ts";
 import type { Evidence } from "./watch.ts";

@@ -1,4 +1,4 @@
-/** Customers at work: programs with the production client in them send, repeat, read, give up,
+/** SimClients at work: programs with the production client in them send, repeat, read, give up,
  *  crash and come back, and write down what they did and what they were told. */
 
 import type { Random } from "../../src/base/random.ts";
@@ -6,7 +6,7 @@ import type { LogIndex, NodeId } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { type LogEntry, RaftError, type Receipt } from "../../src/client/types.ts";
 import { between, pick } from "../../src/sim/chance.ts";
-import type { Cluster, Customer } from "./cluster.ts";
+import type { Cluster, SimClient } from "./cluster.ts";
 import { payloadHash } from "./disks.ts";
 import {
   type Operation,
@@ -45,7 +45,7 @@ interface Wish {
   readonly name: string | null;
 }
 
-/** Where and how a customer reads. */
+/** Where and how a client reads. */
 interface ReadWish {
   /** null: wherever the client likes. */
   readonly node: NodeId | null;
@@ -68,7 +68,7 @@ export class Workload {
   readonly #random: Random;
   readonly #untilMs: number;
   /** Whoever starts programs again. */
-  readonly #somebody: Customer;
+  readonly #somebody: SimClient;
   /** No more sessions than this have begun. */
   #sessions = 0;
   #entries = 0;
@@ -80,20 +80,20 @@ export class Workload {
     this.#cluster = cluster;
     this.#random = cluster.stream("workload");
     this.#untilMs = untilMs;
-    this.#somebody = cluster.addCustomer();
+    this.#somebody = cluster.addClient();
   }
 
   start(): void {
     this.#mind(this.#doubt());
-    for (let at = 0; at < this.#cluster.plan.customers; at++) this.#mind(this.#live());
+    for (let at = 0; at < this.#cluster.plan.clients; at++) this.#mind(this.#live());
   }
 
   /** One entry by a program that has just been started; true when it was acknowledged. */
   async probe(timeoutMs: number): Promise<boolean> {
-    const customer = this.#cluster.addCustomer();
-    const client = await customer.connect();
+    const simClient = this.#cluster.addClient();
+    const client = await simClient.connect();
     const wish = this.#newWish(1, 16, null, null);
-    const { outcome } = await this.#send(customer, client, wish, null, timeoutMs);
+    const { outcome } = await this.#send(simClient, client, wish, null, timeoutMs);
     return outcome === "ok";
   }
 
@@ -101,18 +101,18 @@ export class Workload {
   async #live(): Promise<void> {
     const { plan } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
-      const customer = this.#cluster.addCustomer();
-      const client = await customer.connect();
+      const simClient = this.#cluster.addClient();
+      const client = await simClient.connect();
       for (let loop = 0; loop < plan.outstanding; loop++) {
         const writer = loop % 2 === 0 ? client : client.session();
-        this.#mind(this.#serve(customer, client, writer));
+        this.#mind(this.#serve(simClient, client, writer));
       }
       const lifeMs = this.#cluster.electionMs * between(this.#random, 10, 80);
-      await customer.sleep(lifeMs);
+      await simClient.sleep(lifeMs);
       if (this.#cluster.nowMs >= this.#untilMs) return;
-      this.#cluster.count("customer crashed");
+      this.#cluster.count("client crashed");
       const downMs = this.#cluster.electionMs * this.#random() * 4;
-      customer.end();
+      simClient.end();
       await this.#somebody.sleep(downMs);
     }
   }
@@ -125,17 +125,17 @@ export class Workload {
   }
 
   /** One thing after the other; the writers of one client share its wire and nothing else. */
-  async #serve(customer: Customer, client: RaftClient, writer: Writer): Promise<void> {
+  async #serve(simClient: SimClient, client: RaftClient, writer: Writer): Promise<void> {
     const { thinkMs } = this.#cluster.plan;
     for (;;) {
-      await customer.sleep(-ln(1 - this.#random() * 0.999) * thinkMs);
+      await simClient.sleep(-ln(1 - this.#random() * 0.999) * thinkMs);
       if (this.#cluster.nowMs >= this.#untilMs) return;
       const timeoutMs = this.#cluster.electionMs * pick(this.#random, [0.3, 2, 2, 8]);
       const dice = this.#random();
       const node = this.#random() < 0.5 ? null : between(this.#random, 1, this.#cluster.plan.nodes);
       const how = { stale: dice < 0.06, follows: dice < 0.02 };
-      if (dice < 0.18) await this.#read(customer, client, { node, ...how, timeoutMs });
-      else await this.#sendUntilKnown(customer, writer, this.#chooseWish(dice), timeoutMs);
+      if (dice < 0.18) await this.#read(simClient, client, { node, ...how, timeoutMs });
+      else await this.#sendUntilKnown(simClient, writer, this.#chooseWish(dice), timeoutMs);
     }
   }
 
@@ -175,7 +175,7 @@ export class Workload {
 
   /** Sends, and after an unknown outcome now and then again under the same name. */
   async #sendUntilKnown(
-    customer: Customer,
+    simClient: SimClient,
     writer: Writer,
     wish: Wish,
     timeoutMs: number,
@@ -186,19 +186,19 @@ export class Workload {
     for (let copy = 0; copy <= REPEATS_MAX; copy++) {
       const isAgain = copy > 0 && wish.name !== null;
       const waitMs = isAgain ? Math.min(timeoutMs, againMs) : timeoutMs;
-      const told = await this.#send(customer, writer, wish, name, waitMs);
+      const told = await this.#send(simClient, writer, wish, name, waitMs);
       if (told.outcome !== "unknown") return;
       name ??= told.requestId;
       const isRemembered =
         wish.name === null || this.#sessions - sessionsBefore < NAMED_SESSIONS_USED;
       if (name === null || !isRemembered || this.#random() < 0.3) return;
-      await customer.sleep(this.#cluster.electionMs * this.#random());
+      await simClient.sleep(this.#cluster.electionMs * this.#random());
     }
   }
 
   /** `name`: under which the client sends it; null: it makes one. */
   async #send(
-    { host }: Customer,
+    { host }: SimClient,
     writer: Writer,
     wish: Wish,
     name: string | null,
@@ -229,29 +229,29 @@ export class Workload {
   /** One who distrusts leaders: as soon as two nodes hold themselves for the leader, asks the later
    *  one how far the log goes, and then the earlier one, which must not know less. */
   async #doubt(): Promise<void> {
-    const customer = this.#cluster.addCustomer();
-    const client = await customer.connect();
+    const simClient = this.#cluster.addClient();
+    const client = await simClient.connect();
     const { electionMs } = this.#cluster;
     while (this.#cluster.nowMs < this.#untilMs) {
-      await customer.sleep(electionMs * DOUBT_ELECTIONS);
+      await simClient.sleep(electionMs * DOUBT_ELECTIONS);
       const [first, ...others] = this.#cluster.leaders().map(({ id }) => id);
       const last = others.at(-1);
       const timeoutMs = electionMs * pick(this.#random, [0.3, 2, 8]);
       // Without a doubt a question now and then, so that each leader knows who asks.
       if (last !== undefined || this.#random() < QUESTIONS_SHARE)
-        await this.#read(customer, client, {
+        await this.#read(simClient, client, {
           node: last ?? first ?? null,
           stale: false,
           timeoutMs,
         });
       if (last !== undefined && first !== undefined)
-        await this.#read(customer, client, { node: first, stale: false, timeoutMs });
+        await this.#read(simClient, client, { node: first, stale: false, timeoutMs });
     }
   }
 
-  async #read(customer: Customer, client: RaftClient, where: ReadWish): Promise<void> {
+  async #read(simClient: SimClient, client: RaftClient, where: ReadWish): Promise<void> {
     const random = this.#random;
-    const { host } = customer;
+    const { host } = simClient;
     const { node, stale, follows = false, timeoutMs } = where;
     const back = pick(random, [0, 1, 10, 100]);
     const { firstIndex = 1 } = this.#cluster.plan.limits;
@@ -262,7 +262,7 @@ export class Workload {
     const isGone = (asked?.process?.member?.log.firstEntry ?? 1) > from;
     const callNs = this.#nowNs();
     const enough = new AbortController();
-    if (follows) void customer.sleep(this.#cluster.electionMs * 8).then(() => enough.abort());
+    if (follows) void simClient.sleep(this.#cluster.electionMs * 8).then(() => enough.abort());
     const { signal } = enough;
     const options = { all: true, stale, timeoutMs, from, signal, ...(node !== null && { node }) };
     const digest = new ReadDigest();

@@ -12,7 +12,7 @@ import { Properties } from "../../src/sim/properties.ts";
 import { identityIn } from "../../src/storage/identity.ts";
 import { recover } from "../../src/storage/backup.ts";
 import { randomId } from "../../src/transport/clock.ts";
-import type { Cluster, Customer } from "./cluster.ts";
+import type { Cluster, SimClient } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import { commandAt } from "./nemesis/operator.ts";
 import { letGo } from "./nemesis/orders.ts";
@@ -55,7 +55,7 @@ class WorstDay {
   readonly #cluster: Cluster;
   readonly #broken: string[];
   readonly #random: Random;
-  readonly #somebody: Customer;
+  readonly #somebody: SimClient;
   /** Of the old cluster. */
   #others: readonly Machine[] = [];
   /** Of the new one. */
@@ -66,7 +66,7 @@ class WorstDay {
     this.#cluster = cluster;
     this.#broken = broken;
     this.#random = cluster.stream("worst day");
-    this.#somebody = cluster.addCustomer();
+    this.#somebody = cluster.addClient();
   }
 
   async live({ loss = pick(this.#random, LOSSES), from }: Partial<Wish>): Promise<void> {

@@ -69,8 +69,8 @@ export const boundedMemory: Invariant = {
   name: "Bounded memory",
   watch({ cluster: { plan } }) {
     const { sessionsMax, tailBytesMax } = plan.limits;
-    // What is not durable yet stays: no more than customers have under way, and a page.
-    const underWay = plan.customers * plan.outstanding + 2;
+    // What is not durable yet stays: no more than clients have under way, and a page.
+    const underWay = plan.clients * plan.outstanding + 2;
     return {
       sampled({ id }, { core, sizes }) {
         const limits: readonly (readonly [what: string, is: number, most: number])[] = [

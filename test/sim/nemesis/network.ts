@@ -138,7 +138,7 @@ function shuffledHosts(cluster: Cluster, random: Random): readonly string[] {
   const first = random() < 0.5 ? cluster.leaders()[0] : undefined;
   const rest = all.filter((machine) => machine !== first);
   const machines = [...(first === undefined ? [] : [first]), ...rest].map(({ host }) => host);
-  const programs = cluster.customers
+  const programs = cluster.clients
     .map(({ host }) => host)
     .filter((host) => !machines.includes(host));
   return [...machines, ...shuffled(random, [...new Set(programs)])];

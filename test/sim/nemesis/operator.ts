@@ -30,9 +30,9 @@ export async function commandAt(
   type: (client: RaftClient, timeoutMs: number) => Promise<unknown>,
 ): Promise<boolean> {
   const timeoutMs = cluster.electionMs * 10;
-  const customer = cluster.addCustomer({ timeoutMs }, host);
+  const simClient = cluster.addClient({ timeoutMs }, host);
   try {
-    const client = await customer.connect();
+    const client = await simClient.connect();
     await type(client, timeoutMs);
     await client.close();
     return true;
@@ -40,7 +40,7 @@ export async function commandAt(
     if (!(error instanceof RaftError)) throw error;
     return false;
   } finally {
-    customer.end();
+    simClient.end();
   }
 }
 
