@@ -37,7 +37,7 @@ type Shown = Configuration & Pick<NodeHello, "clusterId" | "foundedMs">;
  *  is one from now on, else null. */
 export class Founding {
   readonly #parts: NodeEdges;
-  /** Founders that people were told to be met. */
+  /** Founders for whom a "met" event was emitted. */
   readonly #met = new Set<NodeId>();
   readonly #startedMs: MonotonicMs;
   /** For whom it was last told that this node waits. */

@@ -89,7 +89,7 @@ export class Member {
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
   #catchUpOrders: SendOrder[] = [];
-  /** What recovery found damaged and the core has not been told to be repaired. */
+  /** What the core takes for damaged, until it is told of the repair. */
   #damage: "none" | "known members" | "unknown members";
   readonly #handOver: HandOver;
   #secondMs: MonotonicMs = 0;
