@@ -65,7 +65,12 @@ let fallocate: ((fd: number, mode: number, from: number, bytes: number) => numbe
 function allocated(fd: number, bytes: number): boolean {
   if (process.platform !== "linux") return false;
   const args = ["i32", "i32", "i64", "i64"] as const;
-  fallocate ??= dlopen("libc.so.6", { fallocate: { args, returns: "i32" } }).symbols.fallocate;
+  try {
+    fallocate ??= dlopen("libc.so.6", { fallocate: { args, returns: "i32" } }).symbols.fallocate;
+  } catch {
+    // Zeros are written then.
+    return false;
+  }
   return fallocate(fd, 0, 0, bytes) === 0;
 }
 

@@ -408,7 +408,8 @@ export function replayDerived(
   // A term that began before the log does is told by heads that are gone.
   const goesOn = baseTerm > 0 && from > 0 && runs[0]?.firstIndex !== base;
   if (goesOn) runs.unshift({ firstIndex: base, term: baseTerm });
-  const told = all.flatMap((entry) => entry.configurations);
+  // The first head may be another member's: then the next one tells of older members again.
+  const told = all.flatMap((entry) => entry.configurations).toSorted((a, b) => a.index - b.index);
   const each = told.filter(({ index }, at) => told.findIndex((one) => one.index === index) === at);
   const inForce = each.findLastIndex((entry) => entry.index < base);
   const configurations = each.slice(Math.max(0, inForce));

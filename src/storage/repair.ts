@@ -70,7 +70,13 @@ export class Repair {
       this.filling = { gap, head: null, pieces: new Map(), firstIndex, chainBefore, before: null };
     }
     if (this.filling.firstIndex <= gap.to) this.filling = this.filledBy(bytes, this.filling);
-    return this.filling.firstIndex <= gap.to ? null : this.renew(this.filling, renewed);
+    const { firstIndex, chainBefore } = this.filling;
+    if (firstIndex <= gap.to) return null;
+    if (firstIndex > gap.to + 1 || chainBefore === gap.chainAfter)
+      return this.renew(this.filling, renewed);
+    // What was sent was never committed. Where another gap follows, no record would show that.
+    this.filling = null;
+    return null;
   }
 
   private filledBy(bytes: Uint8Array, filling: Filling): Filling {
@@ -137,7 +143,8 @@ export class Repair {
       } else if (!this.log.isSought(firstIndex)) return;
       yield;
     }
-    if (chainBefore !== segment.untilChain) return;
+    // A truncation may have come meanwhile, and is not on the disk yet.
+    if (chainBefore !== segment.untilChain || !this.writer.hasLeft(segment)) return;
     this.replace(segment, Buffer.concat(parts), (made) => {
       if (head !== null) {
         // The next head says where the log begins now.

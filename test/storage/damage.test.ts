@@ -16,6 +16,7 @@ import {
   heal,
   open,
   sealedLog,
+  settled,
   SMALL,
   texts,
   tryOpen,
@@ -188,8 +189,77 @@ it("is repaired by several answers, also where each comes once more when the nex
   expect(texts(log)).toEqual(ENTRIES);
 });
 
+it("is repaired in the segment in use, though nothing more is appended", async () => {
+  const { disk, log } = begun();
+  const right = await written(log, 1, ["x".repeat(200)]);
+  await written(log, 1, ["two"]);
+  flipInside(disk, right);
+  expect(log.readStored(1, 1)).toBeNull();
+  // The first answer ends the segment.
+  await heal(log, right);
+  expect(await heal(log, right)).toBe(true);
+  disk.powerCut(() => 1);
+  expect(texts(open(disk).log)).toEqual(["x".repeat(200), "two"]);
+});
+
+it("brings no segment back that was let go while it was written anew", async () => {
+  const disk = await sealedLog(ENTRIES);
+  let goOn = (): void => {};
+  const slow = altered(disk, (file) => {
+    if (!file.path.endsWith(".healing")) return {};
+    return { writeSoon: (...what) => void (goOn = () => file.writeSoon(...what)) };
+  });
+  const { log } = open(slow);
+  const right = found(log, 2)!.bytes.slice();
+  flipInside(disk, right);
+  expect(found(log, 2)).toBeNull();
+  await heal(log, right);
+  log.committed(ENTRIES.length);
+  log.letGo(ENTRIES.length);
+  await settled();
+  const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
+  expect(left()).toEqual([`${OLD}.healing`]);
+  goOn();
+  await settled();
+  expect(left()).toEqual([]);
+});
+
+it("is not filled with what was never committed, also where more damage follows at once", async () => {
+  const padded = (text: string): string[] => [text.padEnd(200, ".")];
+  const [deposed, { disk, log: first }] = [begun().log, begun()];
+  for (const log of [deposed, first]) await written(log, 1, ["one"]);
+  const wrong = await written(deposed, 1, padded("never committed"));
+  const right = [await written(first, 2, padded("two")), await written(first, 2, padded("three"))];
+  await written(first, 2, ["four"]);
+  first.close();
+  for (const record of right) flipInside(disk, record);
+  const { log } = open(disk);
+  expect(log.damage.map(({ from }) => from)).toEqual([2, 3]);
+  expect(await heal(log, wrong)).toBe(false);
+  for (const record of right) await heal(log, record);
+  expect(texts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
+});
+
 describe("a truncation", () => {
   afterEach(() => setBuggify(null));
+
+  it("between the steps of a repair costs no entry if the power fails before it is durable", async () => {
+    const { disk, log } = begun();
+    for (let at = 0; at < 40; at++) await written(log, 1, ["x".repeat(1_000)]);
+    const right = found(log, 2)!.bytes.slice();
+    flipInside(disk, right);
+    expect(found(log, 2)).toBeNull();
+    log.fillGap(right, () => {});
+    log.truncate(8);
+    for (let turn = 0; turn < 50; turn++) {
+      log.tick(0);
+      await settled();
+    }
+    disk.powerCut(() => 1);
+    const { log: after } = open(disk);
+    for (let index = 1; index <= after.lastIndex; index++) found(after, index);
+    expect(after.damage.filter(({ from }) => from !== 2)).toEqual([]);
+  });
 
   it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
     const long = "x".repeat(200);

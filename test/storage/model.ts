@@ -245,10 +245,19 @@ export class Model {
     this.truncations += 1;
     this.installedAt = this.truncations;
     this.kept = this.kept.filter(({ head }) => head.lastIndex <= before.lastIndex);
-    const derived = new Derived(foundingHead(FOUNDING), SMALL.sessionsMax);
-    for (const record of this.kept) derived.advance(record.head, decisionOf(record));
+    this.log.install(this.headBehind(before));
+    this.trimmedTo = Math.max(this.trimmedTo, before.lastIndex + 1);
+    this.commitIndex = before.lastIndex;
+    this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
+  }
+
+  /** Of another member's segment, which begins behind that record. */
+  protected headBehind(before: RecordHead): Uint8Array {
     const firstIndex = before.lastIndex + 1;
-    const head = encodeSegmentHead({
+    const derived = new Derived(foundingHead(FOUNDING), SMALL.sessionsMax);
+    for (const record of this.kept)
+      if (record.head.lastIndex < firstIndex) derived.advance(record.head, decisionOf(record));
+    return encodeSegmentHead({
       segmentBytes: this.limits.segmentBytesMin,
       creation: 1 + this.pick(1_000),
       clusterId: CLUSTER_ID,
@@ -259,12 +268,8 @@ export class Model {
       logStart: 1 + this.pick(firstIndex),
       firstEntry: 1 + this.pick(firstIndex),
       previous: this.pick(1_000),
-      derived: derived.headAt(firstIndex, 1),
+      derived: derived.headAt(firstIndex, 1 + this.pick(firstIndex)),
     });
-    this.log.install(head);
-    this.trimmedTo = Math.max(this.trimmedTo, firstIndex);
-    this.commitIndex = before.lastIndex;
-    this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
   }
 
   /** Some old record, wherever it is. */
@@ -289,6 +294,7 @@ export class Model {
 
   recover(): void {
     const promised = this.promised();
+    expect(overfull(this.disk)).toEqual([]);
     this.store = open(this.seen, this.limits);
     const { log } = this.store;
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
@@ -307,7 +313,6 @@ export class Model {
     const { log, kept } = this;
     const { baseIndex } = log;
     const isPast = ({ head }: Kept): boolean => head.lastIndex <= baseIndex;
-    expect(overfull(this.disk)).toEqual([]);
     expect(recordsOf(log).map((record) => record.hex)).toEqual(
       kept.filter((record) => !isPast(record)).map((record) => record.hex),
     );

@@ -9,15 +9,17 @@ import { chainSeed, encodePayloads, encodeRecord } from "../../src/storage/recor
 import { CLUSTER_ID, contentsOf, open } from "./fixture.ts";
 import { type Kept, Model } from "./model.ts";
 
-const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 60);
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
 const LIVES = 8;
 
 class RottingModel extends Model {
   rots = 0;
   /** What rotted last. */
   private rotten = 1;
+  private readonly flipped = new Set<string>();
 
-  /** One record that something valid was written behind, the last one more often. */
+  /** A record that something valid was written behind, the last one more often, or two that follow
+   *  each other. */
   rot(): void {
     for (let pass = 0; pass < 6; pass += 1) {
       this.flush();
@@ -29,12 +31,16 @@ class RottingModel extends Model {
     // Of a truncation that nothing followed the disk does not know.
     if (this.older.length > 0) return;
     const long = this.kept.filter(({ head }) => head.bytes > 100);
-    const record = long[this.random() < 0.4 ? long.length - 1 : this.pick(long.length)];
-    if (record === undefined) return;
+    const at = this.random() < 0.4 ? long.length - 1 : this.pick(long.length);
+    for (const record of long.slice(at, at + 1 + this.pick(2))) this.flip(record);
+  }
+
+  private flip(record: Kept): void {
     for (const name of this.disk.list().toReversed()) {
       const at = contentsOf(this.disk, name).indexOf(record.hex, "hex");
       if (at < 0) continue;
       this.disk.flipBit(name, (at + 90) * 8);
+      this.flipped.add(record.hex);
       this.rots += 1;
       this.rotten = record.head.firstIndex;
       return;
@@ -42,12 +48,16 @@ class RottingModel extends Model {
   }
 
   /** What another member sends for the first gap: some records, seldom just the right ones, and
-   *  now and then one that was never committed and follows what is in front of the gap as well. */
+   *  now and then one that was never committed and follows what is in front of the gap as well.
+   *  Or it has let them go, and sends the head that its log begins with. */
   heal(): void {
     const from = this.log.damage[0]?.from ?? 0;
     const at = this.kept.findIndex(({ head }) => head.firstIndex <= from && from <= head.lastIndex);
     const right = this.kept[at];
     if (right === undefined) return;
+    const gone = this.kept[at + this.pick(8)]?.head;
+    if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
+      return this.log.fillGap(this.headBehind(gone), () => {});
     const before = this.kept[at - 1]?.head.chain ?? chainSeed(CLUSTER_ID);
     const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
     const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
@@ -92,6 +102,14 @@ class RottingModel extends Model {
     });
     expect(origin).toBeDefined();
     this.kept = (origin ?? []).filter(({ head }) => head.lastIndex <= lastIndex);
+    // No repair makes damage. Of a gap that the log begins in, what rotted may be gone.
+    for (const { from, to } of this.log.damage.filter((gap) => gap.from > this.log.baseIndex + 1)) {
+      const lost = this.kept.filter(({ head }) => head.lastIndex >= from && head.firstIndex <= to);
+      expect(
+        lost.some(({ hex }) => this.flipped.has(hex)),
+        `${from} to ${to}`,
+      ).toBe(true);
+    }
     this.older = [];
     this.ackedIndex = lastIndex;
     this.commitIndex = Math.min(this.commitIndex, lastIndex);

@@ -243,6 +243,26 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     again.close();
   });
 
+  it("leaves the newest members in force after a start, though the next head tells of older ones", async () => {
+    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const [{ disk, log }, other] = [begun(large), begun().log];
+    const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
+    for (const each of [log, other]) {
+      each.append(
+        nextRecord(each, 1, [encodeMembers(members)], { kind: RECORD_KIND.configuration }),
+      );
+      await fill(each, 2, 16);
+      each.committed(16);
+    }
+    other.letGo(6);
+    await durable(other);
+    flipInside(disk, found(log, 3)!.bytes.slice());
+    expect(found(log, 3)).toBeNull();
+    await ask(log, other);
+    log.close();
+    expect(open(disk, large).log.configurations).toEqual([{ index: 1, members }]);
+  });
+
   it("hides neither clients nor members any more: the head of the others tells of them", async () => {
     const disk = await rottenAt(9);
     const { log } = open(disk);
