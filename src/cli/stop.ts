@@ -3,7 +3,7 @@
 
 import { listOf, nodesText } from "../base/lists.ts";
 import type { NodeId, WallMs } from "../base/types.ts";
-import { nameOf } from "../client/status.ts";
+import { nameOf, statusFacts } from "../client/status.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import type { Fact } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -44,21 +44,26 @@ export const stopCommand: RaftCommand = {
     const { machine, terminal, clock } = context;
     const near = nodesNear(machine);
     const stop = async (session: ClientSession): Promise<ExitCode> => {
-      const { cluster, hints, explain } = session;
+      const { client, cluster, hints, explain } = session;
       const all = typed === "all";
       const isHere =
         typed === null || all || nodesRunning(near, cluster).some(({ id }) => id === typed);
       const answer = await statusBefore(session, isHere);
       const before = answer instanceof RaftError ? null : answer;
-      const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []);
-      const here = nodesRunning(nodesNear(machine, told), cluster);
-      const ids = typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
-      if (ids.length === 0 && answer instanceof RaftError && hidesNodes(answer)) throw answer;
+      const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+      const here = nodesRunning(nodesNear(machine, [...told, ...client.dataDirs]), cluster);
+      const ids: readonly (NodeId | "leader")[] =
+        typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
+      const isFound = here.some(({ id }) => ids.includes(id));
+      if (!isFound && answer instanceof RaftError && (!all || hidesNodes(answer))) throw answer;
       const stopped: NodeId[] = [];
       const failures: CommandError[] = [];
-      for (const id of ids) {
+      for (const [at, id] of ids.entries()) {
+        // Of two under one id only their locks tell which is which.
+        const isTwin = ids.indexOf(id) !== ids.lastIndexOf(id);
+        const which = isTwin ? { before: null, here: here.slice(at) } : { before, here };
         try {
-          stopped.push(await stopNode(id, kill, { session, before, here, context }));
+          stopped.push(await stopNode(id, kill, { session, context, ...which }));
         } catch (thrown) {
           const error = explain(thrown);
           if (!all || !(error instanceof CommandError)) throw error;
@@ -87,14 +92,14 @@ export const stopCommand: RaftCommand = {
   },
 };
 
-/** That nobody answers is no failure when nodes of this machine are meant: their locks tell of
- *  them. */
+/** That nobody answers, or two clusters do, is no failure when nodes of this machine are meant:
+ *  their locks tell of them. */
 async function statusBefore(
   { client, timeoutMs }: ClientSession,
   isHere: boolean,
 ): Promise<ClusterStatus | RaftError> {
-  if (!isHere) return client.status();
-  return client.status({ timeoutMs: Math.min(timeoutMs, NEAR_MS) }).catch((error: unknown) => {
+  const options = isHere ? { timeoutMs: Math.min(timeoutMs, NEAR_MS) } : {};
+  return client.status(options).catch((error: unknown) => {
     if (error instanceof RaftError) return error;
     throw error;
   });
@@ -203,5 +208,7 @@ function majorityLines(
   const silence = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
   const gone = before.rows.filter(({ id, member }) => ids.includes(id) && member === "voter");
   const facts = gone.map((row): Fact => ({ type: "silent", peer: nameOf(row), ...silence }));
+  for (const fact of statusFacts(before))
+    if (fact.type === "silent" && !ids.includes(fact.peer.id)) facts.push(fact);
   return [`that takes the majority away: ${NOTHING_LOST}`, ...factLines(facts, before, hints)];
 }

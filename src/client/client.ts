@@ -139,6 +139,12 @@ export class RaftClient extends AdminClient {
     return this.calls.finder.nodes()[0]?.remote.hello.timings ?? null;
   }
 
+  /** Where the nodes that were met keep their data, unless that is the usual place; also while two
+   *  clusters have one name. */
+  get dataDirs(): readonly string[] {
+    return this.calls.finder.all().flatMap(({ remote }) => remote.hello.dataDir ?? []);
+  }
+
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
   waitsFor(id: NodeId | null, waitedMs: number): string | null {

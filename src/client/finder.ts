@@ -87,12 +87,16 @@ export class Finder {
     return [...this.#heard.values()].filter(({ atMs }) => atMs >= ms);
   }
 
+  /** Also several under one id. */
+  all(): readonly NodeConnection[] {
+    return this.#wire.connections().filter(isNode);
+  }
+
   /** Met nodes: this machine's first, then the nearest. */
   nodes(): readonly NodeConnection[] {
     const isOwn = ({ remote: { address } }: Connection): boolean =>
       isLoopback(address.host) || this.#ownHosts.has(address.host);
-    const nodes = this.#wire.connections().filter(isNode);
-    return nodes
+    return this.all()
       .filter((node) => this.connection(node.remote.identity.id) === node)
       .sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || (a.rttMs ?? 1e9) - (b.rttMs ?? 1e9));
   }

@@ -52,15 +52,18 @@ it("keys differ, or are missing", async () => {
 it("two clusters have one name, and a key of its own parts them", async () => {
   const made = world();
   const key = await newKey(made, "own");
-  made.up(1, "--size", "1");
-  made.up(2, "--voters", "2", ...key);
-  await made.ready();
+  await made.up(1, "--size", "1").ready();
+  const far = ["--data-dir", `${made.directory}/far/away`];
+  await made.up(2, "--voters", "2", ...far, ...key).ready();
   await made.node(2).stop();
-  const without = made.up(2);
+  const without = made.up(2, ...far);
   await without.waitForLine(/two clusters are named .*, or give it a key of its own, .* key new/);
-  await without.stop();
-  await made.up(2, ...key).ready();
+  await made.must(["stop", "2"]);
+  await made.up(2, ...far, ...key).ready();
   for (const flags of [[], key]) await made.must(["send", "x", ...flags]);
+  await made.node(2).stop();
+  await made.up(2, ...far).waitForLine(/two clusters are named/);
+  expect((await made.run(["stop", "all"])).stderr).toBe("nodes 1 and 2 have stopped\n");
 });
 
 it("founders are missing", async () => {

@@ -37,7 +37,7 @@ it("a leader that the others have left in order has no quorum, and who stops the
   expect(taken.stderr).toMatch(
     new RegExp(
       `^node ${second} has stopped\nthat takes the majority away: nothing acknowledged is lost, nothing can be added\n` +
-        `  node ${second} stopped at \\S+: on \\S+ \\(127\\.0\\.0\\.1\\)  \\S+raft up --id ${second}.*\n$`,
+        `  node ${second} stopped at \\S+: on \\S+ \\(127\\.0\\.0\\.1\\)  \\S+raft up --id ${second}.*\n  node ${first} stopped .*\n$`,
     ),
   );
   const shown = await made.run(["status", "--check"]);
