@@ -3,7 +3,7 @@
 
 import type { KeepRule, LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import type { KeptLog, LogEntry } from "../client/types.ts";
+import { type KeptLog, type LogEntry, RaftError } from "../client/types.ts";
 import { DAY_MS, dayOf, HOUR_MS, sizeText } from "../explain/wording.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { FLAGS, type Parsed, parseIndex, type SettingsReader } from "./settings.ts";
@@ -69,24 +69,34 @@ type Kept = Omit<KeptLog, "bytes"> & { readonly bytes: number | null };
 /** A person has seen what goes, from `oldest` on, and wants it. */
 async function isConfirmed(
   client: Pick<RaftClient, "log">,
-  oldest: LogEntry,
+  oldest: Dated,
   first: LogIndex,
   context: CommandContext,
 ): Promise<boolean> {
   const newest = (await entryFrom(client, first - 1)) ?? oldest;
-  const days = new Set([dayOf(oldest.timeMs), dayOf(newest.timeMs)]);
+  const days = new Set([oldest, newest].map(dayText));
   const span = `entries ${oldest.index} to ${first - 1}`;
   context.terminal.say(`${span} would go (${[...days].join(" to ")})`);
   return agrees("go on?", "nothing was changed", context);
 }
 
-/** The first entry of a user at or behind that index; null: there is none. */
-async function entryFrom(
-  client: Pick<RaftClient, "log">,
-  from: LogIndex,
-): Promise<LogEntry | null> {
-  const next = await client.log({ from }).next();
-  return next.done === true ? null : next.value;
+/** `timeMs` null: the entry is damaged. */
+type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
+
+function dayText({ timeMs }: Dated): string {
+  return timeMs === null ? "an unknown day" : dayOf(timeMs);
+}
+
+/** The first entry of a user at or behind that index; null: there is none. Damage is no failure:
+ *  to let it go is the cure where nobody has a copy. */
+async function entryFrom(client: Pick<RaftClient, "log">, from: LogIndex): Promise<Dated | null> {
+  try {
+    const next = await client.log({ from }).next();
+    return next.done === true ? null : next.value;
+  } catch (error) {
+    if (error instanceof RaftError && error.exitCode === 7) return { index: from, timeMs: null };
+    throw error;
+  }
 }
 
 /** null: nothing was typed. */
@@ -115,7 +125,7 @@ export function parseKept(text: string): Parsed<Partial<KeepRule>> {
 /** `oldest`: the first entry of a user that is kept; null: there is none. */
 export function keptText(
   { rule, firstIndex, lastIndex, bytes }: Kept,
-  oldest: LogEntry | null,
+  oldest: Dated | null,
 ): string {
   const limits = [
     ...(rule.bytes === null ? [] : [sizeText(rule.bytes)]),
@@ -125,7 +135,7 @@ export function keptText(
   const what = limits.length === 0 ? all : `the log is kept up to ${limits.join(" or ")}`;
   if (oldest === null) return `${what}: there is no entry`;
   const size = bytes === null ? "" : `, ${sizeText(bytes)} on each node`;
-  return `${what}: entries ${oldest.index} to ${lastIndex}${size}, the oldest of ${dayOf(oldest.timeMs)}`;
+  return `${what}: entries ${oldest.index} to ${lastIndex}${size}, the oldest of ${dayText(oldest)}`;
 }
 
 function ageText(ageMs: number): string {

@@ -70,8 +70,8 @@ export type Fact = Readonly<
   /** Members' clocks are more than an hour apart, and entries were to go by their age. */
   | { type: "clocks apart" }
   /** Entries have changed on this disk, or cannot be read, since its node started: so many are
-   *  repaired, and so many left. */
-  | { type: "rot"; repaired: number; left: number }
+   *  repaired, and so many left. `keepFrom`: where the only voter's log is sound; else null. */
+  | { type: "rot"; repaired: number; left: number; keepFrom: LogIndex | null }
   /** An entry was asked for that is not kept any more. */
   | { type: "let go"; from: LogIndex; first: LogIndex }
   /** They answer and vote, and have no room for further entries. `leftBytes`: free, at most;
@@ -292,10 +292,11 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "clocks apart": () =>
     "nothing is let go by its age: the members' clocks are more than an hour apart. Set them",
 
-  rot: ({ repaired, left }) =>
+  rot: ({ repaired, left, keepFrom }, { hints }) =>
     left === 0
       ? `rot on this disk: ${entriesText(repaired)} repaired with other members' copies; it may be failing`
-      : `rot on this disk: ${entriesText(left)} cannot be read until another member gives its copy`,
+      : `rot on this disk: ${entriesText(left)} cannot be read until another member gives its copy` +
+        (keepFrom === null ? "" : `\nIf none has one, ${withoutDamageText(keepFrom, hints)}`),
 
   "let go": ({ from, first }, { hints }) =>
     `entries before ${first} were let go, and ${from} was asked for: ${hints.command(`log --from ${first}`)}`,
@@ -433,7 +434,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     const what =
       entries === 0
         ? "All it holds is there"
-        : `${entries === null ? "Its last entries may be" : `${entriesText(entries)} are`} only ${here}`;
+        : `${entries === null ? "Its last entries may be" : `${entriesText(entries)} ${entries === 1 ? "is" : "are"}`} only ${here}`;
     const log = `${hints.executable} log --offline ${shellQuote(dataDir)}`;
     const shown = entries === null ? `${log} -n 100` : `${log} --from ${from}`;
     return block(
@@ -444,7 +445,10 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         `To let it in there, ${here}:`,
         `${ending}, ${hints.wipe(id)}, then ${hints.up(id)}, which says how`,
       ],
-      [`Was ${renewed} a mistake?`, `Stop it, then ${here} ${hints.recover(id)}`],
+      [
+        `Was ${renewed} a mistake?`,
+        `Stop it for good, then ${here} ${hints.recover(id)}; the indexes that it gave out are used again`,
+      ],
     );
   },
 
@@ -504,6 +508,11 @@ export function silenceText({
   if (sinceMs === null) return `node ${id} not heard yet`;
   const moment = momentOf(sinceMs, sinceMs + silentMs);
   return `node ${id} ${stopped ? "stopped at" : "silent since"} ${moment}`;
+}
+
+/** The way on with damage that nobody can repair. */
+export function withoutDamageText(from: LogIndex, hints: Hints): string {
+  return `nobody can join until all entries before ${from} are let go, sound ones too: ${hints.command(`keep --from ${from}`)}`;
 }
 
 function keepText(bytes: number, hints: Hints): string {

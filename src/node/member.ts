@@ -7,6 +7,7 @@ import type { NameAsk } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
 import { Core } from "../raft/core.ts";
+import { votersOf } from "../raft/membership.ts";
 import type {
   CoreEvent,
   MembershipChange,
@@ -312,7 +313,9 @@ export class Member {
       facts.push({ type: "clocks apart" });
     const repaired = this.#repairedEntries;
     const left = this.log.damage.reduce((sum, { from, to }) => sum + to - from + 1, 0);
-    if (repaired + left > 0) facts.push({ type: "rot", repaired, left });
+    const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
+    const keepFrom = isAlone ? this.log.soundFrom : null;
+    if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
     return facts;
   }
 

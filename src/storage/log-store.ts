@@ -506,6 +506,13 @@ export class LogStore {
     return damage;
   }
 
+  /** Where the log has to begin to be rid of all damage, for only whole segments go. Null: there is
+   *  none, or some in the segment that is written to. */
+  get soundFrom(): LogIndex | null {
+    const last = this.segments.all.findLast(({ gaps }) => gaps.length > 0);
+    return last === undefined || last === this.segments.current ? null : last.untilIndex;
+  }
+
   /** How far the log reached in which damage was found, until all of that is durable here again;
    *  0: nothing of that kind. Kept on the disk. */
   get damagedTo(): LogIndex {
