@@ -1,22 +1,24 @@
 /** `raft recover`: what a node of this machine holds becomes a new cluster, when the majority of
  *  the old one is lost for good. It shows what is left of that, and asks. */
 
+import { join } from "node:path";
 import { statusFacts } from "../client/status.ts";
 import type { NodeId } from "../base/types.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
+import { withoutDamageText } from "../explain/facts.ts";
 import { isElsewhere } from "../explain/refusals.ts";
-import { dayAndTime, onHost } from "../explain/wording.ts";
+import { dayAndTime, onHost, shellQuote } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { childStart } from "../storage/child.ts";
 import { clusterIdOf, logIdOf } from "../storage/identity.ts";
-import type { Inspection } from "../storage/inspect.ts";
+import { type Inspection, verifyDirectory } from "../storage/inspect.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { recover } from "../storage/backup.ts";
 import type { Identity } from "../storage/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
 import { randomId, systemDice } from "../transport/clock.ts";
-import { askPerson, type CommandContext, type RaftCommand } from "./command.ts";
+import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
   dataOf,
@@ -44,11 +46,12 @@ export const recoverCommand: RaftCommand = {
   summary: "goes on with what this machine holds, when the majority is lost for good",
   notes: [
     "The node here with the most complete log becomes a new cluster, where its data is, and loses none of it. Other machines are then let in with `raft members add`.",
-    "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. What `raft keep` had ordered ends.",
+    "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. But two clusters that are recovered or restored from the same one have the same numbers for different entries. What `raft keep` had ordered ends.",
+    "The whole log is read first. With damaged entries in it nothing is founded, unless --damaged is typed.",
     RETURN,
   ],
   words: { hint: "", min: 0, max: 0 },
-  args: { yes: FLAGS.yes, ...CLIENT_FLAGS, "data-dir": FLAGS["data-dir"] },
+  args: { yes: FLAGS.yes, damaged: FLAGS.damaged, ...CLIENT_FLAGS, "data-dir": FLAGS["data-dir"] },
   examples: [
     ["recover", "shows what is left of the cluster, and asks"],
     ["recover --data-dir DIR", "with the node whose data is there"],
@@ -57,7 +60,7 @@ export const recoverCommand: RaftCommand = {
   changes: true,
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
-      recoverHere(session, args.text("data-dir"), args.on("yes"), context);
+      recoverHere(session, args.text("data-dir"), args.on("yes"), context, args.on("damaged"));
     return withClient(args, context, run, { saysWait: false });
   },
 };
@@ -74,6 +77,7 @@ export async function recoverHere(
   dataDir: string | null,
   isSure: boolean,
   context: CommandContext,
+  takesDamage = false,
 ): Promise<ExitCode> {
   const { cluster, hints } = session;
   const { terminal, executable, clock } = context;
@@ -99,6 +103,7 @@ export async function recoverHere(
   }
   refuseToLose(best, status, session);
   for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
+  checkDamage(node, takesDamage, session, context);
   if (!isSure) {
     const answer = await askPerson("Type the cluster's name to go on: ", context);
     if (answer !== cluster) {
@@ -108,6 +113,7 @@ export async function recoverHere(
   }
   // Minutes may have passed.
   status = await statusUnlessLed(session);
+  context.signal.throwIfAborted();
   refuseToLose(best, status, session);
   const around = { session, before: status, here: [node], context };
   if (node.held !== null) await stopNode(node.id, false, around);
@@ -200,6 +206,38 @@ function refuseToLose(
   const what = `node ${most.id} ${onHost(most, false)} holds more, ${endText(most)}; node ${node.id} here has ${endText(data)}`;
   const next = `Go on with that one, there: ${hints.recover(most)}\nOr stop it first, to go on without what only it holds`;
   throw new CommandError(`${what}.\n${next}`, 8);
+}
+
+/** Reads the whole log, of which a start reads only the end. The new cluster takes no copy from a
+ *  node of the old one, and those compare only where their logs end before they advise a wipe. */
+function checkDamage(
+  node: NodeHere,
+  takesDamage: boolean,
+  { hints }: ClientSession,
+  context: CommandContext,
+): void {
+  const { terminal, executable } = context;
+  terminal.progress(`reading the whole log of node ${node.id}`);
+  const { files } = verifyDirectory(node.directory, node.held !== null);
+  terminal.progress("");
+  const damaged = files.filter(({ verdict }) => verdict === "damaged");
+  const last = damaged.at(-1);
+  if (last === undefined) return;
+  // Damage in a head, or in the newest segment, leaves it open where the log ends.
+  const newest = files.findLast(({ verdict, entries }) => verdict === "in use" || entries > 0);
+  const mayGoOn = last !== newest && damaged.every(({ lastIndex }) => lastIndex !== null);
+  const found = damaged.map(({ file, reason }) => `${join(node.directory, file)}: ${reason}`);
+  const price = `They are lost then, though old nodes will say that all they hold is there, and ${withoutDamageText((last.lastIndex ?? 0) + 1, hints)}`;
+  if (mayGoOn && takesDamage) return terminal.say([...found, price].join("\n"));
+  const lines = [
+    ...found,
+    `nothing was changed. If another node has its data, wipe nothing, and go on with that one: ${hints.command("recover", " --data-dir DIR")}`,
+    mayGoOn
+      ? `Or start both: they repair each other, also without a majority. When ${executable} verify ${shellQuote(node.directory)} finds this one sound, type this again.\n` +
+        `If this is the only copy: ${typedCommand(context)} --damaged\n${price}`
+      : `No cluster can be founded on this one. To read what it holds, once it is stopped: ${executable} log --offline ${shellQuote(node.directory)}, and with --from INDEX behind the damage`,
+  ];
+  throw new CommandError(lines.join("\n"), 7);
 }
 
 /** Whoever answers and has this log, or what a cluster that was founded on it made of it: the terms

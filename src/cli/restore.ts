@@ -19,7 +19,7 @@ export const restoreCommand: RaftCommand = {
   name: "restore",
   summary: "founds a new cluster here, with the log of a backup or of a stopped node",
   notes: [
-    "This node is its only member; others are wiped, started and let in with `raft members add`: `raft help running`. New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else in it.",
+    "This node is its only member; others are wiped, started and let in with `raft members add`: `raft help running`. New entries are numbered from the next thousand million on, so nothing that the cluster of the backup said means something else in it. But another cluster that was recovered or restored from that one, also after the backup was made, has the same numbers for other entries.",
     "All that the backup has is there. What `raft keep` had ordered in the old cluster ends.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },

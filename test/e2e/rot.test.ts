@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, equalLogs, expectKept, Flow, until, type World } from "./harness.ts";
+import { cluster, equalLogs, expectKept, Flow, refused, until, type World } from "./harness.ts";
 
 const OLD_ENTRY_BYTES = 100_000;
 
@@ -109,6 +109,20 @@ describe("one old record that rots", () => {
       await expectVerified(made, id, 0, /sound/);
     }
   });
+});
+
+it("a damaged log is recovered only knowingly, and what is advised then lets others in", async () => {
+  const made = await stopped(3, OLD_ENTRY_BYTES);
+  rotText(made, 3, "old 0; ");
+  const recover = ["recover", "--yes", "--data-dir", made.dataOf(3)];
+  await refused(made, recover, 7, /entries 2 to \d+ are damaged[^]* recover .*--damaged/);
+  await made.must([...recover, "--damaged"]);
+  const [, from = ""] = await made.again(3).waitForLine(/keep --from (\d+)/);
+  await refused(made, ["keep", "--from", from], 2, /would go/);
+  await made.must(["keep", "--from", from, "--yes"]);
+  await made.up(4).waitForLine(/members add 4/);
+  await made.must(["members", "add", "4", "--timeout", "20s"]);
+  expect(await made.must(["status"])).not.toMatch(/rot on/);
 });
 
 it("the last batch of an idle node that rotted is no torn tail: it is told, and repaired", async () => {
