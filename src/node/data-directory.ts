@@ -151,7 +151,7 @@ export class DataDirectory {
   #isDirty = false;
   #isWriting = false;
   #lookAtMs: MonotonicMs = 0;
-  /** Null: not known. `recordBytes`: of the log then. */
+  /** Null: not known. `recordBytes`: of the log then, and what segments taken since will hold. */
   #space: (DiskSpace & { readonly recordBytes: number }) | null = null;
   #isLookingForSpace = false;
   /** The segment that was written to at the last look, and which file that was (`Disk.fileId`). */
@@ -247,7 +247,7 @@ export class DataDirectory {
     if (log?.acceptsEntries === false) return 0;
     if (this.#space === null) return Infinity;
     const { freeBytes, diskBytes, recordBytes } = this.#space;
-    const cameBytes = (log?.recordBytes ?? 0) - recordBytes;
+    const cameBytes = Math.max(0, (log?.recordBytes ?? 0) - recordBytes);
     return Math.max(0, freeBytes - reserveOf(diskBytes) - cameBytes);
   }
 
@@ -313,8 +313,9 @@ export class DataDirectory {
       deletion: -Infinity,
     };
     if (freeBytes < leastBytes[need]) return false;
-    // It counts at once, not when the disk is looked at next.
-    this.#space = { ...this.#space, freeBytes: Math.max(0, freeBytes) };
+    // It counts at once, not when the disk is looked at next; the records that fill it not again.
+    const recordBytes = this.#space.recordBytes + bytes;
+    this.#space = { ...this.#space, freeBytes: Math.max(0, freeBytes), recordBytes };
     return true;
   }
 

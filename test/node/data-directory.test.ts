@@ -13,7 +13,14 @@ import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Disk, type DiskSpace, LOG_LIMITS } from "../../src/storage/types.ts";
 import { systemClock, systemDice } from "../../src/transport/clock.ts";
 import { openUdpSocket } from "../../src/transport/udp-socket.ts";
-import { appendText, FOUNDING, FRESH_IDENTITY, settled, SMALL } from "../storage/fixture.ts";
+import {
+  appendText,
+  flushed,
+  FOUNDING,
+  FRESH_IDENTITY,
+  settled,
+  SMALL,
+} from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { temporaryFolder } from "../folder.ts";
 
@@ -58,7 +65,7 @@ describe("the data of a running node", () => {
     return directory;
   }
 
-  it("has room for what is free, less what stays free and what came since", () => {
+  it("has room for what is free, less what stays free and what came since", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new MemoryDisk(), SMALL, space);
     directory.writeFounding(FOUNDING, 0);
@@ -70,6 +77,13 @@ describe("the data of a running node", () => {
     appendText(log, 1, ["x".repeat(1_000)]);
     expect(directory.roomBytes).toBe(800_000 - log.recordBytes);
     expect(log.recordBytes).toBeGreaterThan(1_000);
+    // Whoever catches up fills many segments between two looks: they and their records count once.
+    while (log.recordBytes < 500_000) {
+      appendText(log, 1, ["x".repeat(5_000)]);
+      await flushed(log);
+    }
+    expect(directory.roomBytes).toBeGreaterThan(200_000);
+    expect(directory.roomBytes).toBeLessThan(300_000);
     space.freeBytes = 100_000;
     directory.tick(2_000);
     expect(directory.roomBytes).toBe(0);
