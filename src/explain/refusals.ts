@@ -6,6 +6,7 @@ import type { LockHolder } from "../storage/lock.ts";
 import { isSuspended, machineBootId } from "../storage/real-disk.ts";
 import { hourAndMinute } from "../transport/clock.ts";
 import { clusterFlag, Hints } from "./hints.ts";
+import { shellQuote } from "./wording.ts";
 
 /** A node and its cluster. */
 export interface NodeOfCluster {
@@ -89,6 +90,12 @@ export function unusableSentence(path: string, error: unknown): string {
   const isInTheWay = error instanceof DiskFailure && error.code === "ENOTDIR";
   const another = isInTheWay ? ". Name another: --data-dir DIR" : "";
   return `cannot use the data directory ${path}: ${reasonAt(path, error)}${another}`;
+}
+
+/** The same of a full disk with a log on it, whose files are the first that a person finds. */
+export function noRoomSentence(error: DiskFailure, { path, hints }: Refused): string {
+  const read = `${hints.executable} log --offline ${shellQuote(path)}`;
+  return `${unusableSentence(path, error)}. Delete none of the files in that directory. To read the log meanwhile: ${read}`;
 }
 
 /** What an error says of a path that was named already, or of a file below it. */

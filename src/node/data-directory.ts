@@ -34,11 +34,13 @@ import {
   type StoreOptions,
   type StoreProblem,
 } from "../storage/recovery.ts";
+import { segmentNames } from "../storage/segment-file.ts";
 import { type Clock, type Dice, randomId } from "../transport/clock.ts";
 import {
   goneSentence,
   heldSentence,
   identitySentence,
+  noRoomSentence,
   type Refused,
   unusableSentence,
 } from "../explain/refusals.ts";
@@ -87,6 +89,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   const { user, host } = userAndHost(options.userHost);
   const holder: Holder = { user, host, address: "", sinceMs };
   let lock: DirectoryLock | null = null;
+  let hasLog = false;
   try {
     const taken = ground.lock(path, holder);
     if (!taken.ok) {
@@ -94,22 +97,26 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
       throw new StartError(heldSentence(taken.holder, options, owner), 8);
     }
     lock = taken.lock;
-    return openLocked(options, lock, holder);
+    const disk = ground.openDisk(path);
+    hasLog = segmentNames(disk).length > 0;
+    return openLocked(options, disk, lock, holder);
   } catch (error) {
     lock?.release(true);
     if (error instanceof StartError) throw error;
     // The operating system's refusals become sentences.
-    throw new StartError(unusableSentence(path, error), 8, error);
+    const isCrowded = hasLog && error instanceof DiskFailure && isFull(error);
+    const text = isCrowded ? noRoomSentence(error, options) : unusableSentence(path, error);
+    throw new StartError(text, 8, error);
   }
 }
 
 function openLocked(
   options: DataDirectoryOptions,
+  disk: Disk,
   lock: DirectoryLock,
   holder: Holder,
 ): DataDirectory {
   const { path, cluster, id } = options;
-  const disk = options.ground.openDisk(path);
   const before = inspectDisk(disk);
   const need = before?.need ?? null;
   if (need !== null) throw new StartError(unusableSentence(path, need), 8);
@@ -402,7 +409,7 @@ export class DataDirectory {
     const { path, id, cluster, hints } = this.#options;
     const where = `${path}/${file}`;
     if (problem === "refused")
-      return `cannot open ${path}: ${reason}. Once that is put right: ${hints.up(id)}`;
+      return `cannot open ${path}: ${reason}. Delete none of the files in that directory. Once that is put right: ${hints.up(id)}`;
     const next =
       `Let this node back in empty: ${hints.wipe(id)}, then ${hints.up(id)}, ` +
       `then on any other node of cluster ${cluster} ${hints.command(`members replace ${id}`)}`;

@@ -71,11 +71,15 @@ describe.skipIf(!canMount)("a start", () => {
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
-  it("can be made free by wiping a node", async () => {
+  it("lets no node start; its log can be read, and wiped to make room", async () => {
     const { made, disk, place } = onSmallDisk(100);
     await made.founded(1, ...place);
+    await made.must(["send", "kept"]);
     await made.node(1).stop();
     fill(disk);
+    const said = await refused(made, ["up", "--id", "1", ...place], 8, /Delete none of/);
+    const [, read = ""] = / (log --offline .*)/.exec(said) ?? [];
+    expect(await made.must(read.split(" "))).toMatch(/ kept\n$/);
     await made.must(["wipe", "--yes", ...place]);
   });
 
