@@ -31,6 +31,12 @@ export function receiptText(
   return Array.from({ length: count }, (_, at) => `${lineOf(at)}\n`).join("");
 }
 
+/** The line for an entry that was added before, nobody knows where any more. */
+export function placelessReceipt(asJson: boolean): string {
+  const unknown = { index: null, term: null, timeMs: null, duplicate: true };
+  return `${asJson ? JSON.stringify(unknown) : "-  was added before"}\n`;
+}
+
 function holdersText({ holders }: Receipt): string {
   if (holders.length === 0) return "on the disks of a majority";
   return holders.length === 1

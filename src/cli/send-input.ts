@@ -7,7 +7,7 @@ import { RaftError, type Receipt } from "../client/types.ts";
 import { entriesText, shellQuote } from "../explain/wording.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { receiptText, summaryLine } from "./receipts.ts";
+import { placelessReceipt, receiptText, summaryLine } from "./receipts.ts";
 import type { SettingsReader } from "./settings.ts";
 import type { ClientSession } from "./with-client.ts";
 
@@ -24,6 +24,7 @@ const BATCH_ENTRIES_MAX = 2_048;
 const LOOK_AT_ENTRIES = 20;
 /** What is under way at Ctrl-C may take this long to be settled. */
 const INTERRUPTED_MS = 600;
+const PASSED = "added under this request id before; where, and with what text, is no longer known";
 
 /** What sending needs of a session. */
 export type InputSession = Pick<ClientSession, "hints" | "timeoutMs" | "explain"> & {
@@ -42,6 +43,8 @@ export class InputSending {
   #batchBytes = 0;
   /** Acknowledged so far. */
   readonly #tally = { entries: 0, firstIndex: 0, lastIndex: 0 };
+  /** Lines that were added under the id before, nobody knows where: they are not in the tally. */
+  #passed = 0;
   /** Of the last batches: each is settled behind the one before it. */
   #settled: readonly Promise<void>[] = [];
   #underWay = 0;
@@ -76,11 +79,17 @@ export class InputSending {
     if (this.#failure !== null) throw this.#explain(this.#failure.error);
     if (problem !== null) throw new CommandError(`${problem}.\n${this.#account(false)}`, 2);
     if (signal.aborted) {
-      terminal.say(`interrupted. ${this.#account(this.#linesSent > this.#tally.entries)}`);
+      terminal.say(`interrupted. ${this.#account(this.#linesSent > this.#linesDone)}`);
       return 130;
     }
-    terminal.say(summaryLine(this.#tally, clock.monotonicMs() - startedMs));
+    if (this.#passed > 0) terminal.say(`${entriesText(this.#passed)} passed over: ${PASSED}`);
+    if (this.#passed === 0 || this.#tally.entries > 0)
+      terminal.say(summaryLine(this.#tally, clock.monotonicMs() - startedMs));
     return 0;
+  }
+
+  get #linesDone(): number {
+    return this.#tally.entries + this.#passed;
   }
 
   /** Why the input was not taken to its end; null: it was. */
@@ -163,16 +172,19 @@ export class InputSending {
     const before = this.#settled.at(-1);
     const settled = (async () => {
       await before;
-      await this.#settle(await sent);
+      await this.#settle(await sent, entries.length);
     })();
     this.#settled = [...this.#settled.slice(1 - UNDER_WAY_MAX), settled];
   }
 
   async #settle(
     outcome: { readonly receipt: Receipt } | { readonly error: unknown },
+    lines: number,
   ): Promise<void> {
     this.#underWay -= 1;
     if ("error" in outcome) {
+      const wasAdded = outcome.error instanceof RaftError && outcome.error.wasAdded;
+      if (wasAdded && this.#requestId !== undefined) return this.#passOver(lines);
       if (mayBeThere(outcome.error, this.#failure !== null)) this.#isUnknown = true;
       this.#failure ??= { error: outcome.error };
       this.#rest.abort();
@@ -194,13 +206,19 @@ export class InputSending {
     if (isQuiet || !terminal.outIsTerminal) terminal.progress(entriesText(tally.entries));
   }
 
+  async #passOver(lines: number): Promise<void> {
+    this.#passed += lines;
+    if (!this.#args.on("quiet"))
+      await this.#context.terminal.out(placelessReceipt(this.#args.on("json")).repeat(lines));
+  }
+
   #explain(error: unknown): unknown {
     const failure = this.#session.explain(error, false);
     if (!(failure instanceof CommandError)) return failure;
     const { exitCode, message, details } = failure;
     // A refusal says itself what may be there of an earlier copy.
-    const account = this.#account(this.#isUnknown || exitCode === 8);
-    const entries = this.#tally.entries;
+    const account = this.#account(this.#isUnknown || exitCode === 8, exitCode === 8);
+    const entries = this.#linesDone;
     return new CommandError(`${message}\n${account}`, this.#isUnknown ? 5 : exitCode, {
       ...details,
       entries,
@@ -208,16 +226,17 @@ export class InputSending {
   }
 
   /** What is in the log, what became of the rest of the input, and how to go on. Under an id an
-   *  earlier command may have added what this one did not. */
-  #account(isUnknown: boolean): string {
+   *  earlier command may have added what this one did not. `isRefused`: it would be so again. */
+  #account(isUnknown: boolean, isRefused = false): string {
     const { entries, firstIndex, lastIndex } = this.#tally;
     const span = entries === 1 ? `at ${firstIndex}` : `at ${firstIndex} to ${lastIndex}`;
     const there =
       entries === 0
         ? "No line is acknowledged."
         : `In the log: the first ${entries === 1 ? "entry" : entriesText(entries)} of the input, ${span}.`;
-    const rest = `${there} Line ${entries + 1} and those after it`;
-    if (this.#requestId !== undefined) {
+    const done = this.#passed > 0 ? `Added, now or before: up to line ${this.#linesDone}.` : there;
+    const rest = `${done} Line ${this.#linesDone + 1} and those after it`;
+    if (this.#requestId !== undefined && !isRefused) {
       const again = `send - --request-id ${shellQuote(this.#requestId)}`;
       return `${rest} may be in it. To add what is missing, with the same input:\n${this.#session.hints.command(again)}`;
     }

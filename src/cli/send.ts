@@ -31,7 +31,7 @@ export const sendCommand: RaftCommand = {
     freeText: { insteadOf: "file", missing: "(- reads standard input, one entry a line)" },
   },
   args: { ...flagsOf("file", "if-last", "request-id", "quiet", "json"), ...CLIENT_FLAGS },
-  json: "{index, term, timeMs, duplicate}; where --if-last refuses {error, lastIndex}, where the outcome is unknown {error, requestId}",
+  json: "{index, term, timeMs, duplicate}; nulls for a line of - whose place is no longer known; where --if-last refuses {error, lastIndex}, where the outcome is unknown {error, requestId}",
   examples: [
     ['send "hello"', "one entry"],
     ['send -- "-5 degrees"', "an entry that begins with -"],

@@ -20,7 +20,7 @@ export const HASTY_MS = 950;
 const SAFE = "Safe to send again.";
 const FORGOTTEN =
   "not added now: the cluster has forgotten this request id since. If it was sent before, look in the log before sending it anew";
-const ADDED_BEFORE = "already added: look in the log for its index, which is no longer known";
+const ADDED_BEFORE = "already added under this request id, at an index that is no longer known";
 const SAFE_NAMED = "Safe to repeat under the same id: an earlier call may have added it.";
 
 export interface Circumstances {
@@ -72,8 +72,10 @@ export function sendFailure(
   around: Circumstances,
 ): RaftError {
   const refusal = call?.endedBy ?? null;
-  if (refusal?.code === "forgotten")
-    return new RaftError(refusal.number === null ? FORGOTTEN : ADDED_BEFORE, 8);
+  if (refusal?.code === "forgotten") {
+    const wasAdded = refusal.number !== null;
+    return new RaftError(wasAdded ? ADDED_BEFORE : FORGOTTEN, 8, { wasAdded });
+  }
   if (call?.verdict === "unknown")
     return unknown("the entry", call.lastTo, requestId, around.waitedMs);
   if (refusal !== null) return refusedSend(refusal, name);

@@ -240,6 +240,9 @@ export class RaftError extends Error {
   readonly lastIndex: LogIndex | null;
   /** 8, because of `lock`: that token has it no more. */
   readonly isLockLost: boolean;
+  /** 8, because entries were added under that request id before, and nobody knows where any
+   *  more. */
+  readonly wasAdded: boolean;
   /** 8, because entries that were asked for are not kept any more: the first one that is. */
   readonly first: LogIndex | null;
   /** What `what` says, for whoever can name the command that helps as it is typed there. */
@@ -253,12 +256,13 @@ export class RaftError extends Error {
     this.leaderless = details.leaderless ?? null;
     this.lastIndex = details.lastIndex ?? null;
     this.isLockLost = details.isLockLost ?? false;
+    this.wasAdded = details.wasAdded ?? false;
     this.fact = details.fact ?? null;
     this.first = this.fact?.type === "let go" ? this.fact.first : null;
   }
 }
 
-type Told = "requestId" | "nobody" | "leaderless" | "lastIndex" | "isLockLost" | "fact";
+type Told = Exclude<keyof RaftError, keyof Error | "what" | "exitCode" | "first">;
 
 /** `advice`: a sentence behind `what`. */
 type ErrorDetails = Partial<Pick<RaftError, Told>> & { readonly advice?: string };

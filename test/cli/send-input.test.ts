@@ -179,13 +179,22 @@ describe("an input that fails in the middle", () => {
       "No line is acknowledged. Line 1 and those after it may be in it. " +
       'To add what is missing, with the same input:\n./raft send - --request-id "a b"';
     const busy = new RaftError("not added by this call: busy", 4, { requestId: "a b/1" });
-    const refused = new RaftError("already added: look in the log", 8);
-    for (const error of [silent, busy, refused]) {
+    for (const error of [silent, busy]) {
       expect(await failure(error, 1, "a b")).toMatchObject({
         exitCode: error.exitCode,
         message: `${error.message}\n${again}`,
       });
     }
+    // It would be refused again.
+    expect((await failure(forgotten, 1, "a b")).message).toMatch(/in it: \.\/raft log -n 20$/);
+  });
+
+  it("passes over lines that were added under its id before, wherever they are now", async () => {
+    const { session } = fakeLog(1, new RaftError("already added", 8, { wasAdded: true }));
+    const { context, said, out } = contextOf(["a\n".repeat(2_050)]);
+    expect(await sendInput(session, new SettingsReader({}, {}), context, "a")).toBe(0);
+    expect(said.join("\n")).toMatch(/^2048 entries passed over: .*\n2 entries, 2049 to 2050, /);
+    expect(out.join("").match(/\n/g)).toHaveLength(2_050);
   });
 
   it("says what is in the log, and that nobody knows of the rest", async () => {
