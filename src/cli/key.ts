@@ -18,7 +18,14 @@ import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
 import { nodesNear } from "./local-nodes.ts";
 import { absolutePath, type Machine, pathRules } from "./places.ts";
 import { FLAGS, parseClusterName } from "./settings.ts";
-import { findKey, onlyCluster, TARGET_FLAGS, usualKeyPaths } from "./target.ts";
+import {
+  findKey,
+  KEY_FILE_BYTES_MAX,
+  onlyCluster,
+  readNamedFile,
+  TARGET_FLAGS,
+  usualKeyPaths,
+} from "./target.ts";
 
 /** Beside the cluster's own. */
 const CLIENTS_FILE_NAME = "client.key";
@@ -132,7 +139,11 @@ async function createClients(
     throw new CommandError(`${found.path} is for sending and reading itself: copy it`, 8);
   const { dirname, join } = pathRules(machine);
   const path = join(dirname(found.path), CLIENTS_FILE_NAME);
-  write(path, clientKey(found.key), "copy it as it is");
+  const key = clientKey(found.key);
+  const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
+  if (there !== null && new TextDecoder().decode(there.bytes) !== renderKeyFile(key))
+    throw new CommandError(`${path} is not made of the key in force: move it away first`, 8);
+  write(path, key, "copy it as it is");
   await terminal.out(`${path}\n`);
   terminal.say(
     `a key for sending to cluster ${found.key.cluster} and reading it. Copy it to their machines as raft.key, beside raft; whoever holds only this can be no node, stop none and change no members`,

@@ -84,7 +84,8 @@ export function onlyCluster(running: readonly string[]): string {
 // user's configuration folder; none of them: the cluster is open.
 
 const KEY_FILE_NAME = "raft.key";
-const KEY_FILE_BYTES_MAX = 4_096;
+/** A longer file is no key file. */
+export const KEY_FILE_BYTES_MAX = 4_096;
 /** Anybody on the machine may read or write it. */
 const OTHERS_MODE = 0o006;
 

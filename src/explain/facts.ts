@@ -27,8 +27,9 @@ import {
 export type Fact = Readonly<
   /** A node of this cluster's name is heard whose raft speaks another wire. */
   | { type: "other version"; host: string; version: Exclude<RelativeVersion, "same"> }
-  /** ... that has another key. `keyed`: which side has one. */
-  | { type: "other key"; host: string; keyed: "both" | "theirs" | "ours" }
+  /** ... that has another key. `keyed`: which side has one; *client*: both, and ours is only for
+   *  sending and reading. */
+  | { type: "other key"; host: string; keyed: "both" | "client" | "theirs" | "ours" }
   /** This machine's firewall drops what comes in unasked. `tryHost`: another machine that is heard
    *  all the same. */
   | { type: "own multicast unheard"; interface: string; tryHost: string | null }
@@ -185,9 +186,12 @@ export interface Voice {
   readonly here: string;
 }
 
+/** Of another process nobody knows whether it has a terminal. */
+const STOP_IT = "stop it";
+
 /** Of a command; without hints, of the library. */
 export function commandVoice(cluster: string, hints = new Hints("raft")): Voice {
-  return { self: 0, cluster, hints, ending: "Ctrl-C", here: "here" };
+  return { self: 0, cluster, hints, ending: STOP_IT, here: "here" };
 }
 
 /** `seconds`: for how long it has held. */
@@ -200,10 +204,13 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       ? `${host} is heard, but its raft is older than this one: copy this raft there`
       : `${host} is heard, but its raft is newer than this one: copy that raft ${here}`,
 
-  "other key": ({ host, keyed }, { hints, here }) => {
+  "other key": ({ host, keyed }, { self, hints, here }) => {
+    const made = `what ${hints.executable} key client makes there`;
+    const less = self === 0 ? `; only to send and read, ${made}` : "";
     const how = {
       both: "its key differs: copy the same raft.key to both",
-      theirs: `that cluster has a key, and ${here} is none: copy its raft.key beside this raft`,
+      client: `its key differs: replace ${hints.keyFile} with ${made}`,
+      theirs: `that cluster has a key, and ${here} is none: copy its raft.key beside this raft${less}`,
       ours: `that cluster has no key, and ${here} is one: copy ${hints.keyFile} beside that raft, or remove it`,
     };
     return `${host} is heard, but ${how[keyed]}`;
@@ -228,7 +235,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     const sides = said.map(({ founders, by }) => {
       return `${listOf(by)} ${by.length === 1 ? "has" : "have"} ${foundersFlag(founders)}`;
     });
-    return `nodes disagree on the founders: ${sides.join(", ")}. Stop one side with Ctrl-C and start it as the other`;
+    return `nodes disagree on the founders: ${sides.join(", ")}. Stop one side and start it as the other`;
   },
 
   "other timings": ({ peer, theirs, ours }) =>
@@ -421,10 +428,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       // This may be the last copy, so what deletes it comes last.
       ["To go on with the old one:", goOn],
       selfIsOlder
-        ? [
-            `To delete the old one, ${here}:`,
-            `${ending}, ${hints.wipe(self)}, then ${hints.up(self)}`,
-          ]
+        ? [`To delete the old one, ${here}:`, renewText(self, hints, ending)]
         : [`To delete the old one, ${onHost(peer, false)}:`, renewText(peer, hints)],
     );
   },
@@ -441,10 +445,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       `this node belongs to cluster ${old}, which was founded anew as ${renewed}: it waits. ${what}.`,
       ...(entries === 0 ? [] : [[`To read them, ${here}:`, `${ending}, then ${shown}`] as const]),
       // Only then is it known whether that one has a member of this id.
-      [
-        `To let it in there, ${here}:`,
-        `${ending}, ${hints.wipe(id)}, then ${hints.up(id)}, which says how`,
-      ],
+      [`To let it in there, ${here}:`, `${renewText(id, hints, ending)}, which says how`],
       [
         `Was ${renewed} a mistake?`,
         `Stop it for good, then ${here} ${hints.recover(id)}; the indexes that it gave out are used again`,
@@ -465,7 +466,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     );
   },
 
-  "two foundings": ({ peers, members, selfIsMember }, { cluster, hints, self, here }) => {
+  "two foundings": ({ peers, members, selfIsMember }, { cluster, hints, self, ending, here }) => {
     const named = listOf([...members, ...peers].map((peer) => peerText(peer)));
     const isFounded = selfIsMember || members.length > 0;
     return block(
@@ -473,7 +474,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         (isFounded
           ? "\nWho is no member holds no entry and may be wiped:"
           : " Nobody is a member yet.\nA node that says so holds no entry and may be wiped:"),
-      ...(selfIsMember ? [] : [[`  ${here}:`, renewText(self, hints)] as const]),
+      ...(selfIsMember ? [] : [[`  ${here}:`, renewText(self, hints, ending)] as const]),
       ...peers.map((peer) => [`  ${onHost(peer, false)}:`, renewText(peer, hints)] as const),
     );
   },
@@ -525,8 +526,8 @@ function bringBackText(peer: PeerName, hints: Hints): string {
   return `${onHost(peer)}  ${hints.up(peer)}`;
 }
 
-function renewText(node: NodeId | PeerName, hints: Hints): string {
-  return `Ctrl-C, ${hints.wipe(node)}, then ${hints.up(node)}`;
+function renewText(node: NodeId | PeerName, hints: Hints, ending = STOP_IT): string {
+  return `${ending}, ${hints.wipe(node)}, then ${hints.up(node)}`;
 }
 
 /** Where commands begin: in the same column for all of a fact. */

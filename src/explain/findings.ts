@@ -123,7 +123,8 @@ function strangersOfOurName({ heard }: DiscoveryReport, key: ClusterKey): Iterab
     if (beacon.cluster !== key.cluster || (version === "same" && hasKeyTag(key, beacon.keyTag)))
       continue;
     const { host } = address;
-    const keyed = beacon.auth === key.auth ? "both" : beacon.auth === "key" ? "theirs" : "ours";
+    const both = key.node === null ? "client" : "both";
+    const keyed = beacon.auth === key.auth ? both : beacon.auth === "key" ? "theirs" : "ours";
     const fact: Fact =
       version === "same"
         ? { type: "other key", host, keyed }

@@ -71,6 +71,8 @@ it("makes a file for clients of the key in force, once, and none of itself", asy
   expect(await run()).toBe(0);
   const path = join(folder, "client.key");
   expect(findKey(path, machine)?.key).toMatchObject({ cluster: "g4", node: null });
-  expect(await run()).toContain("exists already");
+  expect(await run()).toMatch(/exists already.* copy it as it is/);
+  writeFileSync(join(folder, "raft.key"), renderKeyFile({ ...own, cluster: "g5" }));
+  expect(await run()).toMatch(/is not made of the key in force[^,]*$/);
   expect(await run({ "key-file": path })).toContain("for sending and reading itself");
 });

@@ -132,7 +132,7 @@ it("founders of whom most were wiped do not found a second time: both sides say 
         /^node 1 \(ana@HOST\) still belongs to an older cluster raft, founded D Mon, \d entries; this node is new\.$/,
       ),
       "To go on with the old one: with the old data of nodes 2 or 3, or without it, where node 1 is: ./raft recover, then let the others in",
-      "To delete the old one, on HOST: Ctrl-C, ./raft wipe 1, then ./raft up --id 1",
+      "To delete the old one, on HOST: stop it, ./raft wipe 1, then ./raft up --id 1",
     ]),
   );
   await one?.waitForLine(/this node belongs to an older cluster .*; node \d.* is new/);

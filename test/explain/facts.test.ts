@@ -50,6 +50,7 @@ const EXAMPLES: readonly Fact[] = [
   { type: "other key", host, keyed: "both" },
   { type: "other key", host, keyed: "theirs" },
   { type: "other key", host, keyed: "ours" },
+  { type: "other key", host, keyed: "client" },
   { type: "own multicast unheard", interface: "10.0.0.7", tryHost: null },
   { type: "problem", text: "no address is known for lab-8" },
   { type: "not between them", hears: 2, unheard: 3 },
@@ -121,7 +122,7 @@ const EXAMPLES: readonly Fact[] = [
 ];
 
 function said(fact: Fact, by: Hints = hints, here = "here"): string {
-  return sentenceOf(fact, { ...commandVoice("raft", by), self: 1, here }, 10);
+  return sentenceOf(fact, { ...commandVoice("raft", by), self: 1, ending: "Ctrl-C", here }, 10);
 }
 
 it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
