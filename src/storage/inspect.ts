@@ -260,7 +260,9 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
     ) {
       reports.unshift(report(name, "replaced"));
     } else {
-      if (next !== null) found.endBefore(next.firstIndex, next.head.chainBefore);
+      // Where the one between them is lost, `next` does not say where this one ends.
+      if (next !== null && next.head.previous <= creation)
+        found.endBefore(next.firstIndex, next.head.chainBefore);
       const verified = verifySegment(found);
       reports.unshift(verified);
       if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = found;

@@ -255,7 +255,8 @@ describe("damage in a backup", () => {
       expect(() => opened(cut)).toThrow();
     }
     disk.remove(middle);
-    expect(verifyDisk(disk).ok).toBe(false);
+    const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "damaged");
+    expect(damaged).toMatchObject([{ file: middle }]);
     expect(() => opened(disk)).toThrow(/the file is missing/);
   });
 });
