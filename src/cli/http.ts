@@ -9,7 +9,7 @@ import type { Answering } from "../http/routes.ts";
 import { keepTrying } from "../node/start.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
+import { CLIENT_TIMEOUT_MS, parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 export const httpCommand: RaftCommand = {
@@ -27,10 +27,15 @@ export const httpCommand: RaftCommand = {
     args.check();
     if (address === null) return 2;
     const { terminal, signal, version, clock } = context;
-    const answer = async ({ client, cluster }: ClientSession): Promise<ExitCode> => {
+    const answer = async ({ client, cluster, explain }: ClientSession): Promise<ExitCode> => {
       const gateway = openOrSay(address, { client, node: null, version, clock });
       if (typeof gateway === "string") throw new CommandError(gateway, 8);
       terminal.say(`the log of cluster ${cluster} is at http://${addressText(address)}/log`);
+      // The name may be mistyped; or its nodes start later, so this is no reason to end.
+      void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
+        const failure = explain(error);
+        if (failure instanceof CommandError && !signal.aborted) terminal.say(failure.message);
+      });
       await new Promise((resolve) => {
         if (signal.aborted) resolve(null);
         signal.addEventListener("abort", resolve);

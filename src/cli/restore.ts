@@ -9,11 +9,15 @@ import type { Disk, Identity } from "../storage/types.ts";
 import { randomId, systemDice } from "../transport/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { lockOn } from "./local-nodes.ts";
+import { dataOf, lockOn } from "./local-nodes.ts";
 import { openOffline, orPlace } from "./offline.ts";
 import { absolutePath, usualDirectory } from "./places.ts";
 import { FLAGS, parseNodeId, type SettingsReader } from "./settings.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
+
+/** What helps where a file of a backup is damaged or missing. */
+const MENDED =
+  "Put another copy of that file in its place. Without one, the files before it can be restored: copy them to a directory of their own";
 
 export const restoreCommand: RaftCommand = {
   name: "restore",
@@ -68,6 +72,11 @@ async function restoreHere(
         8,
       );
     identity = await copyHere(from, disk, { cluster, id }, context);
+  } catch (error) {
+    if (!(error instanceof CommandError) || error.exitCode !== 7) throw error;
+    const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
+    const next = isBackup ? MENDED : "Take another node's data";
+    throw new CommandError(`${error.message}. ${next}`, 7);
   } finally {
     lock.release(identity === null);
   }

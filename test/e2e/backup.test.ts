@@ -49,6 +49,7 @@ it("is the whole log, grows by what is new, and is read, checked and refused by 
   const verified = await made.run(["verify", directory]);
   expect(verified.code).toBe(7);
   const [, , to] = place.exec(verified.stdout) ?? [];
+  await refused(made, ["restore", directory, "--id", "9"], 7, /Put another copy of that file/);
   const cut = await made.run(offline);
   expect(cut).toMatchObject({ code: 7, stderr: expect.stringMatching(place) });
   expect(cut.stdout).toMatch(/\nentry 24;\n$/);
