@@ -70,9 +70,10 @@ it.skipIf(library === null)(
         "while 1 leads\nwhile 2 leads\nwhile 3 leads\n",
       );
     await made.healthy();
-    // What has a later year would be kept until then, with all behind it.
+    // What has a later year would be kept until then, with all behind it. Seven hours ahead was the
+    // middle clock at times, and clocks are compared once a second.
     const log = parseLog(await made.must(["log", "--all", "--json"]));
-    expect(Math.max(...log.map(({ timeMs }) => timeMs))).toBeLessThan(Date.now() + HOUR_MS);
+    expect(Math.max(...log.map(({ timeMs }) => timeMs))).toBeLessThan(Date.now() + 8 * HOUR_MS);
     expect(made.printed()).not.toMatch(/a bug in raft|damage|NaN|Invalid/);
   },
 );
