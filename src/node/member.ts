@@ -92,6 +92,8 @@ export class Member {
   #catchUpOrders: SendOrder[] = [];
   /** What the core takes for damaged, until it is told of the repair. */
   #damage: "none" | "known members" | "unknown members";
+  /** Since when this leader cannot read entries that it has yet to commit. */
+  #heldUpSinceMs: MonotonicMs = Infinity;
   readonly #handOver: HandOver;
   #secondMs: MonotonicMs = 0;
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
@@ -446,7 +448,16 @@ export class Member {
   #lookAtDamage(nowMs: MonotonicMs): void {
     if (!this.log.derivedKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
-      this.core.logHidden();
+      this.core.logDamaged(true);
+    }
+    // Nobody else may have what this leader cannot send, and its heartbeats keep others from
+    // leading. Not at once: after a start it knows of no commit, until its no-op is on a majority.
+    const { role, commitIndex } = this.core;
+    const isHeldUp = role === "leader" && (this.log.damage.at(-1)?.to ?? 0) > commitIndex;
+    this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
+    if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#parts.options.timings.electionMaxMs) {
+      this.#damage = "known members";
+      this.core.logDamaged(false);
     }
     if (this.#damage !== "none") this.#noteRepaired();
     if (nowMs < this.#repair.nextDeadlineMs()) return;
@@ -464,7 +475,7 @@ export class Member {
     const isWhole = damage.length === 0 && lastIndex >= damagedTo;
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
     this.#damage = isWhole ? "none" : "known members";
-    this.core.logHealed(runs, configurations, isWhole);
+    this.core.logRepaired(runs, configurations, isWhole);
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for

@@ -285,20 +285,20 @@ export class Core {
     this.#check();
   }
 
-  /** A truncation reached back behind damage that had no part in what is derived: as if
-   *  `membersKnown` had been false from the start. */
-  logHidden(): void {
+  /** Damage counts from now on as if a start had found it: no vote until it is repaired or known to
+   *  be committed. `hidesMembers`: a truncation has reached back behind it. */
+  logDamaged(hidesMembers: boolean): void {
     const state = this.#state;
-    assert(state.leadership === null, "a leader's log is truncated");
-    state.membersKnown = false;
+    assert(!hidesMembers || state.leadership === null, "a leader's log is truncated");
+    if (hidesMembers) state.membersKnown = false;
     state.voteFromCommitIndex = Math.max(state.voteFromCommitIndex, state.log.lastIndex);
-    if (state.candidacy === null) return;
+    if (state.role === "follower") return;
     becomeFollower(state, state.hard.term, null, "damage hides entries of this node");
   }
 
   /** No damage hides members any more: what the log says. `isWhole`: every entry that was ever held
    *  is here again, so `voteFromCommitIndex` is over. */
-  logHealed(
+  logRepaired(
     runs: readonly TermRun[],
     configurations: readonly Configuration[],
     isWhole: boolean,

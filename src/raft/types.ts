@@ -294,7 +294,7 @@ export interface CoreOptions {
   /** Damage here: neither vote nor campaign until commitIndex reaches this (0: none). */
   readonly voteFromCommitIndex: LogIndex;
   /** False while damage may hide a change of members: runs and configurations are then a guess, and
-   *  this node neither votes nor campaigns before `logHealed`. */
+   *  this node neither votes nor campaigns before `logRepaired`. */
   readonly membersKnown?: boolean;
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;

@@ -581,6 +581,9 @@ export class LogStore {
       yield;
     }
     derived.trim(this.baseIndex);
+    // Another member's head tells no terms in front of it: `begun` comes when those entries are
+    // gone.
+    if ((derived.runs[0]?.firstIndex ?? this.lastIndex + 1) > this.baseIndex + 1) return;
     this.derived = derived;
     this.derivedKnown = true;
     this.settle();

@@ -84,7 +84,10 @@ export class Repair {
     const head = decodeSegmentHead(bytes);
     if (typeof head !== "string") {
       const isWhole = head.derived !== null && head.clusterId === this.log.clusterId;
-      if (!isWhole || head.firstIndex <= firstIndex) return filling;
+      // Its first entry too: a truncation there would take the segment that has this head. One
+      // that had to wait would keep out the records of those who have them still.
+      const isKnown = head.firstIndex <= this.log.committedIndex;
+      if (!isWhole || !isKnown || head.firstIndex <= firstIndex) return filling;
       const { firstIndex: begin, chainBefore: chain } = head;
       return { gap, head, pieces: new Map(), firstIndex: begin, chainBefore: chain, before: null };
     }
@@ -110,8 +113,7 @@ export class Repair {
     renewed: (segment: SegmentFile, gap: Gap) => void,
   ): Steps<void> {
     const segment = this.segments.of(head?.firstIndex ?? gap.from);
-    const isKnown = head === null || head.firstIndex <= this.log.committedIndex + 1;
-    if (segment === undefined || !isKnown) return;
+    if (segment === undefined) return;
     // What was sent is kept until there is.
     if (!this.writer.hasRoomToRepair(segment) || !this.writer.hasLeft(segment)) return;
     this.filling = null;

@@ -141,7 +141,11 @@ export class SegmentFile {
   renewed(head: BriefHead, bytes: number): SegmentFile {
     const renewed = new SegmentFile(this.disk, head, this.seed, null);
     renewed.endOffset = bytes;
-    renewed.gaps = this.gaps;
+    const { firstIndex: from, chainBefore } = head;
+    // It may begin later now.
+    renewed.gaps = this.gaps
+      .filter((gap) => gap.to >= from)
+      .map((gap) => (gap.from < from ? { ...gap, from, chainBefore } : gap));
     renewed.endBefore(this.untilIndex, this.untilChain);
     return renewed;
   }

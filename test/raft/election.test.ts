@@ -160,7 +160,7 @@ describe("who answers and who campaigns", () => {
     solo.pass(TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
     expect(solo.step(2, vote(2, 9, 2))).toMatchObject([{ answer: "refused", term: 2 }]);
-    core.logHealed([{ firstIndex: 1, term: 1 }], [founding, later], false);
+    core.logRepaired([{ firstIndex: 1, term: 1 }], [founding, later], false);
     solo.settle();
     expect([core.termAt(1), core.configuration]).toEqual([1, later]);
     expect(core.status().mute).toBeNull();
@@ -175,12 +175,12 @@ describe("who answers and who campaigns", () => {
     const { core } = solo;
     solo.pass(TIMINGS.electionMaxMs);
     expect(core.role).toBe("pre-candidate");
-    core.logHidden();
+    core.logDamaged(true);
     expect(core.role).toBe("follower");
     solo.pass(10 * TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
     expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ answer: "refused" }]);
-    core.logHealed([{ firstIndex: 1, term: 1 }], [core.configuration], true);
+    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
     solo.pass(2 * TIMINGS.electionMaxMs);
     expect(core.role).not.toBe("follower");
   });
@@ -200,9 +200,9 @@ describe("who answers and who campaigns", () => {
   it("a damaged node votes again once it is whole, though nobody can tell it a commit index", () => {
     const solo = new Solo({ log: [1, 1], voteFromCommitIndex: 2 });
     const { core } = solo;
-    core.logHealed([{ firstIndex: 1, term: 1 }], [core.configuration], false);
+    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], false);
     expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ answer: "refused" }]);
-    core.logHealed([{ firstIndex: 1, term: 1 }], [core.configuration], true);
+    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
     expect(solo.step(2, vote(3, 2, 1))).toMatchObject([{ answer: "granted" }]);
   });
 });

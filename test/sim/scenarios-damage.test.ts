@@ -84,3 +84,30 @@ it.each([4, 12])(
     expect(stage.violations).toEqual([]);
   },
 );
+
+it("does not go on leading when an entry has rotted that nobody else ever had", async () => {
+  stage = await Stage.founded();
+  await stage.sendAll(numbered(1, 3));
+  const leader = stage.leader()!;
+  const [one, two] = stage.cluster.others(leader) as [Machine, Machine];
+  const client = await stage.client();
+  await stage.send(client, "entry 4");
+  const common = stage.member(leader.id).log.lastIndex;
+  for (const machine of [one, two]) machine.kill();
+  client.send("never acknowledged").catch(() => {});
+  await stage.pass(25);
+  leader.kill();
+  leader.start();
+  await stage.pass(2);
+  expect(stage.member(leader.id).log.lastIndex).toBe(common + 1);
+  for (const place of provenRecords(leader.disk, stage.cluster.plan.limits))
+    if (place.to > common) leader.disk.flipBit(place.file, (place.offset + place.bytes - 1) * 8);
+  one.start();
+  await stage.until("it leads", () => stage.member(leader.id).core.role === "leader");
+  two.start();
+  await stage.until("somebody commits", () => stage.leader() !== null, 1_000);
+  await stage.sendAll(["entry 5"]);
+  await stage.pass(4);
+  expect(stage.entries(leader.id)).toEqual(numbered(1, 5));
+  expect(stage.member(leader.id).core.status().mute).toBeNull();
+});

@@ -73,6 +73,11 @@ class RottingModel extends Model {
 
   /** Whatever may come while damage is looked for and heals. */
   rottenStep(): void {
+    const { runs, baseIndex, derivedKnown, lastIndex } = this.log;
+    if (derivedKnown && lastIndex > baseIndex) expect(runs[0]?.firstIndex).toBe(baseIndex + 1);
+    if (this.random() < 0.15) this.commit();
+    if (this.random() < 0.3) this.tick();
+    if (this.random() < 0.03) this.log.letGo(1 + this.pick(this.commitIndex));
     const turn = this.random();
     if (turn < 0.2) this.heal();
     else if (turn < 0.4) this.read();
@@ -154,7 +159,9 @@ it("a log that rots is whole again when it was repaired, with all that is derive
       setBuggify((place) => place === "short step" && random() < 0.95);
       for (let steps = 25; steps > 0; steps -= 1) model.step();
       if (model.random() < 0.6) model.rot();
-      for (let steps = model.pick(20); steps > 0; steps -= 1) model.rottenStep();
+      // What a start finds may hide what is derived.
+      if (model.random() < 0.3) model.crash(false);
+      for (let steps = model.pick(60); steps > 0; steps -= 1) model.rottenStep();
       const end = model.random();
       if (end < 0.7) model.crash(end < 0.35);
       else if (end < 0.85) model.becomeWhole();

@@ -263,6 +263,46 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(open(disk, large).log.configurations).toEqual([{ index: 1, members }]);
   });
 
+  it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
+    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const { disk, log: first } = begun(large);
+    await fill(first, 1, 8);
+    flipInside(disk, found(first, 3)!.bytes.slice());
+    first.close();
+    const { log } = open(disk, large);
+    await durable(log);
+    log.committed(5);
+    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    // The segment is on its way to the disk.
+    for (let turn = 0; turn < 20; turn++) log.tick(0);
+    log.truncate(6);
+    await settled();
+    disk.crash();
+    expect(open(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
+  });
+
+  it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
+    const { log } = open(await rottenAt(3));
+    found(log, 3);
+    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    await ask(log, (await tenEntries()).log);
+  });
+
+  it("is gone, though a truncation comes while the new segment is read again", async () => {
+    const large = { ...SMALL, segmentBytesMin: 262_144 };
+    const [{ disk, log }, whole] = [begun(large), begun().log];
+    for (const each of [log, whole]) await fill(each, 1, 50);
+    log.committed(49);
+    flipInside(disk, found(log, 3)!.bytes.slice());
+    expect(found(log, 3)).toBeNull();
+    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    for (let turn = 0; turn < 60; turn++) log.tick(0);
+    await settled();
+    log.truncate(50);
+    await written(log, 2, ["fifty"]);
+    await ask(log, whole);
+  });
+
   it("hides neither clients nor members any more: the head of the others tells of them", async () => {
     const disk = await rottenAt(9);
     const { log } = open(disk);
