@@ -10,9 +10,8 @@ import type { Bench, RunResult, Scenario } from "./scenario.ts";
 
 export interface RunnerOptions {
   readonly scenarios: readonly Scenario[];
-  /** How many rounds; the first has this number. */
+  /** How many rounds. */
   readonly runs: number;
-  readonly firstRound?: number;
   readonly seconds: number;
   /** Of the order. */
   readonly seed: number;
@@ -22,7 +21,6 @@ export interface RunnerOptions {
   readonly keepsFiles?: boolean;
   /** Another executable: each run is made with it, too, right before or after. */
   readonly before?: string | undefined;
-  readonly onRun?: (run: Run) => void;
 }
 
 /** What one run gave. */
@@ -44,16 +42,16 @@ export interface Ran {
 
 /** Ends early, with what there is, on Ctrl-C. */
 export async function runAll(options: RunnerOptions): Promise<Ran> {
-  const { scenarios, firstRound = 0, seconds, keepsFiles = false } = options;
+  const { scenarios, seconds, keepsFiles = false } = options;
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => interrupted.abort());
   const { signal } = interrupted;
-  const random = seededRandom(options.seed + firstRound);
+  const random = seededRandom(options.seed);
   const builds = options.before === undefined ? [{}] : [{}, { executable: options.before }];
-  const turns = Array.from({ length: options.runs }, (_, at) =>
+  const turns = Array.from({ length: options.runs }, (_, round) =>
     shuffled(scenarios, random).flatMap((scenario) =>
-      shuffled(builds, random).map((build) => ({ scenario, build, round: firstRound + at })),
+      shuffled(builds, random).map((build) => ({ scenario, build, round })),
     ),
   ).flat();
   const runs: Run[] = [];
@@ -81,7 +79,6 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
       const result = await orAborted(running, signal);
       const run = { scenario: name, round, isBefore, isQuiet, ...result };
       runs.push(run);
-      options.onRun?.(run);
       // Of several loads the first figure of each.
       const shown = run.figures.filter(
         ({ load }, place, all) => load === undefined || load !== all[place - 1]?.load,

@@ -7,6 +7,7 @@ import { noProcReason } from "../bench/process-use.ts";
 import type { Report } from "../bench/report.ts";
 import { temporaryFolder } from "../folder.ts";
 import { Running, until } from "./harness.ts";
+import { executable } from "./world.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const reason = noProcReason();
@@ -47,6 +48,17 @@ describe.skipIf(reason !== null)("npm run bench", () => {
     expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
     expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
     expect(readdirSync(directory)).toEqual([]);
+  });
+
+  it("compares with another executable", async () => {
+    const { running } = start("--seconds", "0.3", "--before", executable);
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const row = running.stdoutLines.find((line) => line.startsWith("closed-64")) ?? "";
+    const [now = 0, before = 0, ratio] = row
+      .replaceAll(",", "")
+      .match(/(?<= )[\d.]+/g)!
+      .map(Number);
+    expect(ratio).toBeCloseTo(now / before, 1);
   });
 
   it("leaves nothing behind on Ctrl-C: no node, no client, no directory", async () => {

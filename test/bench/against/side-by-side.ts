@@ -15,7 +15,6 @@
  *                          be 64 MiB: that bounds --outstanding and --clients
  *      --seed N            the order (1)
  *      --dir DIR           where the data lies while it runs; a real disk
- *      --keep FILE         adds these rounds to those in FILE and reports on all of them
  *      --json              the whole report as one JSON object
  *
  *  The load comes from processes of their own; what they and the servers use of the CPU is printed,
@@ -24,7 +23,7 @@
  *  verified, so that more entries are verified than the figures tell of. It needs Linux. Exit code
  *  1 when a side does not hold what it acknowledged, 2 when it is not installed or what was asked
  *  cannot be done, 130 after Ctrl-C or SIGTERM, which print what there is. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { ENTRY_BYTES_MAX } from "../../../src/base/limits.ts";
@@ -52,26 +51,18 @@ export const ONLY_AGAINST = {
   outstanding: { type: "string" },
   clients: { type: "string" },
   size: { type: "string" },
-  keep: { type: "string" },
   http: { type: "boolean" },
 } as const;
 
 /** `directory` is where data is written unless `--dir` says otherwise. Returns the exit code. */
 export async function sideBySide(words: readonly string[], directory: string): Promise<number> {
   const asked = typed(words, directory);
-  const { sides, levels, measure, keep } = asked;
+  const { sides, levels, measure } = asked;
   const scenarios = [floorsTurn, ...sides.map((side) => turnOf(side, levels, measure))];
   const work = { scenarios, seconds: measure.seconds, directory: asked.directory };
   const setting = settingOf({ ...work, executable, seed: 0 });
-  const runs = kept(keep, setting);
-  const { failures, isInterrupted } = await runAll({
-    ...{ ...work, runs: asked.rounds, seed: asked.seed, keepsFiles: true },
-    firstRound: 1 + Math.max(-1, ...runs.map(({ round }) => round)),
-    onRun(run) {
-      runs.push(run);
-      if (keep !== undefined) writeFileSync(keep, JSON.stringify({ setting, runs }));
-    },
-  });
+  const rounds = { runs: asked.rounds, seed: asked.seed, keepsFiles: true };
+  const { runs, failures, isInterrupted } = await runAll({ ...work, ...rounds });
   if (asked.json) console.log(JSON.stringify({ setting, levels, measure, runs, failures }));
   else console.log(render(setting, asked, runs));
   for (const failure of failures) console.error(`FAILED: ${failure}`);
@@ -86,7 +77,6 @@ interface Asked {
   readonly rounds: number;
   readonly seed: number;
   readonly directory: string;
-  readonly keep: string | undefined;
   readonly json: boolean;
 }
 
@@ -104,7 +94,6 @@ function typed(words: readonly string[], directory: string): Asked {
       size: { type: "string", default: "100" },
       seed: { type: "string", default: "1" },
       dir: { type: "string", default: directory },
-      keep: { type: "string" },
       http: { type: "boolean", default: false },
       json: { type: "boolean", default: false },
     },
@@ -140,7 +129,6 @@ function typed(words: readonly string[], directory: string): Asked {
     rounds: wholeOf("--runs", values.runs, 1),
     seed: wholeOf("--seed", values.seed),
     directory: values.dir,
-    keep: values.keep,
     json: values.json,
   };
 }
@@ -182,16 +170,6 @@ function levelsOf(outstanding: readonly number[], clients: number, isHttp: boole
     ...(most < 2 ? [] : [level(`${number(most)} over two processes`, most, 2, 2)]),
     ...(clients === 0 ? [] : [level(`${number(clients)} clients`, clients, clients)]),
   ];
-}
-
-/** The rounds of earlier calls, which must have been about the same. The commit may be another one,
- *  and is when the file itself lies in the repository: the executable's hash decides. */
-function kept(file: string | undefined, setting: Setting): Run[] {
-  if (file === undefined || !existsSync(file)) return [];
-  const earlier = JSON.parse(readFileSync(file, "utf8")) as { setting: Setting; runs?: Run[] };
-  const told = (one: Setting) => JSON.stringify({ ...one, commit: null });
-  if (earlier.runs !== undefined && told(earlier.setting) === told(setting)) return earlier.runs;
-  throw new UsageError(`--keep ${file}: those rounds are of another executable, machine or work`);
 }
 
 function render(setting: Setting, { measure, sides, levels }: Asked, runs: readonly Run[]): string {
