@@ -5,7 +5,7 @@ import { version } from "../package.json";
 import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
-import { systemDice } from "./transport/clock.ts";
+import { systemEntropy } from "./transport/clock.ts";
 import { newKey as makeKey } from "./transport/key.ts";
 import type { ClusterKey } from "./transport/types.ts";
 
@@ -42,7 +42,7 @@ export type { NodeEnd, NodeEvent } from "./node/events.ts";
 
 /** A fresh secret for a cluster of that name; `renderKeyFile` makes a file of it. */
 export function newKey(cluster: string): ClusterKey {
-  return makeKey(cluster, systemDice);
+  return makeKey(cluster, systemEntropy);
 }
 
 /** Id, key and directory must be given; the rest is as `raft up` has it without flags, and

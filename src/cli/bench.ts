@@ -6,7 +6,7 @@ import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../ben
 import { Load, type LoadFigures } from "../bench/load.ts";
 import { entriesText, sizeText } from "../explain/wording.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import { systemDice } from "../transport/clock.ts";
+import { systemEntropy } from "../transport/clock.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
@@ -94,7 +94,7 @@ async function bench(
   }
   const load = new Load({
     targets: Array.from({ length: wish.clients }, () => client.session()),
-    form: new EntryForm(runName(systemDice(5)), wish.size),
+    form: new EntryForm(runName(systemEntropy(5)), wish.size),
     clock,
     timeoutMs: session.timeoutMs,
   });

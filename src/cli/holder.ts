@@ -8,7 +8,7 @@ import type { RaftClient } from "../client/client.ts";
 import type { Claimed, ClaimOptions } from "../client/names.ts";
 import { type LogEntry, RaftError } from "../client/types.ts";
 import { shellQuote, tookText } from "../explain/wording.ts";
-import { type Clock, hourAndMinute, randomId, sleep, systemDice } from "../transport/clock.ts";
+import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
 import type { Ended, Run, Running } from "./guard.ts";
@@ -29,7 +29,7 @@ const AGAIN_MS = 1_000;
 const AGAIN_MS_MAX = 60_000;
 
 /** What a holder needs; tests bring their own. */
-export interface HolderWorld {
+export interface HolderEnvironment {
   readonly client: Pick<
     RaftClient,
     "claim" | "done" | "forget" | "holds" | "names" | "pages" | "release" | "setPosition"
@@ -61,14 +61,14 @@ interface Wish {
 }
 
 export class Holder {
-  readonly world: HolderWorld;
+  readonly env: HolderEnvironment;
   /** Told to end by a signal; what runs gets that too. */
   readonly #ending = new AbortController();
   #running: Running | null = null;
 
-  constructor(world: HolderWorld) {
-    this.world = world;
-    world.takeSignals((signal) => {
+  constructor(env: HolderEnvironment) {
+    this.env = env;
+    env.takeSignals((signal) => {
       this.#ending.abort();
       this.#running?.pass(signal);
     });
@@ -81,10 +81,10 @@ export class Holder {
   /** Resolves when the name is this process's by what is committed, or another has it that is not
    *  waited for. */
   async claim(name: string, { waits, patienceMs, kind, ...wish }: Wish): Promise<Claimed> {
-    const { client, userHost, say } = this.world;
+    const { client, userHost, say } = this.env;
     // By this the cluster knows what is ours, also when the answer to a claim was lost. Another
     // claim is another's: a token that was given up is not to be had again.
-    const claimant = { process: randomId(systemDice), userHost, ...wish };
+    const claimant = { process: randomId(systemEntropy), userHost, ...wish };
     const undo = (): Promise<void> => this.takeBack(name, kind, claimant.process);
     let waiting: Partial<ClaimOptions> = {};
     for (;;) {
@@ -109,7 +109,7 @@ export class Holder {
     patienceMs: number,
     undo: (() => Promise<void>) | null = null,
   ): Promise<T> {
-    const { clock, onSilence } = this.world;
+    const { clock, onSilence } = this.env;
     const untilMs = clock.monotonicMs() + patienceMs;
     for (let mayBeDone = false; ;) {
       try {
@@ -133,7 +133,7 @@ export class Holder {
   /** Gives a name back if that process has it. While nobody has it a claim may still be under
    *  way. */
   async takeBack(name: string, kind: NameKind, process: string | undefined): Promise<void> {
-    const { client, clock } = this.world;
+    const { client, clock } = this.env;
     const untilMs = clock.monotonicMs() + TAKE_BACK_MS;
     for (; clock.monotonicMs() < untilMs; await sleep(clock, LOOK_MS)) {
       const rows = await client.names(kind).catch(refuseOthers);
@@ -151,7 +151,7 @@ export class Holder {
 
   /** `begun` is given what runs as soon as it does. */
   async run(run: Run, begun: (running: Running) => void): Promise<Ended> {
-    const running = this.world.start(run);
+    const running = this.env.start(run);
     this.#running = running;
     // The signal came while the name was claimed.
     if (this.ending.aborted) running.pass("SIGTERM");
@@ -184,7 +184,7 @@ class Hold {
   }
 
   async #keepAsking(): Promise<void> {
-    const { client, clock, sinceBootMs } = this.#holder.world;
+    const { client, clock, sinceBootMs } = this.#holder.env;
     const { name, token, periodMs } = this.#row;
     // An answer that takes longer says nothing of now.
     const options = { periodMs, timeoutMs: periodMs * TERMINATE, signal: this.over };
@@ -229,7 +229,7 @@ class Hold {
     this.#over.abort();
     const { name, kind, token } = this.#row;
     if (this.#isLost || kind === "once") return;
-    await this.#holder.world.client.release(name, token).catch(refuseOthers);
+    await this.#holder.env.client.release(name, token).catch(refuseOthers);
   }
 }
 
@@ -244,7 +244,7 @@ export async function runLocked(
   [file = ""]: readonly string[],
   { periodMs, waits }: Pick<Wish, "periodMs" | "waits">,
 ): Promise<number> {
-  const { say } = holder.world;
+  const { say } = holder.env;
   for (;;) {
     const patienceMs = waits ? Infinity : 0;
     const wish = { kind: "lock", periodMs, waits, patienceMs } as const;
@@ -275,7 +275,7 @@ export async function runOnce(
   key: string,
   [file = ""]: readonly string[],
 ): Promise<number> {
-  const { client, clock, say } = holder.world;
+  const { client, clock, say } = holder.env;
   const wish = { kind: "once", periodMs: PERIOD_MS, waits: false } as const;
   const { isYours, row } = await holder.claim(key, { ...wish, patienceMs: ONCE_PATIENCE_MS });
   const { token } = row;
@@ -310,7 +310,7 @@ export async function runEach(
   name: string,
   { periodMs, from }: { readonly periodMs: number; readonly from: LogIndex | null },
 ): Promise<never> {
-  const { say } = holder.world;
+  const { say } = holder.env;
   const anyPlace = { kind: "reader", periodMs, waits: true, patienceMs: Infinity } as const;
   const wish = from === null ? anyPlace : { ...anyPlace, position: from - 1 };
   for (;;) {
@@ -334,7 +334,7 @@ export async function runEach(
  *  one: a reader never goes back. Throws a CommandError with code 8 when there is no such reader: a
  *  claim would make one. */
 export async function moveReader(
-  client: HolderWorld["client"],
+  client: HolderEnvironment["client"],
   name: string,
   from: LogIndex,
 ): Promise<LogIndex> {
@@ -343,7 +343,11 @@ export async function moveReader(
     const others = readers.length === 0 ? "nor any other" : `but ${listOf(readers)}`;
     throw new CommandError(`there is no reader ${name}, ${others}`, 8);
   }
-  const claimant = { process: randomId(systemDice), userHost: userAtHost(), periodMs: PERIOD_MS };
+  const claimant = {
+    process: randomId(systemEntropy),
+    userHost: userAtHost(),
+    periodMs: PERIOD_MS,
+  };
   const { isYours, row } = await client.claim(name, "reader", claimant);
   const next = (row.position ?? 0) + 1;
   try {
@@ -377,7 +381,7 @@ class Reader {
 
   /** Resolves when the lock is over, or the whole command. */
   async run(): Promise<void> {
-    const { client, onSilence } = this.#holder.world;
+    const { client, onSilence } = this.#holder.env;
     void this.#keepSaving();
     // Whoever begins before the first entry begins where the log does.
     const from = this.#place === 0 ? {} : { from: this.#place + 1 };
@@ -395,7 +399,7 @@ class Reader {
 
   /** Resolves to false when it is over, and the entry not done. */
   async #handle({ index, bytes }: LogEntry): Promise<boolean> {
-    const { clock, say } = this.#holder.world;
+    const { clock, say } = this.#holder.env;
     const { name } = this.#row;
     const environment = { ...lockVariables(this.#row), RAFT_INDEX: String(index) };
     for (let againMs = AGAIN_MS; ; againMs = Math.min(2 * againMs, AGAIN_MS_MAX)) {
@@ -409,7 +413,7 @@ class Reader {
         this.#progress.done(index, clock.monotonicMs());
         return true;
       }
-      const leaveOut = this.#holder.world.command(`each ${shellQuote(name)} --from ${index + 1}`);
+      const leaveOut = this.#holder.env.command(`each ${shellQuote(name)} --from ${index + 1}`);
       say(
         `${index} failed (exit ${exit}): again in ${tookText(againMs)} (leave it out: ${leaveOut})`,
       );
@@ -420,7 +424,7 @@ class Reader {
 
   /** Somebody has moved the reader past it. */
   async #isLeftOut(index: LogIndex): Promise<boolean> {
-    const rows = await this.#holder.world.client.names("reader").catch(refuseOthers);
+    const rows = await this.#holder.env.client.names("reader").catch(refuseOthers);
     const row = rows?.find(({ name }) => name === this.#row.name);
     if ((row?.position ?? 0) < index) return false;
     this.#progress.passed(index);
@@ -429,7 +433,7 @@ class Reader {
 
   async #keepSaving(): Promise<void> {
     while (!this.#over.aborted) {
-      await pause(POSITION_EVERY_MS, this.#over, this.#holder.world.clock);
+      await pause(POSITION_EVERY_MS, this.#over, this.#holder.env.clock);
       await this.save();
     }
   }
@@ -440,7 +444,7 @@ class Reader {
       const position = this.#progress.due;
       if (position === null) return;
       const { name, token } = this.#row;
-      const { client } = this.#holder.world;
+      const { client } = this.#holder.env;
       await client
         .setPosition(name, token, position)
         .then(() => this.#progress.written(position))
@@ -453,7 +457,7 @@ class Reader {
     const first = error instanceof RaftError ? error.first : null;
     if (first === null) return error;
     const { name } = this.#row;
-    const goOn = this.#holder.world.command(`each ${shellQuote(name)} --from ${first}`);
+    const goOn = this.#holder.env.command(`each ${shellQuote(name)} --from ${first}`);
     return new CommandError(
       `${name} is at ${this.#progress.position}, and what lies before ${first} is not kept any more. To go on there: ${goOn}`,
       8,

@@ -3,7 +3,7 @@
 import { listOf } from "../base/lists.ts";
 import { DiskFailure } from "../storage/types.ts";
 import { fileBytes, writeFileAtomically, writeNewFile } from "../storage/real-disk.ts";
-import { systemDice } from "../transport/clock.ts";
+import { systemEntropy } from "../transport/clock.ts";
 import {
   clientKey,
   keyTagOf,
@@ -75,7 +75,7 @@ export const keyCommand: RaftCommand = {
       if (!(await agrees(question, "no key was made", context))) return 4;
     }
     const path = newPath(typedPath, machine);
-    const key = newKey(cluster, systemDice);
+    const key = newKey(cluster, systemEntropy);
     write(path, key, "name another with --key-file F");
     await terminal.out(`${path}\n`);
     terminal.say(
@@ -111,7 +111,7 @@ async function addKey(
       `${path} holds two keys already: finish that change first, by removing its line "former"`,
       8,
     );
-  const key = newKey(former.cluster, systemDice);
+  const key = newKey(former.cluster, systemEntropy);
   const text = renderKeyFile(withFormer(key, former));
   writeFileAtomically(path, new TextEncoder().encode(text));
   await terminal.out(`${path}\n`);

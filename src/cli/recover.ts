@@ -17,7 +17,7 @@ import { openRealDisk } from "../storage/real-disk.ts";
 import { recover } from "../storage/backup.ts";
 import type { Identity } from "../storage/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
-import { randomId, systemDice } from "../transport/clock.ts";
+import { randomId, systemEntropy } from "../transport/clock.ts";
 import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
@@ -119,7 +119,7 @@ export async function recoverHere(
   if (node.held !== null) await stopNode(node.id, false, around);
   const lock = lockOn(node.directory, clock);
   try {
-    const born = { incarnation: randomId(systemDice), nowMs: clock.wallMs() };
+    const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
     const disk = openRealDisk(node.directory, false);
     const made = orPlace(node.directory, () => recover(disk, identity, born));
     if ("ok" in made) throw new CommandError(`${node.directory}: ${made.reason}`, 7);

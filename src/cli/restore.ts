@@ -6,7 +6,7 @@ import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storag
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
 import type { Disk, Identity } from "../storage/types.ts";
-import { randomId, systemDice } from "../transport/clock.ts";
+import { randomId, systemEntropy } from "../transport/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { dataOf, lockOn } from "./local-nodes.ts";
@@ -98,7 +98,7 @@ async function copyHere(
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
   const source = openOffline(from, context);
-  const born = { incarnation: randomId(systemDice), nowMs: clock.wallMs() };
+  const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
   const steps = restore(source.log, disk, { ...node, ...born });
   try {
     for (;;) {

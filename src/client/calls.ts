@@ -15,7 +15,7 @@ import type { MonotonicMs } from "../base/types.ts";
 import { readU32 } from "../storage/bytes.ts";
 import type { Clock } from "../transport/clock.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
-import { UNASKED_BYTES } from "../transport/intake.ts";
+import { UNASKED_BYTES } from "../transport/flow-control.ts";
 import {
   decodeResponse,
   encodeRequest,
@@ -28,7 +28,7 @@ import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call
 import { callFailure, type Circumstances } from "./failures.ts";
 import { Finder, isNode, type NodeConnection } from "./finder.ts";
 import { RaftError } from "./types.ts";
-import type { ClientWire, ClientWorld } from "./wire.ts";
+import type { ClientWire, ClientEnvironment } from "./wire.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
 const LAST_COPY_MS = 50;
@@ -89,10 +89,10 @@ export class Calls {
   #cancelWake: () => void = nothing;
   #closed = false;
 
-  constructor({ clock, dice }: ClientWorld, wire: ClientWire, key: ClusterKey) {
+  constructor({ clock, entropy }: ClientEnvironment, wire: ClientWire, key: ClusterKey) {
     this.clock = clock;
-    // Each throw of the dice asks the system, so they give the seed only.
-    this.#retryTimes = new RetryTimes(seededRandom(readU32(dice(4), 0)));
+    // Each draw of entropy asks the system, so it gives the seed only.
+    this.#retryTimes = new RetryTimes(seededRandom(readU32(entropy(4), 0)));
     this.#wire = wire;
     this.finder = new Finder(wire, key, () => this.#routesChanged());
     this.#keepMet();
@@ -292,7 +292,7 @@ export class Calls {
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
     if (call.unanswered > 1) {
       // It may have been started anew, and may lead no more.
-      finder.greet(to.remote.address);
+      finder.dial(to.remote.address);
       finder.look(nowMs);
       this.#askAround(nowMs);
     }
@@ -347,7 +347,7 @@ export class Calls {
     const silent =
       call.unanswered < UNANSWERED_MAX ? this.#isSilent(direct) : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
-    if (leader.address !== null) finder.greet(leader.address);
+    if (leader.address !== null) finder.dial(leader.address);
     // It may have another address.
     finder.look(nowMs);
     const others = finder.nodes().filter(({ remote }) => remote.identity.id !== leader.id);

@@ -22,7 +22,7 @@ import {
   type Receipt,
   type SendOptions,
 } from "./types.ts";
-import { type ClientWire, type ClientWorld, systemWorld } from "./wire.ts";
+import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./wire.ts";
 
 /** How long beacons are collected for `clusters`. */
 const LISTEN_MS = 1_500;
@@ -36,32 +36,32 @@ export class RaftClient extends AdminClient {
 
   private constructor(
     options: ClientOptions,
-    { dice }: ClientWorld,
+    { entropy }: ClientEnvironment,
     wire: ClientWire,
     calls: Calls,
   ) {
     super(calls, options);
     this.#wire = wire;
-    this.#sessions = new Sessions(calls, dice, options.timeoutMs);
+    this.#sessions = new Sessions(calls, entropy, options.timeoutMs);
     this.#own = this.session();
   }
 
-  /** Opens the wire and starts to look for nodes; does not wait for one. `world` is the real one
+  /** Opens the wire and starts to look for nodes; does not wait for one. `env` is the real one
    *  unless a simulation brings its own. */
   static async connect(
     options: ClientOptions,
-    world: ClientWorld = systemWorld,
+    env: ClientEnvironment = systemEnvironment,
   ): Promise<RaftClient> {
     let calls: Calls | null = null;
-    const wire = await world.openWire(options, {
+    const wire = await env.openWire(options, {
       onMet: () => calls?.finder.met(),
       onFrame: (connection, frame, nowMs) => calls?.takeFrame(connection, frame, nowMs),
       onHint: (hint) => calls?.finder.hinted(hint),
       onAddress: (address) => calls?.finder.addAddress(address),
     });
-    calls = new Calls(world, wire, options.key);
-    calls.finder.look(world.clock.monotonicMs());
-    return new RaftClient(options, world, wire, calls);
+    calls = new Calls(env, wire, options.key);
+    calls.finder.look(env.clock.monotonicMs());
+    return new RaftClient(options, env, wire, calls);
   }
 
   /** Adds entries, as one: all of them or none, with consecutive indexes. */

@@ -1,6 +1,6 @@
 /** Which nodes can be reached, and which of them is believed to lead.
  *
- *  Discovery gives addresses to greet and nothing else; a node counts once it is met. Who leads is
+ *  Discovery gives addresses to dial and nothing else; a node counts once it is met. Who leads is
  *  believed by term: a hint of a higher term wins, and a node that denies leading a term is not
  *  believed to lead that term again, whoever says so (two followers may name each other). */
 
@@ -112,23 +112,23 @@ export class Finder {
     return latest;
   }
 
-  /** Asks the network, whose beacons come back, and greets every known address, at most once a
+  /** Asks the network, whose beacons come back, and dials every known address, at most once a
    *  second. */
   look(nowMs: MonotonicMs): void {
     if (nowMs - this.#queriedMs < QUERY_EVERY_MS) return;
     this.#queriedMs = nowMs;
     this.#wire.query();
-    for (const address of this.#addresses) this.#wire.greet(address);
+    for (const address of this.#addresses) this.#wire.dial(address);
   }
 
-  /** Typed or remembered: greeted for as long as nodes are looked for. */
+  /** Typed or remembered: dialed for as long as nodes are looked for. */
   addAddress(address: Address): void {
     if (this.#addresses.push(address) > ADDRESSES_MAX) this.#addresses.shift();
-    this.#wire.greet(address);
+    this.#wire.dial(address);
   }
 
-  greet(address: Address): void {
-    this.#wire.greet(address);
+  dial(address: Address): void {
+    this.#wire.dial(address);
   }
 
   met(): void {
@@ -139,7 +139,7 @@ export class Finder {
 
   /** A beacon of our cluster's name: worth one question, for anybody can make a beacon. */
   hinted({ beacon, address }: Hint): void {
-    if (beacon.cluster === this.key.cluster && !beacon.bye) this.#wire.greet(address, 1);
+    if (beacon.cluster === this.key.cluster && !beacon.bye) this.#wire.dial(address, 1);
   }
 
   /** What any answer says of the cluster. */
@@ -174,7 +174,7 @@ export class Finder {
     this.#leader = hint;
     this.#leaderSinceMs = nowMs;
     // Also when it seems to be met: that may have been a process before this one.
-    if (hint.address !== null) this.#wire.greet(hint.address);
+    if (hint.address !== null) this.#wire.dial(hint.address);
     this.#onChange();
   }
 

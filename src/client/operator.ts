@@ -82,7 +82,7 @@ export class AdminClient extends LockClient {
       asked.add(question);
       this.calls.ask({ type: "status", of }, by, endMs).then(
         ({ report: { peers } }) => {
-          for (const { address } of peers) if (address !== null) finder.greet(address);
+          for (const { address } of peers) if (address !== null) finder.dial(address);
         },
         () => undefined,
       );

@@ -45,7 +45,7 @@ export class Cursor {
     if (page.bytes.length === 0) return pageOf(page.bytes, parts);
     const { firstIndex, prevChain } = page;
     if (firstIndex > this.next)
-      throw new RaftError(`the log has a hole before ${firstIndex}: ${this.next} was asked for`, 7);
+      throw new RaftError(`the log has a gap before ${firstIndex}: ${this.next} was asked for`, 7);
     // Only a page that begins where the last one ended can be compared with it.
     const joins = this.#chain !== null && firstIndex === this.next;
     if (joins && this.#chain !== prevChain) throw contradiction(this.next);

@@ -10,7 +10,7 @@
 import { createHash } from "node:crypto";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { encodePayloads } from "../storage/record.ts";
-import type { Dice } from "../transport/clock.ts";
+import type { Entropy } from "../transport/clock.ts";
 import { hexOf } from "../transport/key.ts";
 import { type AppendRequest, encodeRequest } from "../transport/requests.ts";
 import { freeMemory } from "../transport/wire-memory.ts";
@@ -51,7 +51,7 @@ export class Session {
   /** Made by `RaftClient.session`. */
   constructor(shared: Sessions) {
     this.#shared = shared;
-    this.#session = newSession(shared.dice);
+    this.#session = newSession(shared.entropy);
     this.#queue = new SendQueue(shared.calls.clock, (submission) => this.#reject(null, submission));
     shared.open.add(this);
   }
@@ -139,10 +139,10 @@ export class Session {
 
   /** The next request, which begins with `next`. */
   #take(next: Submission): AppendCall {
-    const { dice } = this.#shared;
+    const { entropy } = this.#shared;
     let session = this.#session;
-    if (isAlone(next)) session = newSession(dice, next.name);
-    else if (session.broken) this.#session = session = newSession(dice);
+    if (isAlone(next)) session = newSession(entropy, next.name);
+    else if (session.broken) this.#session = session = newSession(entropy);
     const submissions = this.#queue.takeBatch();
     const request = requestOf(session, next, submissions);
     session.firstSequence += request.count;
@@ -270,10 +270,10 @@ interface ClusterSession extends RequestId {
 }
 
 /** `name`: its caller's own, or one that was printed. */
-function newSession(dice: Dice, name: string | null = null): ClusterSession {
+function newSession(entropy: Entropy, name: string | null = null): ClusterSession {
   const fresh = { inflight: 0, broken: false, forgotten: false };
   if (name !== null) return { ...parseRequestId(name), ...fresh };
-  return { clientId: newClientId(dice), firstSequence: 1, bornAt: 0, ...fresh };
+  return { clientId: newClientId(entropy), firstSequence: 1, bornAt: 0, ...fresh };
 }
 
 type Appended = AnswerTo<AppendRequest>;
@@ -381,7 +381,7 @@ const HELD_BYTES_MAX = 65 << 20;
 
 export class Sessions {
   readonly calls: Calls;
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   /** Of one call, ms. */
   readonly timeoutMs: number;
   /** Those that are not closed. */
@@ -391,9 +391,9 @@ export class Sessions {
   #entries = 0;
   #bytes = 0;
 
-  constructor(calls: Calls, dice: Dice, timeoutMs = SEND_TIMEOUT_MS) {
+  constructor(calls: Calls, entropy: Entropy, timeoutMs = SEND_TIMEOUT_MS) {
     this.calls = calls;
-    this.dice = dice;
+    this.entropy = entropy;
     this.timeoutMs = timeoutMs;
   }
 
@@ -446,8 +446,8 @@ const CLIENT_HEX = 16;
 const PRINTED = new RegExp(`^([0-9a-f]{${CLIENT_HEX}})-([0-9a-z]{1,11})-([0-9a-z]{1,11})$`);
 
 /** A client id for a new session. */
-export function newClientId(dice: Dice): string {
-  return hexOf(dice(CLIENT_HEX / 2)).padEnd(32, "0");
+export function newClientId(entropy: Entropy): string {
+  return hexOf(entropy(CLIENT_HEX / 2)).padEnd(32, "0");
 }
 
 /** What a person copies to finish a request without adding it twice. */

@@ -7,11 +7,11 @@ import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryReport,
-  type DiscoveryWorld,
+  type DiscoveryEnvironment,
   type Hint,
-  systemDiscoveryWorld,
+  systemDiscovery,
 } from "../discovery/discovery.ts";
-import { type Clock, type Dice, systemClock } from "../transport/clock.ts";
+import { type Clock, type Entropy, systemClock } from "../transport/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { datagramSizes } from "../transport/machine.ts";
 import type { Connection, Frame } from "../transport/types.ts";
@@ -23,8 +23,8 @@ import {
 import { type ClientOptions, RaftError } from "./types.ts";
 
 // ---------------------------------------------------------------------------------------------
-// What a client needs of the world: time, dice, and a wire with discovery behind it. The simulator
-// and the tests bring their own.
+// What a client needs of its environment: time, entropy, and a wire with discovery behind it. The
+// simulator and the tests bring their own.
 
 export interface WireListener {
   /** A node was met, or what it says of itself changed. */
@@ -39,7 +39,7 @@ export interface WireListener {
 export interface ClientWire {
   connections(): readonly Connection[];
   /** Tries to meet a node there; repeating it is harmless. */
-  greet(address: Address, triesMax?: number): void;
+  dial(address: Address, triesMax?: number): void;
   /** Leaves at the end of this turn, with everything else for the same node. */
   send(connection: Connection, frame: Frame): void;
   /** Whether that request is larger than a datagram and has not arrived whole, as far as is
@@ -51,37 +51,38 @@ export interface ClientWire {
   close(): Promise<void>;
 }
 
-export interface ClientWorld {
+export interface ClientEnvironment {
   readonly clock: Clock;
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   readonly openWire: (options: ClientOptions, listener: WireListener) => Promise<ClientWire>;
 }
 
 // ---------------------------------------------------------------------------------------------
 // The real one.
 
-/** What the wire needs of the world. Its dice are discovery's. */
+/** What the wire needs of its environment. Its entropy is discovery's. */
 interface WireGround {
   readonly clock: Clock;
-  readonly discovery: DiscoveryWorld;
+  readonly discovery: DiscoveryEnvironment;
   readonly datagramBytesMax: (address: Address) => number;
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
 }
 
-/** A client's world on that ground. */
-export function worldOn(ground: () => WireGround): ClientWorld {
+/** A client's environment on that ground. */
+export function environmentOn(ground: () => WireGround): ClientEnvironment {
   const { clock, discovery } = ground();
   return {
     clock,
-    dice: discovery.dice,
+    entropy: discovery.entropy,
     openWire: (options, listener) => openWire(ground(), options, listener),
   };
 }
 
-/** Time, dice and sockets of this machine; its interfaces are looked at when a client connects. */
-export const systemWorld: ClientWorld = worldOn(() => ({
+/** Time, entropy and sockets of this machine; its interfaces are looked at when a client
+ *  connects. */
+export const systemEnvironment: ClientEnvironment = environmentOn(() => ({
   clock: systemClock,
-  discovery: systemDiscoveryWorld,
+  discovery: systemDiscovery,
   datagramBytesMax: datagramSizes(),
   openUdpSocket,
 }));
@@ -106,7 +107,7 @@ async function openWire(
     key: options.key,
     self: { kind: "client" },
     hello: null,
-    dice: ground.discovery.dice,
+    entropy: ground.discovery.entropy,
     datagramBytesMax: ground.datagramBytesMax,
     // The kernel counts its own bookkeeping in the buffer as well.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
@@ -134,8 +135,8 @@ async function openWire(
   const discovery = await Discovery.open(lookAround, ground.discovery);
   return {
     connections: () => endpoint.connections(),
-    greet(address, triesMax) {
-      endpoint.greet(address, clock.monotonicMs(), triesMax);
+    dial(address, triesMax) {
+      endpoint.dial(address, clock.monotonicMs(), triesMax);
       pump.soon();
     },
     send(connection, frame) {

@@ -31,7 +31,7 @@ import {
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import { type Dice, systemDice } from "../transport/clock.ts";
+import { type Entropy, systemEntropy } from "../transport/clock.ts";
 
 /** What a node tells everybody, sealed under a published key (against damage only): readable by
  *  strangers, so that whoever does not find its cluster can say what is there.
@@ -104,12 +104,12 @@ export function isDiscoveryDatagram(bytes: Uint8Array): boolean {
   return bytes[0] === MAGIC_0 && bytes[1] === MAGIC_1;
 }
 
-export function encodeBeacon(beacon: Beacon, dice: Dice = systemDice): Uint8Array {
-  return seal(kinds.beacon, encode(beaconSchema, beacon), dice);
+export function encodeBeacon(beacon: Beacon, entropy: Entropy = systemEntropy): Uint8Array {
+  return seal(kinds.beacon, encode(beaconSchema, beacon), entropy);
 }
 
-export function encodeQuery(query: Query, dice: Dice = systemDice): Uint8Array {
-  return seal(kinds.query, encode(querySchema, query), dice);
+export function encodeQuery(query: Query, entropy: Entropy = systemEntropy): Uint8Array {
+  return seal(kinds.query, encode(querySchema, query), entropy);
 }
 
 /** The value, or the reason to drop the bytes. Never throws. */
@@ -128,10 +128,10 @@ export function decodeDiscovery(datagram: Uint8Array): DiscoveryDatagram | strin
   return typeof query === "string" ? query : { type: "query", query };
 }
 
-function seal(kind: number, packed: Uint8Array, dice: Dice): Uint8Array {
+function seal(kind: number, packed: Uint8Array, entropy: Entropy): Uint8Array {
   const header = Buffer.alloc(HEADER_BYTES);
   header.set([MAGIC_0, MAGIC_1, VERSION, kind]);
-  header.set(dice(HEADER_BYTES - NONCE_AT), NONCE_AT);
+  header.set(entropy(HEADER_BYTES - NONCE_AT), NONCE_AT);
   const cipher = createCipheriv(CIPHER, PUBLISHED_KEY, header.subarray(NONCE_AT));
   cipher.setAAD(header);
   const body = cipher.update(packed);

@@ -16,7 +16,7 @@ import {
   usualPort,
 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Dice, randomId, systemDice } from "../transport/clock.ts";
+import { type Entropy, randomId, systemEntropy } from "../transport/clock.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import {
   type Beacon,
@@ -62,7 +62,7 @@ export interface DiscoveryOptions {
   /** What this node says of itself now; null for a client (asks only). */
   readonly beacon: (() => Beacon) | null;
   readonly onHint: (hint: Hint) => void;
-  /** An address to greet, once: typed ("host" stands for its ports 7401 to 7409), remembered, or
+  /** An address to dial, once: typed ("host" stands for its ports 7401 to 7409), remembered, or
    *  found for a typed name, however late. Comes with `query` or after it. */
   readonly onAddress: (address: Address) => void;
   /** 7400 unless tests choose another. */
@@ -85,15 +85,15 @@ const OPENED_PER_SECOND = 2_000;
 /** Typed and remembered addresses that are asked, at most; the one known longest makes room. */
 export const ADDRESSES_MAX = 640;
 
-/** What discovery needs of the world besides time; a simulation brings its own. */
-export interface DiscoveryWorld {
-  readonly dice: Dice;
+/** What discovery needs of its environment besides time; a simulation brings its own. */
+export interface DiscoveryEnvironment {
+  readonly entropy: Entropy;
   readonly openLan: (options: LanOptions) => Promise<Lan>;
   readonly resolve: Resolve;
 }
 
-export const systemDiscoveryWorld: DiscoveryWorld = {
-  dice: systemDice,
+export const systemDiscovery: DiscoveryEnvironment = {
+  entropy: systemEntropy,
   openLan,
   resolve: systemResolve,
 };
@@ -101,7 +101,7 @@ export const systemDiscoveryWorld: DiscoveryWorld = {
 /** Nothing in it throws for what the network does. */
 export class Discovery {
   readonly #options: DiscoveryOptions;
-  readonly #world: DiscoveryWorld;
+  readonly #env: DiscoveryEnvironment;
   readonly #typed: ReturnType<typeof parsePeers>;
   readonly #voice: string;
   readonly #heard = new HeardTable();
@@ -115,10 +115,10 @@ export class Discovery {
   #lan: Lan | null = null;
   #cancelBroadcast: (() => void) | null = null;
 
-  private constructor(options: DiscoveryOptions, world: DiscoveryWorld) {
+  private constructor(options: DiscoveryOptions, env: DiscoveryEnvironment) {
     this.#options = options;
-    this.#world = world;
-    this.#voice = randomId(world.dice);
+    this.#env = env;
+    this.#voice = randomId(env.entropy);
     this.#typed = parsePeers(options.peers);
   }
 
@@ -126,10 +126,10 @@ export class Discovery {
    *  are left out and stand in the report's problems (the executable refuses them before). */
   static async open(
     options: DiscoveryOptions,
-    world: DiscoveryWorld = systemDiscoveryWorld,
+    env: DiscoveryEnvironment = systemDiscovery,
   ): Promise<Discovery> {
-    const discovery = new Discovery(options, world);
-    discovery.#lan = await world.openLan({
+    const discovery = new Discovery(options, env);
+    discovery.#lan = await env.openLan({
       host: options.host,
       port: options.multicastPort,
       now: options.now,
@@ -161,7 +161,7 @@ export class Discovery {
     const lan = this.#lan;
     const beacon = this.#options.beacon?.();
     if (lan === null || beacon === undefined) return;
-    const datagram = encodeBeacon(beacon, this.#world.dice);
+    const datagram = encodeBeacon(beacon, this.#env.entropy);
     for (const address of lan.interfaces()) lan.multicast(address, datagram, () => {});
   }
 
@@ -183,7 +183,7 @@ export class Discovery {
     if (query.beacon !== null) this.#hear(query.beacon, from);
     const beacon = this.#options.beacon?.();
     if (beacon === undefined || !this.#limit.allows(from.host, this.#options.now())) return null;
-    return encodeBeacon(beacon, this.#world.dice);
+    return encodeBeacon(beacon, this.#env.entropy);
   }
 
   report(): DiscoveryReport {
@@ -231,7 +231,7 @@ export class Discovery {
       way,
       beacon: this.#options.beacon?.() ?? null,
     };
-    return encodeQuery(query, this.#world.dice);
+    return encodeQuery(query, this.#env.entropy);
   }
 
   #askByMulticast(address: string): void {
@@ -303,7 +303,7 @@ export class Discovery {
         if (peer.host === name) this.#learn(expandPeer(peer, host));
     };
     // Through the clock, as all that comes from outside and may break.
-    void this.#world.resolve(name).then((host) => this.#options.after(0, () => learn(host)));
+    void this.#env.resolve(name).then((host) => this.#options.after(0, () => learn(host)));
   }
 }
 

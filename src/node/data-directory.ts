@@ -35,7 +35,7 @@ import {
   type StoreProblem,
 } from "../storage/recovery.ts";
 import { segmentNames } from "../storage/segment-file.ts";
-import { type Clock, type Dice, randomId } from "../transport/clock.ts";
+import { type Clock, type Entropy, randomId } from "../transport/clock.ts";
 import {
   goneSentence,
   heldSentence,
@@ -65,7 +65,7 @@ export interface DataGround {
 const LOOK_MS = 1_000;
 
 interface DataDirectoryOptions extends Refused {
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   readonly clock: Clock;
   /** "ana@lab-07" */
   readonly userHost: string;
@@ -124,7 +124,7 @@ function openLocked(
     cluster,
     id,
     nowMs: options.clock.wallMs(),
-    freshIncarnation: randomId(options.dice),
+    freshIncarnation: randomId(options.entropy),
   });
   if (!opened.ok) {
     const exitCode = opened.problem === "unreadable" ? 7 : 8;

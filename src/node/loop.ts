@@ -125,11 +125,11 @@ export class NodeLoop implements RunningNode {
     if (peers.hears(beacon.id, beacon.bootId, nowMs)) return;
     // Once, and not for ever new ones: anybody can make a beacon.
     if (!this.#hinted.allows(address.host, nowMs)) return;
-    endpoint.greet(address, nowMs, 1);
+    endpoint.dial(address, nowMs, 1);
     turns.ask();
   }
 
-  /** One that was typed or is remembered: greeted until somebody is met there. */
+  /** One that was typed or is remembered: dialed until somebody is met there. */
   takeAddress(address: Address): void {
     this.#parts.peers.addAddress(address);
     this.#lookAtMs = 0;
@@ -201,12 +201,12 @@ export class NodeLoop implements RunningNode {
     if (options.verbose) this.#trace("core", coreEventLine(event));
   }
 
-  /** Some ten times a second: whom to greet, what was lost, and what people should know. */
+  /** Some ten times a second: whom to dial, what was lost, and what people should know. */
   #lookAround(nowMs: MonotonicMs): void {
     const { peers, endpoint, directory, founding, description, ending, facts, emit } = this.#parts;
     this.#lookAtMs = nowMs + LOOK_MS;
     this.#parts.outgoing.look(nowMs);
-    for (const address of peers.toGreet(nowMs)) endpoint.greet(address, nowMs);
+    for (const address of peers.toDial(nowMs)) endpoint.dial(address, nowMs);
     peers.refresh();
     directory.tick(nowMs);
     if (nowMs >= this.#keepAliveAtMs) {

@@ -62,7 +62,7 @@ export interface MemberSizes {
   readonly held: number;
   readonly waiting: number;
   /** Records in memory, bytes. */
-  readonly tailBytes: number;
+  readonly cacheBytes: number;
   /** Clients remembered. */
   readonly sessions: number;
   readonly connections: number;
@@ -100,7 +100,7 @@ export class Member {
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
   constructor(parts: NodeEdges, store: OpenStore) {
-    const { self, clock, dice, receiveWindowBytes } = parts;
+    const { self, clock, entropy, receiveWindowBytes } = parts;
     const { timings } = parts.options;
     const { log } = store;
     this.#parts = parts;
@@ -123,7 +123,7 @@ export class Member {
       membersKnown: log.derivedKnown,
       timings,
       limits: DEFAULT_LIMITS,
-      seed: dice(4).reduce((seed, byte) => seed * 256 + byte, 0),
+      seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
       nowMs: clock.monotonicMs(),
     });
     const given = { ...parts, core: this.core, log, append: this.appendOwn.bind(this) };

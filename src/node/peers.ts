@@ -20,14 +20,14 @@ import type { Member } from "./member.ts";
 import type { Seen } from "./replication.ts";
 import { type NodeEdges, toldDirectory } from "./types.ts";
 
-/** Known or typed addresses are greeted again this often while not connected, so that two stateful
+/** Known or typed addresses are dialed again this often while not connected, so that two stateful
  *  firewalls that drop everything unasked let the pair through to each other. */
-const GREET_AGAIN_MS = 5_000;
+const DIAL_AGAIN_MS = 5_000;
 
 /** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
 export const KEEP_ALIVE_MS = 8_000;
 
-/** Silent for longer than two keep-alives: greeted again. */
+/** Silent for longer than two keep-alives: dialed again. */
 const MET_MS = 2 * KEEP_ALIVE_MS;
 
 /** Whoever lives answers a hello sooner. */
@@ -97,7 +97,7 @@ export class Peers {
       Object.assign(memory, { lastHeardMs: nowMs, stopped: true });
   }
 
-  /** True for a process that said goodbye: a greeting that its goodbye has overtaken is no
+  /** True for a process that said goodbye: a hello that its goodbye has overtaken is no
    *  return. */
   hasLeft(bootId: BootId): boolean {
     return this.#gone.has(bootId);
@@ -120,7 +120,7 @@ export class Peers {
   }
 
   /** Known addresses where nobody is met, each at most every few seconds, for ever. */
-  toGreet(nowMs: MonotonicMs): readonly Address[] {
+  toDial(nowMs: MonotonicMs): readonly Address[] {
     const met = this.#parts.endpoint
       .connections()
       .filter(({ remote, lastHeardMs }) => remote.kind === "node" && nowMs - lastHeardMs < MET_MS);
@@ -302,25 +302,25 @@ function addressOf(node: Connection | undefined): Address | null {
   return remote?.kind === "node" ? outerAddress(remote.address, remote.hello.addresses) : null;
 }
 
-/** Addresses worth a greeting: typed, remembered, heard. Hints only; a node is believed after it
+/** Addresses worth dialing: typed, remembered, heard. Hints only; a node is believed after it
  *  was met. */
 export class AddressBook {
-  readonly #greetedMs = new Map<string, { readonly address: Address; greetedMs: MonotonicMs }>();
+  readonly #dialedMs = new Map<string, { readonly address: Address; dialedMs: MonotonicMs }>();
 
   add(address: Address): void {
     const key = addressText(address);
-    if (this.#greetedMs.has(key)) return;
-    this.#greetedMs.set(key, { address, greetedMs: -Infinity });
-    const oldest = this.#greetedMs.keys().next();
-    if (this.#greetedMs.size > ADDRESSES_MAX && !oldest.done) this.#greetedMs.delete(oldest.value);
+    if (this.#dialedMs.has(key)) return;
+    this.#dialedMs.set(key, { address, dialedMs: -Infinity });
+    const oldest = this.#dialedMs.keys().next();
+    if (this.#dialedMs.size > ADDRESSES_MAX && !oldest.done) this.#dialedMs.delete(oldest.value);
   }
 
-  /** Those to greet now: never, or not for a while, and nobody is met there. */
+  /** Those to dial now: never, or not for a while, and nobody is met there. */
   due(isMet: (address: Address) => boolean, nowMs: MonotonicMs): Address[] {
     const due: Address[] = [];
-    for (const known of this.#greetedMs.values()) {
-      if (nowMs - known.greetedMs < GREET_AGAIN_MS || isMet(known.address)) continue;
-      known.greetedMs = nowMs;
+    for (const known of this.#dialedMs.values()) {
+      if (nowMs - known.dialedMs < DIAL_AGAIN_MS || isMet(known.address)) continue;
+      known.dialedMs = nowMs;
       due.push(known.address);
     }
     return due;

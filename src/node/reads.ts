@@ -166,7 +166,7 @@ export class Reads {
     const read = empty ? null : log.read(from, Math.min(bytesMax, ANSWER_BYTES_MAX));
     if (!empty && read === null) {
       if (log.isSought(from)) return null;
-      return refused("damaged", `entry ${from} is damaged here and waits to be healed`);
+      return refused("damaged", `entry ${from} is damaged here and waits to be repaired`);
     }
     const whole =
       read === null ? { bytes: new Uint8Array(0), lastIndex: from - 1 } : upTo(read, commitIndex);

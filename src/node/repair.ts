@@ -11,7 +11,7 @@ import { assertTermHeld } from "./replication.ts";
 /** One question a second: damage is rare and repair is not in a hurry. */
 const ASK_AGAIN_MS = 1_000;
 /** One answer; the rest is asked for again. */
-const HEAL_BYTES_MAX = 1 << 20;
+const ANSWER_BYTES_MAX = 1 << 20;
 
 /** Asks the other members for the records that this disk lost, one after another, and takes them
  *  only if the chain closes on both sides (the log checks that). Any member may supply them. */
@@ -43,7 +43,7 @@ export class Repair {
     const { baseIndex, firstEntry } = this.#log;
     if (frame.from <= baseIndex && baseIndex < firstEntry)
       return { type: "heal", firstIndex: baseIndex + 1, bytes: this.#log.snapshotHead() };
-    const read = this.#log.read(frame.from, buggify("small append") ? 1 : HEAL_BYTES_MAX);
+    const read = this.#log.read(frame.from, buggify("small append") ? 1 : ANSWER_BYTES_MAX);
     if (read === null) return null;
     return { type: "heal", firstIndex: read.firstIndex, bytes: read.bytes };
   }

@@ -228,7 +228,7 @@ function impostors(
   nowMs: MonotonicMs,
 ): PeerReport[] {
   return connections.flatMap(({ remote, rttMs, lastHeardMs }) => {
-    // Whoever has answered one greeting and nothing else may have ended: its id was taken.
+    // Whoever has answered one hello and nothing else may have ended: its id was taken.
     if (remote.kind !== "node" || rttMs === null) return [];
     const { id, incarnation } = remote.identity;
     const named = members.find((member) => member.id === id);

@@ -6,8 +6,8 @@ import type { Enter } from "../base/types.ts";
 import {
   Discovery,
   type DiscoveryOptions,
-  type DiscoveryWorld,
-  systemDiscoveryWorld,
+  type DiscoveryEnvironment,
+  systemDiscovery,
 } from "../discovery/discovery.ts";
 import { FactWatch, type NodeEvent } from "./events.ts";
 import { acquireLock } from "../storage/lock.ts";
@@ -53,24 +53,24 @@ type Emit = (event: NodeEvent) => void;
 /** Starts a node on this machine. It runs until `stop`, `kill`, or its end; `ended` says which.
  *  Throws StartError when the directory, the port or the id cannot be had. */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
-  return startNodeIn(systemNodeWorld, options);
+  return startNodeIn(systemEnvironment, options);
 }
 
-/** The same in any world. */
+/** The same in any environment. */
 export async function startNodeIn(
-  worldOf: (enter: Enter) => NodeWorld,
+  envOf: (enter: Enter) => NodeEnvironment,
   options: NodeOptions,
 ): Promise<NodeLoop> {
   let running: NodeLoop | null = null;
-  const world = worldOf((run) => (running === null ? run() : running.enter(run)));
-  const { clock, discovery, userHost, data } = world;
-  const bootId = randomId(discovery.dice);
+  const env = envOf((run) => (running === null ? run() : running.enter(run)));
+  const { clock, discovery, userHost, data } = env;
+  const bootId = randomId(discovery.entropy);
   const emit: Emit = (event) => options.onEvent(event, clock.wallMs());
   const directory = openDataDirectory({
     path: options.dataDir,
     cluster: options.key.cluster,
     id: options.id,
-    dice: discovery.dice,
+    entropy: discovery.entropy,
     clock,
     userHost,
     hints: hintsOf(options),
@@ -78,13 +78,13 @@ export async function startNodeIn(
   });
   try {
     const dataSocket = await openDataSocket(
-      world,
+      env,
       options,
       directory.identity.port,
       (datagram, from) => running?.takeDatagram(datagram, from),
     );
     const { socket, portTaken } = dataSocket;
-    const loop = createLoop(world, directory, options, bootId, socket, emit);
+    const loop = createLoop(env, directory, options, bootId, socket, emit);
     running = loop;
     const { address } = loop;
     directory.describeAddress(address);
@@ -121,26 +121,26 @@ export async function startNodeIn(
 /** Makes the parts of a node, one from the other, and the loop around them. Only what comes in
  *  finds its way up: what the endpoint opens, and the time for a turn. */
 function createLoop(
-  world: NodeWorld,
+  env: NodeEnvironment,
   directory: DataDirectory,
   options: NodeOptions,
   bootId: string,
   socket: UdpSocket,
   emit: Emit,
 ): NodeLoop {
-  const { clock, userHost } = world;
-  const { dice } = world.discovery;
+  const { clock, userHost } = env;
+  const { entropy } = env.discovery;
   const { id, key, listen, timings } = options;
   const { port } = socket.address;
   const { identity } = directory;
   directory.rememberPort(port === usualPort(id) ? null : port);
   const self = { id, incarnation: identity.incarnation, bootId };
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const datagramBytesMax = world.datagramSizes(options.mtuBytes);
+  const datagramBytesMax = env.datagramSizes(options.mtuBytes);
   const endpoint = new Endpoint({
     key,
     self: { kind: "node", identity: self },
-    dice,
+    entropy,
     receiveWindowBytes,
     datagramBytesMax,
     hello: () => description.hello(),
@@ -150,7 +150,7 @@ function createLoop(
     onFrame: (connection, frame, nowMs) => loop.takeFrame(connection, frame, nowMs),
     onDouble: (hello, address, again) => ending.claimed(hello, address, again),
   });
-  const pauses = new Pauses(timings.electionMinMs - timings.heartbeatMs, world.processorMs);
+  const pauses = new Pauses(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
   const formation = new Formation({
     cluster: key.cluster,
     id,
@@ -160,11 +160,11 @@ function createLoop(
     member: identity.member,
   });
   const wire = { socket, receiveWindowBytes, datagramBytesMax, endpoint };
-  const about = { options, clock, dice, self, userHost, directory, formation, emit };
+  const about = { options, clock, entropy, self, userHost, directory, formation, emit };
   const given = {
     ...wire,
     ...about,
-    ownHosts: () => (listen === null ? world.ownHosts(options.loopbackOnly) : [listen]),
+    ownHosts: () => (listen === null ? env.ownHosts(options.loopbackOnly) : [listen]),
     outgoing: new Outgoing(endpoint),
     turns: new Turns(clock, pauses, () => loop.turn()),
     facts: new FactWatch(),
@@ -237,7 +237,7 @@ interface DataSocket {
 
 /** The typed port or none; else the one of last time, the default 7400 + id, or any free one. */
 async function openDataSocket(
-  world: NodeWorld,
+  env: NodeEnvironment,
   options: NodeOptions,
   lastPort: number | null,
   onDatagram: (datagram: Uint8Array, from: Address) => void,
@@ -245,37 +245,37 @@ async function openDataSocket(
   const host = options.listen ?? (options.loopbackOnly ? "127.0.0.1" : "0.0.0.0");
   const port = options.port ?? lastPort ?? usualPort(options.id);
   const wish = { host, port, onDatagram };
-  const first = await world.openUdpSocket(wish);
+  const first = await env.openUdpSocket(wish);
   if (first.ok) {
-    const listen = async (): Promise<string | null> => missingText(world, options.listen);
+    const listen = async (): Promise<string | null> => missingText(env, options.listen);
     return { socket: first.socket, portTaken: null, listen };
   }
-  if (options.listen !== null && first.code === "EADDRNOTAVAIL") return listenLater(world, wish);
+  if (options.listen !== null && first.code === "EADDRNOTAVAIL") return listenLater(env, wish);
   if (first.code !== "EADDRINUSE" || options.port !== null) {
     const hint =
       first.code === "EADDRINUSE" ? " (leave --port away and any free one is taken)" : "";
     throw new StartError(`port ${port} cannot be used on ${host}: ${first.code}${hint}`, 8);
   }
-  const socket = await openOrRefuse(world, { ...wish, port: 0 });
+  const socket = await openOrRefuse(env, { ...wish, port: 0 });
   return { socket, portTaken: port, listen: async () => null };
 }
 
 /** This machine may get the address later, lose it, and get it back (DHCP). */
-function missingText(world: NodeWorld, host: string | null): string | null {
-  if (host === null || isLoopback(host) || world.ownHosts(false).includes(host)) return null;
+function missingText(env: NodeEnvironment, host: string | null): string | null {
+  if (host === null || isLoopback(host) || env.ownHosts(false).includes(host)) return null;
   return `this machine does not have the address ${host} (--listen): nobody reaches this node until it does`;
 }
 
 /** Until the address is there, a socket of this machine alone takes its place: what it sends to
  *  others is lost, as on any network. */
-async function listenLater(world: NodeWorld, wish: UdpSocketOptions): Promise<DataSocket> {
+async function listenLater(env: NodeEnvironment, wish: UdpSocketOptions): Promise<DataSocket> {
   const { host, port } = wish;
-  let socket = await openOrRefuse(world, { ...wish, host: "127.0.0.1", port: 0 });
+  let socket = await openOrRefuse(env, { ...wish, host: "127.0.0.1", port: 0 });
   let isLate = true;
   const listen = async (): Promise<string | null> => {
-    const missing = missingText(world, host);
+    const missing = missingText(env, host);
     if (!isLate || missing !== null) return missing;
-    const opened = await world.openUdpSocket(wish);
+    const opened = await env.openUdpSocket(wish);
     if (!opened.ok) return opened.reason;
     isLate = false;
     await socket.close();
@@ -291,20 +291,20 @@ async function listenLater(world: NodeWorld, wish: UdpSocketOptions): Promise<Da
   return { socket: proxy, portTaken: null, listen };
 }
 
-async function openOrRefuse(world: NodeWorld, wish: UdpSocketOptions): Promise<UdpSocket> {
-  const opened = await world.openUdpSocket(wish);
+async function openOrRefuse(env: NodeEnvironment, wish: UdpSocketOptions): Promise<UdpSocket> {
+  const opened = await env.openUdpSocket(wish);
   if (!opened.ok) throw new StartError(opened.reason, 8);
   return opened.socket;
 }
 
 // ---------------------------------------------------------------------------------------------
-// What a node needs of the world: time, dice, a disk and a network. Here is this machine's; a
-// simulation brings its own, and everything above is the same code.
+// What a node needs of its environment: time, entropy, a disk and a network. Here is this
+// machine's; a simulation brings its own, and everything above is the same code.
 
-export interface NodeWorld {
+export interface NodeEnvironment {
   readonly clock: Clock;
-  /** Discovery's dice are the node's too. */
-  readonly discovery: DiscoveryWorld;
+  /** Discovery's entropy is the node's too. */
+  readonly discovery: DiscoveryEnvironment;
   /** "ana@lab-07" */
   readonly userHost: string;
   /** This machine's addresses, the most useful first. */
@@ -320,8 +320,9 @@ export interface NodeWorld {
 const NO_FULL_SYNC =
   "F_FULLFSYNC cannot be called here: this disk may lose acknowledged entries when power fails";
 
-/** This machine as a node's world. Whatever happens here goes into the node through `enter`. */
-export function systemNodeWorld(enter: Enter): NodeWorld {
+/** This machine as a node's environment. Whatever happens here goes into the node through
+ *  `enter`. */
+export function systemEnvironment(enter: Enter): NodeEnvironment {
   return {
     clock: {
       ...systemClock,
@@ -329,9 +330,9 @@ export function systemNodeWorld(enter: Enter): NodeWorld {
       soon: (run) => systemClock.soon(() => enter(run)),
     },
     discovery: {
-      ...systemDiscoveryWorld,
+      ...systemDiscovery,
       openLan: (options) =>
-        systemDiscoveryWorld.openLan({
+        systemDiscovery.openLan({
           ...options,
           onDatagram: (...arrived) => enter(() => options.onDatagram(...arrived)),
         }),

@@ -6,7 +6,7 @@ import type { NodeId, NodeIdentity } from "../base/types.ts";
 import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
 import { clusterFlag, Hints } from "../explain/hints.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
-import type { Clock, Dice } from "../transport/clock.ts";
+import type { Clock, Entropy } from "../transport/clock.ts";
 import type { NodeReport, RefusalCode, Response } from "../transport/requests.ts";
 import type { ClusterKey, Endpoint, UdpSocket } from "../transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
@@ -141,7 +141,7 @@ export const DEFAULT_LIMITS: RaftLimits = {
 export interface NodeEdges {
   readonly options: NodeOptions;
   readonly clock: Clock;
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   readonly self: NodeIdentity;
   /** "ana@lab-07" */
   readonly userHost: string;

@@ -242,7 +242,7 @@ export function muteReason(state: CoreState): string | null {
   if (state.divergedAt !== null)
     return `this log differs from the leader's at committed index ${state.divergedAt}`;
   if (!state.membersKnown) {
-    return "entries were damaged here: no vote before they are healed, for they may name other members";
+    return "entries were damaged here: no vote before they are repaired, for they may name other members";
   }
   if (state.commitIndex < state.voteFromCommitIndex) {
     return `entries were damaged here: no vote before index ${state.voteFromCommitIndex} is known committed`;

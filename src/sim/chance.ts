@@ -2,7 +2,7 @@
  *  others as they were; and the fingerprint of a run. */
 
 import { type Random, seededRandom } from "../base/random.ts";
-import type { Dice } from "../transport/clock.ts";
+import type { Entropy } from "../transport/clock.ts";
 
 /** The stream of a concern: the same (seed, name) gives the same numbers for ever. */
 export function stream(seed: number, name: string): Random {
@@ -14,8 +14,8 @@ export function stream(seed: number, name: string): Random {
   return seededRandom(Math.imul(hash ^ (hash >>> 13), 0x5bd1e995) ^ seed);
 }
 
-/** Dice for production code, thrown from a stream. */
-export function diceOf(random: Random): Dice {
+/** Entropy for production code, drawn from a stream. */
+export function entropyOf(random: Random): Entropy {
   return (count) => {
     const bytes = new Uint8Array(count);
     for (let at = 0; at < count; at++) bytes[at] = Math.floor(random() * 256);

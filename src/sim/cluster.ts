@@ -6,12 +6,12 @@ import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
 import type { ClientOptions } from "../client/types.ts";
-import { worldOn } from "../client/wire.ts";
+import { environmentOn } from "../client/wire.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { openKey } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
-import { diceOf, Fingerprint, stream } from "./chance.ts";
+import { entropyOf, Fingerprint, stream } from "./chance.ts";
 import { Machine, type MachineOptions, type MachineWatcher } from "./machine.ts";
 import { type LinkQuality, Network, type NetworkFault } from "./network.ts";
 import { Life, Schedule } from "./schedule.ts";
@@ -104,7 +104,7 @@ export class Cluster {
       network,
       host,
       diskRandom: this.stream(`disk ${host}`),
-      diceRandom: this.stream(`dice ${host}`),
+      entropyStream: this.stream(`dice ${host}`),
       node: {
         id,
         founders: Array.from({ length: plan.nodes }, (_, at) => at + 1),
@@ -212,8 +212,8 @@ export class SimClient {
     onPromise();
     return RaftClient.connect(
       client,
-      worldOn(() => ({
-        ...network.around(this.life, host, diceOf(random)),
+      environmentOn(() => ({
+        ...network.around(this.life, host, entropyOf(random)),
         clock: this.life.clock,
         datagramBytesMax: () => 1_200,
       })),

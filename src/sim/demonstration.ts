@@ -131,8 +131,8 @@ function planOf(wish: Wish): Plan {
     limits: {
       segmentBytesMin: 65_536,
       segmentBytesMax: 1_048_576,
-      tailBytesMax: 1_048_576,
-      tailPageBytes: 65_536,
+      cacheBytesMax: 1_048_576,
+      cachePageBytes: 65_536,
       sessionsMax: 1_024,
     },
     datagramBytes: 1_200,

@@ -4,7 +4,7 @@ import type { Random } from "../base/random.ts";
 import type { Enter, NodeId } from "../base/types.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
 import type { NodeLoop } from "../node/loop.ts";
-import { type NodeWorld, startNodeIn } from "../node/start.ts";
+import { type NodeEnvironment, startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
 import {
   type Disk,
@@ -14,7 +14,7 @@ import {
   type DiskSpace,
   type LogLimits,
 } from "../storage/types.ts";
-import { diceOf } from "./chance.ts";
+import { entropyOf } from "./chance.ts";
 import type { Network } from "./network.ts";
 import { Life, type Schedule } from "./schedule.ts";
 
@@ -35,8 +35,8 @@ export interface MachineOptions {
   readonly network: Network;
   /** Latencies of the disk. */
   readonly diskRandom: Random;
-  /** The node's own dice. */
-  readonly diceRandom: Random;
+  /** The node's own entropy. */
+  readonly entropyStream: Random;
   readonly host: string;
   readonly node: Omit<NodeOptions, "onEvent">;
   readonly limits: LogLimits;
@@ -99,11 +99,11 @@ export class Machine {
       },
     };
     onPromise();
-    const worldOf = (enter: Enter): NodeWorld => {
+    const envOf = (enter: Enter): NodeEnvironment => {
       life.enter = enter;
-      return this.#world(life);
+      return this.#environment(life);
     };
-    startNodeIn(worldOf, options).then(
+    startNodeIn(envOf, options).then(
       (process) => {
         if (!life.alive) return;
         this.process = process;
@@ -149,11 +149,11 @@ export class Machine {
     this.options.watcher.onEnd?.(this, end);
   }
 
-  #world(life: Life): NodeWorld {
-    const { network, diceRandom, host, limits } = this.options;
+  #environment(life: Life): NodeEnvironment {
+    const { network, entropyStream, host, limits } = this.options;
     const disk = this.openDisk(life);
     return {
-      ...network.around(life, host, diceOf(diceRandom)),
+      ...network.around(life, host, entropyOf(entropyStream)),
       clock: life.clock,
       userHost: `ana@lab-${this.id}`,
       ownHosts: () => [host],

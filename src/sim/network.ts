@@ -6,7 +6,7 @@ import { type Address, addressText } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
-import type { Dice } from "../transport/clock.ts";
+import type { Entropy } from "../transport/clock.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { Life, Schedule } from "./schedule.ts";
@@ -140,11 +140,11 @@ export class Network {
   // Sockets, as production code opens them.
 
   /** What a process on that host has of it. */
-  around(life: Life, host: string, dice: Dice) {
+  around(life: Life, host: string, entropy: Entropy) {
     return {
       openUdpSocket: (options: UdpSocketOptions) => this.openUdpSocket(life, host, options),
       discovery: {
-        dice,
+        entropy,
         resolve: () => Promise.resolve(null),
         openLan: (options: LanOptions) => this.#openLan(life, host, options),
       },

@@ -30,7 +30,7 @@ import {
 import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-head.ts";
 import { ReadMemory, type SegmentFile, SegmentList } from "./segment-file.ts";
 import { STEP_BYTES, type Steps } from "./segment-scan.ts";
-import { Tail } from "./tail.ts";
+import { LogCache } from "./log-cache.ts";
 
 const NO_DAMAGE: readonly DamagedRange[] = [];
 /** Between two steps of what takes several turns. */
@@ -64,7 +64,7 @@ export class LogStore {
   baseTerm: Term;
   lastIndex: LogIndex;
   lastChain: number;
-  tail: Tail;
+  cache: LogCache;
   private readonly limits: LogLimits;
   private readonly writer: LogWriter;
   private readonly repair: Repair;
@@ -102,7 +102,7 @@ export class LogStore {
     this.lastIndex = start.lastIndex;
     this.lastChain = start.lastChain;
     this.syncedIndex = start.lastIndex;
-    this.tail = new Tail(start.lastIndex, start.lastChain, start.limits);
+    this.cache = new LogCache(start.lastIndex, start.lastChain, start.limits);
     const base = this.segments.first.head;
     this.firstEntry = Math.max(this.segments.current.head.firstEntry, base.firstIndex);
     this.baseIndex = base.firstIndex - 1;
@@ -132,7 +132,7 @@ export class LogStore {
       offset += head.bytes;
     }
     assert(offset === records.length, "whole records are appended");
-    this.tail.push(records, heads);
+    this.cache.push(records, heads);
     this.appendedBytes += records.length;
   }
 
@@ -144,7 +144,7 @@ export class LogStore {
       firstIndex === this.lastIndex + 1,
       () => `index ${firstIndex} follows ${this.lastIndex}`,
     );
-    const head = this.tail.make(fields, payloads);
+    const head = this.cache.make(fields, payloads);
     this.derived.advance(head, NO_DECISION);
     this.lastIndex = head.lastIndex;
     this.lastChain = head.chain;
@@ -177,7 +177,7 @@ export class LogStore {
     this.search = null;
     this.lastIndex = index - 1;
     this.lastChain = chain;
-    this.tail.truncate(index, chain);
+    this.cache.truncate(index, chain);
     this.syncedIndex = Math.min(this.syncedIndex, index - 1);
     this.writer.truncate(index, chain);
     this.appendedBytes = this.writer.writtenBytes + this.pendingBytes();
@@ -209,7 +209,7 @@ export class LogStore {
     this.lastChain = this.baseChain;
     this.committedIndex = this.baseIndex;
     this.syncedIndex = this.baseIndex;
-    this.tail = new Tail(this.lastIndex, this.lastChain, this.limits);
+    this.cache = new LogCache(this.lastIndex, this.lastChain, this.limits);
     this.writer.install(this.baseIndex, this.baseChain);
     this.appendedBytes = this.writer.writtenBytes;
   }
@@ -247,7 +247,7 @@ export class LogStore {
   private pendingBytes(): number {
     const { writtenIndex } = this.writer;
     if (writtenIndex >= this.lastIndex) return 0;
-    return this.tail.take(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER)?.bytes ?? 0;
+    return this.cache.take(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER)?.bytes ?? 0;
   }
 
   // -------------------------------------------------------------------------------------------
@@ -319,8 +319,8 @@ export class LogStore {
   }
 
   /** Records held in memory, bytes, and clients remembered. */
-  get sizes(): { readonly tailBytes: number; readonly sessions: number } {
-    return { tailBytes: this.tail.bytes, sessions: this.derived.sessionCount };
+  get sizes(): { readonly cacheBytes: number; readonly sessions: number } {
+    return { cacheBytes: this.cache.bytes, sessions: this.derived.sessionCount };
   }
 
   /** An installed snapshot is not on the disk yet, and is not handed on before. */
@@ -342,14 +342,14 @@ export class LogStore {
    *  do not change in this turn; who needs them longer copies them. */
   read(index: LogIndex, bytesMax: number): LogRead | null {
     if (index <= this.baseIndex || index > this.lastIndex) return null;
-    return this.tail.read(index, bytesMax) ?? this.readStored(index, bytesMax);
+    return this.cache.read(index, bytesMax) ?? this.readStored(index, bytesMax);
   }
 
   /** The same from the disk, which may have rotted, though memory holds it. */
   readStored(index: LogIndex, bytesMax: number): LogRead | null {
     const segment = this.segments.of(index);
     if (segment === undefined) return null;
-    const most = Math.min(bytesMax, this.limits.tailBytesMax);
+    const most = Math.min(bytesMax, this.limits.cacheBytesMax);
     const read = (): LogRead | null => segment.read(index, most, this.readMemory);
     const found = this.guarded(segment, read);
     if (found !== null || segment.inGap(index)) return found;
@@ -405,7 +405,7 @@ export class LogStore {
     if (index === this.lastIndex) return { chain: this.lastChain, lastIndex: index };
     if (index === this.baseIndex) return { chain: this.baseChain, lastIndex: index };
     if (index < this.baseIndex || index > this.lastIndex) return undefined;
-    const recent = this.tail.chainAt(index);
+    const recent = this.cache.chainAt(index);
     if (recent !== undefined) return recent;
     const old = this.read(index, 1);
     if (old === null) return undefined;
@@ -491,7 +491,7 @@ export class LogStore {
   synced(index: LogIndex): void {
     this.syncedIndex = Math.max(this.syncedIndex, index);
     this.settle();
-    this.tail.evict(this.syncedIndex);
+    this.cache.evict(this.syncedIndex);
   }
 
   // -------------------------------------------------------------------------------------------

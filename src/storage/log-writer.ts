@@ -16,7 +16,7 @@ import {
   type SegmentHead,
 } from "./segment-head.ts";
 import { SegmentFile, type SegmentList, toldFrom } from "./segment-file.ts";
-import type { TailRun } from "./tail.ts";
+import type { CachedRun } from "./log-cache.ts";
 
 /** A batch without records follows the last one after this time. */
 const SEAL_AFTER_MS = 100;
@@ -247,14 +247,14 @@ export class LogWriter {
     const { current } = this.segments;
     const free = current.head.segmentBytes - current.endOffset - 2 * BATCH_HEAD_BYTES;
     const isSmall = buggify("small batch");
-    const most = isSmall ? this.source.tail.recordBytes(this.writtenIndex + 1) : BATCH_BYTES_MAX;
+    const most = isSmall ? this.source.cache.recordBytes(this.writtenIndex + 1) : BATCH_BYTES_MAX;
     const room = Math.min(free, most);
     // On a full disk the next segment may not come for long: what fits goes on here.
     const isTrimmed = this.trimDue && this.preallocator.isReady;
     const run =
       this.beginNext || isTrimmed || buggify("early segment")
         ? null
-        : this.source.tail.take(this.writtenIndex + 1, lastIndex, room);
+        : this.source.cache.take(this.writtenIndex + 1, lastIndex, room);
     if (run !== null) {
       this.put(current, run, null);
       return true;
@@ -286,7 +286,7 @@ export class LogWriter {
       ...source.headAt(firstIndex, toldFrom(held)),
     };
     const headBytes = encodeSegmentHead(fields).length;
-    const least = headBytes + 2 * BATCH_HEAD_BYTES + source.tail.recordBytes(firstIndex);
+    const least = headBytes + 2 * BATCH_HEAD_BYTES + source.cache.recordBytes(firstIndex);
     const prepared = this.preallocator.take(least);
     if (prepared === null) {
       const bytes = this.need === "entries" ? this.nextBytes : options.limits.segmentBytesMin;
@@ -302,7 +302,7 @@ export class LogWriter {
     this.replaced.push(...this.segments.enter(segment));
     this.nextBytes = this.sizeOfNext();
     const room = Math.min(segmentBytes - headBytes - 2 * BATCH_HEAD_BYTES, BATCH_BYTES_MAX);
-    this.put(segment, source.tail.take(firstIndex, lastIndex, room), encodeSegmentHead(head));
+    this.put(segment, source.cache.take(firstIndex, lastIndex, room), encodeSegmentHead(head));
     return true;
   }
 
@@ -318,7 +318,7 @@ export class LogWriter {
     return Math.min(Math.max(rounded, segmentBytesMin), segmentBytesMax);
   }
 
-  private put(segment: SegmentFile, run: TailRun | null, head: Uint8Array | null): void {
+  private put(segment: SegmentFile, run: CachedRun | null, head: Uint8Array | null): void {
     this.write(segment, run, head);
     const inflight = { lastIndex: this.writtenIndex, seal: this.sealed, begun: head !== null };
     this.inflight = inflight;
@@ -331,7 +331,7 @@ export class LogWriter {
   }
 
   /** [Head,] batch header and records. `run` null: a seal, or a head with nothing behind it yet. */
-  private write(segment: SegmentFile, run: TailRun | null, head: Uint8Array | null): void {
+  private write(segment: SegmentFile, run: CachedRun | null, head: Uint8Array | null): void {
     const firstIndex = this.writtenIndex + 1;
     const length = run?.bytes ?? 0;
     const batch = {

@@ -162,8 +162,8 @@ export interface LogLimits {
   readonly segmentBytesMin: number;
   readonly segmentBytesMax: number;
   /** Durable records that stay in memory, and of what pieces it is made. */
-  readonly tailBytesMax: number;
-  readonly tailPageBytes: number;
+  readonly cacheBytesMax: number;
+  readonly cachePageBytes: number;
   /** Clients remembered. */
   readonly sessionsMax: number;
   /** Where a new log begins; those of tests may be as if older entries were gone. */
@@ -173,8 +173,8 @@ export interface LogLimits {
 export const LOG_LIMITS: LogLimits = {
   segmentBytesMin: 4_194_304,
   segmentBytesMax: 33_554_432,
-  tailBytesMax: 12_582_912,
-  tailPageBytes: 524_288,
+  cacheBytesMax: 12_582_912,
+  cachePageBytes: 524_288,
   sessionsMax: 65_536,
 };
 

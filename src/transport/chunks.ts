@@ -3,7 +3,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { FRAME_BYTES_MAX, type LinkFrame } from "./codec.ts";
-import type { Incomer, Intake } from "./intake.ts";
+import type { Incomer, FlowControl } from "./flow-control.ts";
 import { giveBackWireMemory, takeWireMemory } from "./wire-memory.ts";
 
 /** Unfinished bytes of one connection, in each direction. */
@@ -35,21 +35,21 @@ interface Incoming extends Incomer {
 }
 
 /** The receiving side of one connection. It keeps a bounded number of bytes and forgets what
- *  stalls. The intake says whose turn it is, and the acknowledgements tell how much may be in
+ *  stalls. Flow control says whose turn it is, and the acknowledgements tell how much may be in
  *  flight. */
 export class ChunkReceiver {
   readonly #streams = new Map<number, Incoming>();
   readonly #finished = new Set<number>();
   readonly #toAcknowledge = new Set<number>();
   /** Shared by all receivers of the endpoint. */
-  readonly #intake: Intake;
+  readonly #flow: FlowControl;
   readonly #onOwes: () => void;
   #heldBytes = 0;
   #highestFinished = 0;
 
   /** `onOwes`: a stream that waited may come in, and its sender has to be told. */
-  constructor(intake: Intake, onOwes: () => void) {
-    this.#intake = intake;
+  constructor(flow: FlowControl, onOwes: () => void) {
+    this.#flow = flow;
     this.#onOwes = onOwes;
   }
 
@@ -76,7 +76,7 @@ export class ChunkReceiver {
       return "chunk: does not fit its stream";
     }
     this.#toAcknowledge.add(chunk.stream);
-    this.#intake.heard(stream, nowMs);
+    this.#flow.heard(stream, nowMs);
     if (stream.bytes.length === 0) return "chunk: not its turn";
     if (hasBit(stream.have, chunk.part)) return null;
     stream.bytes.set(chunk.bytes, at);
@@ -98,7 +98,7 @@ export class ChunkReceiver {
           type: "chunkAck",
           stream: id,
           base: stream.base,
-          windowBytes: this.#intake.windowBytes(stream),
+          windowBytes: this.#flow.windowBytes(stream),
           bits: bitsFrom(stream),
         });
       else if (this.#isFinished(id))
@@ -145,7 +145,7 @@ export class ChunkReceiver {
       },
       forget: () => this.#remove(id, stream),
     };
-    const entered = this.#intake.enter(stream, nowMs);
+    const entered = this.#flow.enter(stream, nowMs);
     if (entered === "full") return "chunk: too much unfinished in all";
     if (entered === "begun") stream.bytes = takeWireMemory(totalBytes);
     this.#heldBytes += totalBytes;
@@ -156,7 +156,7 @@ export class ChunkReceiver {
   #remove(id: number, stream: Incoming): void {
     this.#streams.delete(id);
     this.#heldBytes -= stream.totalBytes;
-    this.#intake.leave(stream);
+    this.#flow.leave(stream);
   }
 
   /** Streams are numbered upwards, so whatever is far below the newest finished one is finished or

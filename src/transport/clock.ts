@@ -50,11 +50,11 @@ export function hourAndMinute(wallMs: WallMs): string {
 }
 
 /** `count` unpredictable bytes. */
-export type Dice = (count: number) => Uint8Array;
+export type Entropy = (count: number) => Uint8Array;
 
-export const systemDice: Dice = (count) => new Uint8Array(randomBytes(count));
+export const systemEntropy: Entropy = (count) => new Uint8Array(randomBytes(count));
 
 /** 16 fresh bytes as 32 hex digits: an incarnation, a boot id, a client id. */
-export function randomId(dice: Dice): string {
-  return Array.from(dice(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
+export function randomId(entropy: Entropy): string {
+  return Array.from(entropy(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -16,7 +16,7 @@ import {
   type WireFrame,
 } from "./codec.ts";
 import { Handshake, type Outlet, type Session } from "./handshake.ts";
-import { Intake } from "./intake.ts";
+import { FlowControl } from "./flow-control.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
 import type { Connection, EndpointOptions, Frame, NodeHello, WireCounters } from "./types.ts";
 import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
@@ -24,7 +24,7 @@ import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
 /** Who was silent for so long is forgotten and has to meet again. */
 export const IDLE_MS = 60_000;
 /** Heard within this time: it need not be asked. Several heartbeats. */
-const GREETED_MS = 500;
+const DIALED_MS = 500;
 const SWEEP_MS = 1_000;
 /** What a turn sends of frames that nobody waits for: of 1,200 bytes it takes a third of a
  *  millisecond. */
@@ -61,9 +61,9 @@ export class Endpoint {
   #sweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
-    const { self, dice, key, datagramBytesMax, heldBytes = () => 0 } = options;
+    const { self, entropy, key, datagramBytesMax, heldBytes = () => 0 } = options;
     this.#options = options;
-    this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(dice);
+    this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(entropy);
     const windowBytes = bulkWindowBytes(options.receiveWindowBytes);
     const common = { windowBytes, bytesMax: REASSEMBLY_BYTES_MAX };
     const outlet: Outlet = {
@@ -75,9 +75,9 @@ export class Endpoint {
       ...outlet,
       selfId: self.kind === "node" ? self.identity.id : null,
       datagramBytesMax,
-      intakes: {
-        node: new Intake({ ...common, heldBytes: null }),
-        client: new Intake({ ...common, heldBytes }),
+      flowControls: {
+        node: new FlowControl({ ...common, heldBytes: null }),
+        client: new FlowControl({ ...common, heldBytes }),
       },
       onOwes: (peer) => void this.#dirty.add(peer),
     };
@@ -85,7 +85,7 @@ export class Endpoint {
       ...outlet,
       key,
       isNode: self.kind === "node",
-      dice,
+      entropy,
       onMet: (session, introduction, nowMs) => this.#meet(session, introduction, nowMs),
       onAsked: (peer, nowMs) => {
         peer.answerBy(nowMs);
@@ -105,10 +105,10 @@ export class Endpoint {
 
   /** Asks whoever is at that address, unless he is heard or asked already, until he is met or so
    *  many tries failed: one where only a beacon names it. */
-  greet(address: Address, nowMs: MonotonicMs, triesMax?: number): void {
+  dial(address: Address, nowMs: MonotonicMs, triesMax?: number): void {
     this.#nowMs = nowMs;
     const there = this.#table.at(address);
-    if (there !== undefined && nowMs - there.lastHeardMs < GREETED_MS) return;
+    if (there !== undefined && nowMs - there.lastHeardMs < DIALED_MS) return;
     this.#handshake.ask(address, nowMs, triesMax, there?.inUse(nowMs));
   }
 
@@ -155,7 +155,7 @@ export class Endpoint {
   /** Seals and transmits everything queued. Once per turn. */
   flush(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
-    this.#peerOptions.intakes.client.turn(nowMs);
+    this.#peerOptions.flowControls.client.turn(nowMs);
     if (nowMs >= this.#timedMs) this.#collectDue(nowMs);
     const dirty = [...this.#dirty];
     this.#dirty.clear();

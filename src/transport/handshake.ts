@@ -5,7 +5,7 @@ import { type KeyObject, timingSafeEqual } from "node:crypto";
 import { type Address, addressText, sameAddress } from "../base/hosts.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Dice } from "./clock.ts";
+import type { Entropy } from "./clock.ts";
 import { type Introduction, introduction } from "./codec.ts";
 import {
   type Header,
@@ -63,7 +63,7 @@ export interface HandshakeOptions extends Outlet {
   readonly key: ClusterKey;
   /** A client asks, and is not asked. */
   readonly isNode: boolean;
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   /** That process is here, now, at the session's address, and has the key. */
   readonly onMet: (session: Session, introduction: Introduction, nowMs: MonotonicMs) => void;
   /** It asks whether this side still uses the connection that it uses: an answer on it says so. */
@@ -329,13 +329,13 @@ export class Handshake {
   }
 
   #season(nowMs: MonotonicMs): Season {
-    const { dice } = this.#options;
+    const { entropy } = this.#options;
     let [season] = this.#seasons;
     if (season === undefined || nowMs >= season.madeMs + SEASON_MS / 2) {
-      const pair = pairOf(dice(KEY_BYTES));
+      const pair = pairOf(entropy(KEY_BYTES));
       const withNodes = new Map(this.#keys.map((key) => [key, sharedSecret(pair, key.nodes)!]));
       const kept = { used: new Set<number>(), keys: new Map<string, ConnectionKeys>() };
-      season = { pair, withNodes, secret: dice(KEY_BYTES), madeMs: nowMs, ...kept };
+      season = { pair, withNodes, secret: entropy(KEY_BYTES), madeMs: nowMs, ...kept };
       this.#seasons = [season, ...this.#seasons];
     }
     return season;
@@ -349,7 +349,7 @@ export class Handshake {
         triesLeft === 0 && opened.length === 0;
       this.#attempts.delete((attempts.find(isLast) ?? attempts[0]!).connection);
     }
-    const connection = numberIn(this.#options.dice(4));
+    const connection = numberIn(this.#options.entropy(4));
     const retries = { triesLeft: 0, retryMs: RETRY_MIN_MS, askedMs: 0, nextMs: 0 };
     const none = { inUse: null, season: null, opened: [] };
     const attempt: Attempt = { connection, address, ...retries, ...none };
@@ -383,7 +383,7 @@ export class Handshake {
   #countTry(attempt: Attempt, nowMs: MonotonicMs): void {
     attempt.triesLeft--;
     const waitMs = attempt.triesLeft > 0 ? attempt.retryMs : RETRY_MAX_MS;
-    attempt.nextMs = nowMs + jittered(waitMs, this.#options.dice);
+    attempt.nextMs = nowMs + jittered(waitMs, this.#options.entropy);
     attempt.retryMs = Math.min(attempt.retryMs * 2, RETRY_MAX_MS);
   }
 
@@ -396,8 +396,8 @@ export class Handshake {
 }
 
 /** Half of it is fixed and half drawn, so that two who started together drift apart. */
-function jittered(delayMs: number, dice: Dice): number {
-  return (delayMs * (256 + dice(1)[0]!)) / 512;
+function jittered(delayMs: number, entropy: Entropy): number {
+  return (delayMs * (256 + entropy(1)[0]!)) / 512;
 }
 
 /** What only whoever hears at that address can know. */

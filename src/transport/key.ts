@@ -10,7 +10,7 @@ import {
 } from "node:crypto";
 import { isClusterName } from "../base/limits.ts";
 import { printableJson } from "../base/text.ts";
-import type { Dice } from "./clock.ts";
+import type { Entropy } from "./clock.ts";
 import type { ClusterKey } from "./types.ts";
 
 /** Bytes of every secret and of every derived key. */
@@ -36,8 +36,8 @@ export function openKey(cluster: string): ClusterKey {
 }
 
 /** A fresh secret for `raft key new`. */
-export function newKey(cluster: string, dice: Dice): ClusterKey {
-  return keyOf(cluster, "key", dice(KEY_BYTES));
+export function newKey(cluster: string, entropy: Entropy): ClusterKey {
+  return keyOf(cluster, "key", entropy(KEY_BYTES));
 }
 
 /** The part of it with which one can send and read: its holder can be no node and stop none. */

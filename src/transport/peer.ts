@@ -12,7 +12,7 @@ import {
 } from "./codec.ts";
 import { takeWireMemory } from "./wire-memory.ts";
 import { HEADER_BYTES, TAG_BYTES, kinds } from "./datagram.ts";
-import { type Intake, UNASKED_BYTES } from "./intake.ts";
+import { type FlowControl, UNASKED_BYTES } from "./flow-control.ts";
 import { pack, packBody, packedBytes, type Wire } from "../base/schema.ts";
 import type { Outlet, Session } from "./handshake.ts";
 import type { Connection, NodeHello, Remote } from "./types.ts";
@@ -60,7 +60,7 @@ export interface PeerOptions extends Outlet {
   /** Of the node that this process is; null: it is a client, whose large frames take turns. */
   readonly selfId: NodeId | null;
   readonly datagramBytesMax: (address: Address) => number;
-  readonly intakes: Readonly<Record<Remote["kind"], Intake>>;
+  readonly flowControls: Readonly<Record<Remote["kind"], FlowControl>>;
   /** It owes an acknowledgement, and nothing of it has arrived just now. */
   readonly onOwes: (peer: Peer) => void;
 }
@@ -114,7 +114,7 @@ export class Peer implements Connection {
     countedTo: number,
     nowMs: MonotonicMs,
   ) {
-    const { selfId, intakes, onOwes } = options;
+    const { selfId, flowControls, onOwes } = options;
     this.#options = options;
     this.remote = remoteOf(session, hello);
     this.lastHeardMs = nowMs;
@@ -123,7 +123,7 @@ export class Peer implements Connection {
     this.current = session;
     this.#renewMs = this.#renewalOf(session);
     this.receiveWindowBytes = receiveWindowBytes;
-    this.receiver = new ChunkReceiver(intakes[this.remote.kind], () => onOwes(this));
+    this.receiver = new ChunkReceiver(flowControls[this.remote.kind], () => onOwes(this));
     this.sender = new ChunkSender(this.#unaskedBytesMax, countedTo);
     this.#introduction = countedTo + 1;
     // What this node said of itself when it asked may have changed since.

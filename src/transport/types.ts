@@ -2,7 +2,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import type { Dice } from "./clock.ts";
+import type { Entropy } from "./clock.ts";
 import type { Frame, NodeHello } from "./codec.ts";
 import type { Pair } from "./key.ts";
 
@@ -54,7 +54,7 @@ export interface EndpointOptions {
     | { readonly kind: "client" };
   /** Node: what it says of itself now. */
   readonly hello: (() => NodeHello) | null;
-  readonly dice: Dice;
+  readonly entropy: Entropy;
   /** The largest datagram for that address: about 60,000 on loopback, 1,200 elsewhere, or --mtu. */
   readonly datagramBytesMax: (address: Address) => number;
   /** Bytes that the kernel's receive buffer really holds. */

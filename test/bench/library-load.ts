@@ -3,7 +3,7 @@
 import type { LogIndex } from "../../src/index.ts";
 import { EntryForm, runName } from "../../src/bench/entries.ts";
 import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
-import { systemClock, systemDice } from "../../src/transport/clock.ts";
+import { systemClock, systemEntropy } from "../../src/transport/clock.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** What `start` begins is ended by whoever began it, or after a day. */
@@ -30,7 +30,7 @@ export class LibraryLoad {
   ) {
     const all = "send" in targets ? ([targets] as const) : targets;
     [this.#reader] = all;
-    const form = new EntryForm(runName(systemDice(5)), size);
+    const form = new EntryForm(runName(systemEntropy(5)), size);
     this.#load = new Load({ targets: all, form, clock: systemClock, entriesMax });
   }
 

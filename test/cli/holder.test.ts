@@ -7,7 +7,7 @@ import type { NameKind, NameRow } from "../../src/base/names.ts";
 import type { Ended, Run } from "../../src/cli/guard.ts";
 import {
   Holder,
-  type HolderWorld,
+  type HolderEnvironment,
   moveReader,
   runEach,
   runLocked,
@@ -34,7 +34,7 @@ interface FakeRun {
   readonly end: (ended?: Partial<Ended>) => void;
 }
 
-type Client = HolderWorld["client"];
+type Client = HolderEnvironment["client"];
 
 /** A holder whose client answers as a test says, else as if all were well. */
 function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = []) {
@@ -394,7 +394,7 @@ describe("raft each", () => {
       claim: async () => ({ isYours: false, row: { ...reader, token: 4_790 } }),
       names: async () => [reader],
     });
-    await time.settled(moveReader(holder.world.client, "mailer", 4_802));
+    await time.settled(moveReader(holder.env.client, "mailer", 4_802));
     expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);
   });
 });

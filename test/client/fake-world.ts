@@ -6,7 +6,7 @@ import type { Address } from "../../src/base/hosts.ts";
 import { seededRandom } from "../../src/base/random.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/types.ts";
-import type { ClientWire, ClientWorld, WireListener } from "../../src/client/wire.ts";
+import type { ClientWire, ClientEnvironment, WireListener } from "../../src/client/wire.ts";
 import type { Refusal } from "../../src/client/call.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
@@ -179,11 +179,11 @@ export class FakeCluster {
     for (const node of this.nodes.values()) if (node.leader?.id === id) node.leader = null;
   }
 
-  get world(): ClientWorld {
-    const dice = seededRandom(99);
+  get world(): ClientEnvironment {
+    const random = seededRandom(99);
     return {
       clock: this.time.clock,
-      dice: (count) => Uint8Array.from({ length: count }, () => Math.floor(dice() * 256)),
+      entropy: (count) => Uint8Array.from({ length: count }, () => Math.floor(random() * 256)),
       openWire: (_, listener) => {
         this.#listener = listener;
         return Promise.resolve(this.#wire());
@@ -203,7 +203,7 @@ export class FakeCluster {
   #wire(): ClientWire {
     return {
       connections: () => this.met,
-      greet: (address) => {
+      dial: (address) => {
         const node = [...this.nodes.values()].find(
           (one) => one.address.host === address.host && one.address.port === address.port,
         );
@@ -459,7 +459,7 @@ export async function failure(cluster: FakeCluster, promise: Promise<unknown>): 
 }
 
 // ---------------------------------------------------------------------------------------------
-// What scripted nodes say of themselves, and dice with a seed.
+// What scripted nodes say of themselves, and entropy with a seed.
 
 function bootOf(node: FakeNode): string {
   return (node.id * 1_000 + node.boot).toString(16).padStart(32, "0");

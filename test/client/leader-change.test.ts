@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
-import type { ClientWorld } from "../../src/client/wire.ts";
+import type { ClientEnvironment } from "../../src/client/wire.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
 import { connected, FakeCluster, KEY } from "./fake-world.ts";
 
@@ -125,7 +125,7 @@ describe("a client that meets a second cluster of the same name", () => {
       other.leader = null;
       const { world } = cluster;
       let hear: (hint: Hint) => void = () => {};
-      const openWire: ClientWorld["openWire"] = (options, listener) => {
+      const openWire: ClientEnvironment["openWire"] = (options, listener) => {
         hear = (hint) => listener.onHint(hint);
         return world.openWire(options, listener);
       };

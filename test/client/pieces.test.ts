@@ -9,7 +9,7 @@ import { newClientId, parseRequestId, renderRequestId } from "../../src/client/s
 import type { ClientWire } from "../../src/client/wire.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { systemDice } from "../../src/transport/clock.ts";
+import { systemEntropy } from "../../src/transport/clock.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { keyTagOf, newKey, openKey } from "../../src/transport/key.ts";
 import type { AppendRequest } from "../../src/transport/requests.ts";
@@ -22,7 +22,7 @@ describe("request ids", () => {
         fc.integer({ min: 1, max: 2 ** 50 }),
         fc.integer({ min: 1, max: 2 ** 50 }),
         (firstSequence, bornAt) => {
-          const id = { clientId: newClientId(systemDice), firstSequence, bornAt };
+          const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
           expect(parseRequestId(renderRequestId(id))).toEqual(id);
         },
       ),
@@ -81,7 +81,7 @@ describe("clusters heard", () => {
     hintOf(id, { state, ...fields });
 
   it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
-    const secret = newKey("raft", systemDice);
+    const secret = newKey("raft", systemEntropy);
     const clusters = heardClusters(
       [
         hint(2, { type: "leader", term: 7 }),
@@ -117,7 +117,7 @@ describe("clusters heard", () => {
 it("asks an address once for each beacon that names it, and what was typed again and again", () => {
   const asked: (readonly [Address, number | undefined])[] = [];
   const wire = {
-    greet: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
+    dial: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
     query: () => undefined,
   } as unknown as ClientWire;
   const finder = new Finder(wire, openKey("raft"), () => undefined);

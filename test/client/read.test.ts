@@ -214,7 +214,7 @@ describe("a page", () => {
     const damaged = new Uint8Array(one.bytes);
     damaged[90] = (damaged[90] ?? 0) ^ 1;
     expect(() => new Cursor(1).take({ ...one, bytes: damaged })).toThrow(/damaged/);
-    expect(() => new Cursor(1).take(two)).toThrow(/hole/);
+    expect(() => new Cursor(1).take(two)).toThrow(/gap/);
     const cursor = new Cursor(1);
     cursor.take(one);
     expect(() => cursor.take(page(6, 9, (one.chain ^ 1) >>> 0))).toThrow(/another log/);

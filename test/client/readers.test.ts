@@ -42,20 +42,20 @@ it("gives what is asked for of the log, once and in order", { timeout: 120_000 }
 
 async function holds({ seed, follows, options }: Reading): Promise<void> {
   const cluster = new FakeCluster(3, seed);
-  const dice = seededRandom(seed);
+  const chance = seededRandom(seed);
   cluster.loss = 0.05;
   cluster.elect(1);
-  for (let count = 0; count < RECORDS_BEFORE; count++) change(cluster, dice);
+  for (let count = 0; count < RECORDS_BEFORE; count++) change(cluster, chance);
   const before = cluster.host.commitIndex;
   let asked = 0;
   let changes = 0;
   for (const node of cluster.nodes.values()) {
     node.script = ({ type }) => {
       // A node may know less to be committed than the one that answered before.
-      node.behind = asked < CHANGES_MAX ? Math.floor(dice() * 8) : 0;
+      node.behind = asked < CHANGES_MAX ? Math.floor(chance() * 8) : 0;
       if (type !== "read" || ++asked > CHANGES_MAX) return undefined;
-      cluster.time.after(4 * dice(), () => {
-        change(cluster, dice);
+      cluster.time.after(4 * chance(), () => {
+        change(cluster, chance);
         changes += 1;
       });
       return undefined;
@@ -108,10 +108,10 @@ function shown(
 }
 
 /** Another client's entries commit, or another node leads. */
-function change(cluster: FakeCluster, dice: () => number): void {
-  if (dice() < 0.2) cluster.elect(1 + Math.floor(dice() * 3));
+function change(cluster: FakeCluster, chance: () => number): void {
+  if (chance() < 0.2) cluster.elect(1 + Math.floor(chance() * 3));
   const at = cluster.host.lastIndex + 1;
-  const count = 1 + Math.floor(dice() * 3);
+  const count = 1 + Math.floor(chance() * 3);
   cluster.commit(Array.from({ length: count }, (_, offset) => `${at}+${offset}`));
 }
 

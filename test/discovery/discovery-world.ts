@@ -8,9 +8,9 @@ import { systemClock } from "../../src/transport/clock.ts";
 import {
   Discovery,
   type DiscoveryOptions,
-  type DiscoveryWorld,
+  type DiscoveryEnvironment,
   type Hint,
-  systemDiscoveryWorld,
+  systemDiscovery,
 } from "../../src/discovery/discovery.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
@@ -71,7 +71,7 @@ export interface Voice {
 export async function openVoice(
   multicastPort: number,
   beacon: Beacon | null,
-  parts: Partial<DiscoveryOptions & DiscoveryWorld> = {},
+  parts: Partial<DiscoveryOptions & DiscoveryEnvironment> = {},
 ): Promise<Voice> {
   const hints: Hint[] = [];
   const options = {
@@ -86,6 +86,6 @@ export async function openVoice(
     after: systemClock.after,
     ...parts,
   };
-  const discovery = await Discovery.open(options, { ...systemDiscoveryWorld, ...parts });
+  const discovery = await Discovery.open(options, { ...systemDiscovery, ...parts });
   return { discovery, hints };
 }

@@ -96,7 +96,7 @@ describe("without multicast", () => {
   });
 });
 
-describe("addresses to greet", () => {
+describe("addresses to dial", () => {
   const remembered = [{ host: "10.0.0.9", port: 7_450 }];
   const atOnce = (delayMs: number, run: () => void) => {
     if (delayMs === 0) run();

@@ -12,7 +12,7 @@ import {
 import { GROUP } from "../../src/discovery/multicast-socket.ts";
 import type { RaftClient } from "../../src/index.ts";
 import { kinds } from "../../src/transport/datagram.ts";
-import { randomId, systemDice } from "../../src/transport/clock.ts";
+import { randomId, systemEntropy } from "../../src/transport/clock.ts";
 import { median } from "../quantile.ts";
 import { cluster, Flow, sleep, until, type World } from "./harness.ts";
 
@@ -67,14 +67,18 @@ class Ear {
    *  somebody here. */
   lure(beacon: Beacon, port: number): void {
     const { port: own } = this.#socket.address();
-    this.say(encodeBeacon({ ...beacon, bootId: randomId(systemDice), port: own }), port);
+    this.say(encodeBeacon({ ...beacon, bootId: randomId(systemEntropy), port: own }), port);
   }
 }
 
 /** What a node tells whoever asks. */
 async function beaconAt(port: number): Promise<Beacon> {
   const ear = await Ear.open();
-  const question = { voice: randomId(systemDice), interface: "127.0.0.1", way: "unicast" } as const;
+  const question = {
+    voice: randomId(systemEntropy),
+    interface: "127.0.0.1",
+    way: "unicast",
+  } as const;
   return new Promise((resolve) => {
     ear.onHeard = (datagram) => {
       const decoded = decodeDiscovery(datagram);
@@ -184,7 +188,7 @@ it("a flood of copies, forged seals, beacons and noise changes no leader and sto
     for (; flooded < due; flooded++) {
       const place = open.length - 1 - (flooded % 100);
       const forged = open.with(place, open[place]! ^ 1);
-      const noise = systemDice(flooded % 200);
+      const noise = systemEntropy(flooded % 200);
       relay.far.say([ask, forged, forged.with(3, kinds.data), noise][flooded % 4]!, leader);
     }
     relay.near.lure(beacon, leader);
@@ -210,7 +214,7 @@ it("whoever answers all questions with leaders and goodbyes of his own keeps no 
     for (const beacon of beacons) liar.say(encodeBeacon({ ...beacon, bye: true }), port);
     for (let at = 0; at < LIES; at++) {
       const state = { type: "leader", term: 2 ** 40 } as const;
-      const lie = { bootId: randomId(systemDice), port: 1_024 + at, state };
+      const lie = { bootId: randomId(systemEntropy), port: 1_024 + at, state };
       liar.say(encodeBeacon({ ...beacons[at % 3]!, ...lie }), port);
     }
   };

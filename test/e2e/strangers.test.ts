@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { DEFAULT_TIMINGS, openKey } from "../../src/index.ts";
-import { startNodeIn, systemNodeWorld } from "../../src/node/start.ts";
+import { startNodeIn, systemEnvironment } from "../../src/node/start.ts";
 import { cluster, until, type World } from "./harness.ts";
 
 /** Writes into the clipboard, then a line of its own, and turns the text round. */
@@ -12,7 +12,7 @@ const SHOWN = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e";
 
 /** A node of this process under a name that an executable would not give itself. */
 async function changedNode(made: World, id: number): Promise<void> {
-  const node = await startNodeIn((enter) => ({ ...systemNodeWorld(enter), userHost: EVIL }), {
+  const node = await startNodeIn((enter) => ({ ...systemEnvironment(enter), userHost: EVIL }), {
     id,
     key: openKey(made.cluster),
     founders: [1, 2, 3],

@@ -1,4 +1,4 @@
-/** Dice and damage for fuzzing: draws, and mutations of bytes in place. */
+/** Chance and damage for fuzzing: draws, and mutations of bytes in place. */
 
 import { type Random, seededRandom } from "../../src/base/random.ts";
 

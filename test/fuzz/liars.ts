@@ -8,7 +8,7 @@ import { expect } from "vitest";
 import type { Wire } from "../../src/base/schema.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/types.ts";
-import type { ClientWorld } from "../../src/client/wire.ts";
+import type { ClientEnvironment } from "../../src/client/wire.ts";
 import { encodeResponse } from "../../src/transport/requests.ts";
 import type { Frame } from "../../src/transport/types.ts";
 import { FakeCluster, KEY } from "../client/fake-world.ts";
@@ -34,9 +34,9 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
 
 /** So many clusters, each with a client of its own. */
 export async function askLiars(clusters: number, seed?: number): Promise<void> {
-  const asked = fc.asyncProperty(fc.nat(), async (dice) => {
-    const rolls = new Rolls(dice);
-    const cluster = new FakeCluster(3, dice);
+  const asked = fc.asyncProperty(fc.nat(), async (entropy) => {
+    const rolls = new Rolls(entropy);
+    const cluster = new FakeCluster(3, entropy);
     cluster.elect(1);
     const client = await RaftClient.connect({ key: KEY }, worldOf(cluster, rolls));
     for (let call = 0; call < CALLS_PER_CLUSTER; call++) {
@@ -54,7 +54,7 @@ export async function askLiars(clusters: number, seed?: number): Promise<void> {
 }
 
 /** The cluster's world, with half of its answers spoilt on the way. */
-function worldOf({ world }: FakeCluster, rolls: Rolls): ClientWorld {
+function worldOf({ world }: FakeCluster, rolls: Rolls): ClientEnvironment {
   return {
     ...world,
     openWire: (options, listener) =>

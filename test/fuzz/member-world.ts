@@ -135,7 +135,7 @@ export class MemberWorld {
       membership: null as Member | null,
       leaderConnection: (): Connection | undefined =>
         connections.get(peers.membership?.core.leader ?? 0),
-      toGreet: () => [],
+      toDial: () => [],
       refresh: nothing,
       somebodyMissing: () => false,
     };
@@ -143,7 +143,7 @@ export class MemberWorld {
     const parts = {
       options: { id, timings: this.#timings, verbose: false },
       clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
-      dice: (count: number) => this.rolls.bytes(count),
+      entropy: (count: number) => this.rolls.bytes(count),
       self,
       receiveWindowBytes: 524_288,
       datagramBytesMax: () => 1_200,

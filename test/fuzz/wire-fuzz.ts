@@ -47,8 +47,8 @@ export class WireFuzz {
   readonly #fields = [...frames, ...exchanges].map(encodeFrame);
   readonly #frames: readonly Raw[] = this.#fields.map((fields) => ({ raw: pack(fields) }));
   readonly #discovery = beacons.flatMap((beacon) => [
-    encodeBeacon(beacon, noDice),
-    encodeQuery({ ...query, beacon }, noDice),
+    encodeBeacon(beacon, noEntropy),
+    encodeQuery({ ...query, beacon }, noEntropy),
   ]);
   readonly #throwOne: Readonly<Record<Kind, () => void>> = {
     altered: () => this.#altered(),
@@ -218,7 +218,7 @@ export class WireFuzz {
   }
 }
 
-const noDice = (count: number): Uint8Array => new Uint8Array(count);
+const noEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const ANYWHERE = { host: "10.0.0.9", port: 9 };
 
 function droppedBy(world: WireWorld): number {

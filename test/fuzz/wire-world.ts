@@ -64,7 +64,7 @@ export class WireWorld {
   holdClient(): Hold {
     const hello = strangersHello(this.rolls, 3 + this.rolls.below(5));
     const stranger = this.network.stranger(this.client.address, hello);
-    this.client.endpoint.greet(stranger.address, this.nowMs);
+    this.client.endpoint.dial(stranger.address, this.nowMs);
     this.network.run(5);
     return holdOf(stranger, this.client);
   }

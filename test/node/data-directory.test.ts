@@ -11,7 +11,7 @@ import { endOf } from "../../src/node/ending.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Disk, type DiskSpace, LOG_LIMITS } from "../../src/storage/types.ts";
-import { systemClock, systemDice } from "../../src/transport/clock.ts";
+import { systemClock, systemEntropy } from "../../src/transport/clock.ts";
 import { openUdpSocket } from "../../src/transport/udp-socket.ts";
 import {
   appendText,
@@ -29,7 +29,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     path: "/data",
     cluster: "raft",
     id: 1,
-    dice: systemDice,
+    entropy: systemEntropy,
     clock: systemClock,
     userHost: "ana@lab-07",
     hints: new Hints("./raft").with({ directoryOf: () => "data" }),

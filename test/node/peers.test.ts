@@ -66,8 +66,8 @@ it.each([true, false])("whoever has the node key may order, from anywhere: %s", 
 });
 
 it.each([
-  ["greets and leaves", ["hello 1", "bye 1"], true],
-  ["is greeted late", ["hello 1", "bye 1", "hello 1"], true],
+  ["says hello and leaves", ["hello 1", "bye 1"], true],
+  ["says hello late", ["hello 1", "bye 1", "hello 1"], true],
   ["is followed by another", ["hello 1", "bye 1", "hello 2"], false],
   ["says its last word behind the next one's first", ["hello 1", "hello 2", "bye 1"], false],
   ["is followed by one that leaves", ["hello 1", "hello 2", "bye 1", "bye 2"], true],
@@ -145,14 +145,14 @@ describe("a report", () => {
   });
 });
 
-it("known addresses are greeted while nobody is met there, not more often than every 5 s", () => {
+it("known addresses are dialed while nobody is met there, not more often than every 5 s", () => {
   const addressBook = new AddressBook();
   addressBook.add({ host: "127.0.0.1", port: 7_401 });
   expect(addressBook.due(() => true, 0)).toEqual([]);
-  const greeted: number[] = [];
+  const dialed: number[] = [];
   for (let nowMs = 0; nowMs <= 12_000; nowMs += 100)
-    if (addressBook.due(() => false, nowMs).length > 0) greeted.push(nowMs);
-  expect(greeted).toEqual([0, 5_000, 10_000]);
+    if (addressBook.due(() => false, nowMs).length > 0) dialed.push(nowMs);
+  expect(dialed).toEqual([0, 5_000, 10_000]);
   for (let port = 1; port <= 1_000; port += 1) addressBook.add({ host: "127.0.0.1", port });
   expect(addressBook.due(() => false, 20_000)).toHaveLength(256);
 });

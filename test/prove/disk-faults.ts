@@ -47,12 +47,12 @@ export const measure = campaign({
     `${grouped(stopped)} nodes ended by themselves with exit code 7, ${entries} entries acknowledged`,
   async trouble(troubled, tally) {
     const { nodes, random } = troubled;
-    const dice = FAULTS.flatMap((fault) => Array<typeof fault>(fault.parts).fill(fault));
+    const weighted = FAULTS.flatMap((fault) => Array<typeof fault>(fault.parts).fill(fault));
     return async () => {
       // Half of the faults hit whoever leads.
       const leader = await nodes.leader();
       const id = random() < 0.5 ? leader.id : pick(random, nodes.ids);
-      const { kind, calls, ms, ends } = pick(random, dice);
+      const { kind, calls, ms, ends } = pick(random, weighted);
       const how =
         kind === "slow"
           ? `delay_enter=${between(random, 20_000, 1_500_000)}`

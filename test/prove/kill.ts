@@ -33,12 +33,12 @@ export const measure = campaign({
     return async () => {
       const leader = await nodes.leader(killedTerm);
       const killedNs = nowNs();
-      const dice = random();
+      const roll = random();
       let kills = 1;
-      if (dice < 0.1) {
+      if (roll < 0.1) {
         await kill(...nodes.ids);
         kills = nodes.ids.length;
-      } else if (dice < 0.25) {
+      } else if (roll < 0.25) {
         await kill(
           pick(
             random,
@@ -47,14 +47,14 @@ export const measure = campaign({
         );
       } else {
         await kill(leader.id);
-        if (dice >= 0.85) {
+        if (roll >= 0.85) {
           // Somewhere between the start of the process and its first message.
           await sleep(random() * 250);
           await kill(leader.id);
           kills = 2;
         }
       }
-      if (dice < 0.1 || dice >= 0.25) killedTerm = leader.term;
+      if (roll < 0.1 || roll >= 0.25) killedTerm = leader.term;
       await mustGoOn(troubled, killedNs, `${kills} kills`);
       // Mostly at once, sometimes when the load has grown.
       await sleep(random() ** 3 * CALM_MS_MAX);

@@ -89,15 +89,15 @@ export const measure = campaign({
     return async () => {
       const holder = await until("somebody has the lock", findHolder, GOES_ON_MS_MAX);
       const sinceNs = nowNs();
-      const dice = random();
+      const roll = random();
       let hits = 0;
-      if (dice < 0.5) {
+      if (roll < 0.5) {
         const ids = random() < 0.5 ? nodes.ids : [lastLeader([nodes])?.id ?? 1];
         await Promise.all(ids.map((id) => nodes.node(id).kill()));
         for (const id of ids) nodes.again(id);
         hits += ids.length;
       }
-      if (dice > 0.25) {
+      if (roll > 0.25) {
         const { what, places, signal } = pick(random, BLOWS);
         const token = last();
         const chain = chainOf(holder.pid);

@@ -34,8 +34,8 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
     limits: {
       segmentBytesMin: 16 << 20,
       segmentBytesMax: 32 << 20,
-      tailBytesMax: 16 << 20,
-      tailPageBytes: 512 << 10,
+      cacheBytesMax: 16 << 20,
+      cachePageBytes: 512 << 10,
       sessionsMax: 64,
     },
   });

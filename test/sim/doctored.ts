@@ -98,7 +98,7 @@ export class DoctoredWorld {
   readonly machines = new Map();
   readonly plan = {
     ...{ clients: 1, outstanding: 1, timings: { heartbeatMs: 50 } },
-    limits: { sessionsMax: 64, tailBytesMax: 65_536 },
+    limits: { sessionsMax: 64, cacheBytesMax: 65_536 },
   };
   readonly #check: Check;
   readonly #disks = new Map<NodeId, object>();

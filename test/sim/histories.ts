@@ -82,7 +82,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       type: fc.constant("send" as const),
       count: fc.constantFrom(1, 1, 1, 2, 3),
       fate: fc.constantFrom<Fate>("told", "told", "told", "untold", "lost", "refused", "refused"),
-      ifLast: fc.integer({ min: 0, max: 7 }).map((dice) => dice === 0),
+      ifLast: fc.integer({ min: 0, max: 7 }).map((entropy) => entropy === 0),
       isTold: fc.boolean(),
     }),
   },

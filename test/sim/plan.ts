@@ -50,8 +50,8 @@ export function timingsOf(heartbeatMs: number): RaftTimings {
 export const LIMITS: LogLimits = {
   segmentBytesMin: 16_384,
   segmentBytesMax: 65_536,
-  tailBytesMax: 16_384,
-  tailPageBytes: 4_096,
+  cacheBytesMax: 16_384,
+  cachePageBytes: 4_096,
   sessionsMax: 64,
 };
 

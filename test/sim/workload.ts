@@ -131,18 +131,18 @@ export class Workload {
       await simClient.sleep(-ln(1 - this.#random() * 0.999) * thinkMs);
       if (this.#cluster.nowMs >= this.#untilMs) return;
       const timeoutMs = this.#cluster.electionMs * pick(this.#random, [0.3, 2, 2, 8]);
-      const dice = this.#random();
+      const roll = this.#random();
       const node = this.#random() < 0.5 ? null : between(this.#random, 1, this.#cluster.plan.nodes);
-      const how = { stale: dice < 0.06, follows: dice < 0.02 };
-      if (dice < 0.18) await this.#read(simClient, client, { node, ...how, timeoutMs });
-      else await this.#sendUntilKnown(simClient, writer, this.#chooseWish(dice), timeoutMs);
+      const how = { stale: roll < 0.06, follows: roll < 0.02 };
+      if (roll < 0.18) await this.#read(simClient, client, { node, ...how, timeoutMs });
+      else await this.#sendUntilKnown(simClient, writer, this.#chooseWish(roll), timeoutMs);
     }
   }
 
   // ------------------------------------------------------------------------------------------
   // Sends.
 
-  #chooseWish(dice: number): Wish {
+  #chooseWish(roll: number): Wish {
     const random = this.#random;
     const count = random() < 0.2 ? between(random, 2, 8) : 1;
     const large = random();
@@ -153,10 +153,10 @@ export class Workload {
           ? between(random, 1_000, 65_536)
           : between(random, 1, 200);
     const canName = this.#cluster.plan.limits.sessionsMax >= NAMED_SESSIONS_MIN;
-    if (dice < 0.25 && canName)
+    if (roll < 0.25 && canName)
       return this.#newWish(count, bytes, null, `order ${this.#wishes + 1}`);
     const back = pick(random, [0, 0, 0, 1, 5]);
-    if (dice < 0.32) return this.#newWish(count, bytes, Math.max(0, this.#lastKnown - back), null);
+    if (roll < 0.32) return this.#newWish(count, bytes, Math.max(0, this.#lastKnown - back), null);
     return this.#newWish(count, bytes, null, null);
   }
 
@@ -304,7 +304,7 @@ export class Workload {
 }
 
 /** What a reader must never be told. */
-const CONTRADICTION = /has a hole|arrived damaged|does not follow|cannot be read/;
+const CONTRADICTION = /has a gap|arrived damaged|does not follow|cannot be read/;
 
 /** What nobody must be told of a call under an id, for it knows nothing of earlier ones. */
 const SAFE_ANEW = /^not added: .*Safe to send again/;

@@ -6,7 +6,7 @@
 import type { Random } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/member.ts";
-import { between, diceOf, pick } from "../../src/sim/chance.ts";
+import { between, entropyOf, pick } from "../../src/sim/chance.ts";
 import { CALM } from "../../src/sim/network.ts";
 import { Properties } from "../../src/sim/properties.ts";
 import { identityIn } from "../../src/storage/identity.ts";
@@ -118,7 +118,7 @@ class WorstDay {
     heir.copyDisk(source);
     const before = identityIn(heir.disk)!;
     const nowMs = heir.wallAheadMs;
-    const born = { incarnation: randomId(diceOf(this.#random)), nowMs };
+    const born = { incarnation: randomId(entropyOf(this.#random)), nowMs };
     const made = recover(heir.disk, before, born, this.#cluster.plan.limits);
     if ("ok" in made) throw new Error(`node ${source.id} cannot be recovered: ${made.reason}`);
     const tell = (sentence: string): void => void this.#broken.push(`new cluster: ${sentence}`);

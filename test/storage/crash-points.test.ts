@@ -58,7 +58,7 @@ interface Cut {
   readonly contents: string;
 }
 
-const dice = seededRandom(1);
+const chance = seededRandom(1);
 
 /** Keeps nothing of what is not durable, all of it, any sectors and parts of them, only the first
  *  pieces, or all but these. */
@@ -75,7 +75,7 @@ function powerCuts(left: MemoryDisk): readonly Cut[] {
   if (nothing.contents === all.contents) return [all];
   const firsts = STARTS > 1 ? [1, 2, 3, 4, 5, 6, 7] : [1, 3, 7];
   const some = firsts.flatMap((kept) => [draws(kept, false), draws(7 - kept, true)]);
-  return [nothing, all, ...[dice, ...some].map(cut)];
+  return [nothing, all, ...[chance, ...some].map(cut)];
 }
 
 /** Starts; gives what the node then says that it holds. */

@@ -59,8 +59,8 @@ export const FRESH_IDENTITY = {
 export const SMALL: LogLimits = {
   segmentBytesMin: 16_384,
   segmentBytesMax: 65_536,
-  tailBytesMax: 4_096,
-  tailPageBytes: 2_048,
+  cacheBytesMax: 4_096,
+  cachePageBytes: 2_048,
   sessionsMax: 8,
 };
 

@@ -2,7 +2,7 @@
  *  file systems: a sync covers what was written when it began, and no more; a power cut keeps any
  *  subset of the 512-byte sectors written since, now and then only the first bytes of one, with or
  *  without the growth of the file; and any subset of the directory's operations since its last
- *  sync. Everything is deterministic under the caller's dice. */
+ *  sync. Everything is deterministic under the caller's random numbers. */
 
 import {
   type Disk,

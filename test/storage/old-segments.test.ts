@@ -23,8 +23,8 @@ const BATCH_MAGIC = "RFB2";
 const LIMITS = {
   segmentBytesMin: 1_048_576,
   segmentBytesMax: 1_048_576,
-  tailBytesMax: 65_536,
-  tailPageBytes: 16_384,
+  cacheBytesMax: 65_536,
+  cachePageBytes: 16_384,
   sessionsMax: 8,
 };
 const PIECE = 57_000;

@@ -77,7 +77,7 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     files: ["src/cli/main.ts"],
   },
   {
-    what: "throws dice",
+    what: "draws random numbers",
     pattern: /\bMath\.random\b|\brandom(Bytes|UUID|Int|Fill)|\bgetRandomValues\b/,
     files: ["src/transport/clock.ts"],
   },
@@ -233,7 +233,7 @@ function edgeRule({ what, pattern, files }: (typeof edges)[number]): Rule {
     "calls native code or SQLite": 'import { dlopen } from "bun:ffi";',
     "reads a clock": "const nowMs = Date.now();",
     "ends the process": "process.exit(1);",
-    "throws dice": 'import { randomBytes } from "node:crypto";',
+    "draws random numbers": 'import { randomBytes } from "node:crypto";',
   };
   const plant = plants[what] ?? "";
   return {

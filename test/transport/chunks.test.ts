@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { ChunkReceiver, ChunkSender } from "../../src/transport/chunks.ts";
 import type { LinkFrame } from "../../src/transport/codec.ts";
-import { Intake } from "../../src/transport/intake.ts";
+import { FlowControl } from "../../src/transport/flow-control.ts";
 import { takeWireMemory } from "../../src/transport/wire-memory.ts";
 import { append, metPair } from "./harness.ts";
 
@@ -13,16 +13,16 @@ const WINDOW_BYTES = 20_000;
 type Chunk = Extract<LinkFrame, { type: "chunk" }>;
 
 /** `heldBytes`: of clients; without it streams need no turn. */
-function intake(bytesMax = 64 * 1_048_576, heldBytes: (() => number) | null = null): Intake {
-  return new Intake({ windowBytes: WINDOW_BYTES, bytesMax, heldBytes });
+function flow(bytesMax = 64 * 1_048_576, heldBytes: (() => number) | null = null): FlowControl {
+  return new FlowControl({ windowBytes: WINDOW_BYTES, bytesMax, heldBytes });
 }
 
-function receiverFor(shared: Intake): ChunkReceiver {
+function receiverFor(shared: FlowControl): ChunkReceiver {
   return new ChunkReceiver(shared, () => {});
 }
 
 /** A sender, and a receiver at which arrives at once what leaves, unless it `isLost`. */
-function stage(unaskedBytes?: number, shared = intake()) {
+function stage(unaskedBytes?: number, shared = flow()) {
   const sender = new ChunkSender(unaskedBytes);
   const receiver = receiverFor(shared);
   const whole: Uint8Array[] = [];
@@ -68,7 +68,7 @@ describe("a chunk stream", () => {
         const frames = sizes.map((size, i) =>
           Uint8Array.from({ length: size }, (_, k) => k * 7 + i),
         );
-        const shared = intake();
+        const shared = flow();
         const [sender, receiver] = [new ChunkSender(), receiverFor(shared)];
         for (const frame of frames)
           expect(sender.add(new Uint8Array(frame), null, partBytes, 0)).toBe(true);
@@ -102,7 +102,7 @@ describe("a chunk stream", () => {
   });
 
   it("shares one bound with all others, and gives back what it held", () => {
-    const shared = intake(3_000_000);
+    const shared = flow(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, partBytes: 1_000 };
     const chunk = { type: "chunk", stream: 1, ...size, part: 0, bytes: new Uint8Array(1_000) };

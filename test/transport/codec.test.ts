@@ -25,7 +25,7 @@ import { hex16, introductionOf } from "./harness.ts";
 /** What the introduction of a node says. */
 const HELLO = strangersHello(new Rolls(1), 4);
 
-describe("a greeting", () => {
+describe("a hello", () => {
   it.each([
     [16, null],
     [12, "d".repeat(128)],
@@ -87,12 +87,12 @@ it.each([
 );
 
 it.each(["d\nd", "d".repeat(129), "\u202ed"])(
-  "a directory that cannot be shown is none, and the greeting stands: %j",
+  "a directory that cannot be shown is none, and the hello stands: %j",
   (directory) => {
-    const greeting = introductionOf({ ...HELLO, dataDir: null });
-    const [bootId, window, fields] = introduction.write(greeting) as Wire[];
+    const dialing = introductionOf({ ...HELLO, dataDir: null });
+    const [bootId, window, fields] = introduction.write(dialing) as Wire[];
     const odd = [...(fields as Wire[]).slice(0, -2), directory, []];
-    expect(decode(introduction, pack([bootId!, window!, odd]))).toEqual(greeting);
+    expect(decode(introduction, pack([bootId!, window!, odd]))).toEqual(dialing);
   },
 );
 
@@ -103,9 +103,9 @@ describe("hostile bytes", () => {
   /** Behind the fields of a hello, as a later version would say more. */
   const laterOf = (field: Uint8Array) => {
     const window = { receiveWindowBytes: 2 ** 31 };
-    const greeting = encode(introduction, introductionOf({ ...HELLO, ...window }));
-    greeting[26] = 18;
-    return Uint8Array.of(...greeting, ...field);
+    const dialing = encode(introduction, introductionOf({ ...HELLO, ...window }));
+    dialing[26] = 18;
+    return Uint8Array.of(...dialing, ...field);
   };
 
   it.each([

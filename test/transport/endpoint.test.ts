@@ -166,7 +166,7 @@ describe("clients", () => {
     return { network, node, client, ask };
   }
 
-  it("greet a node, ask and are answered within four round trips", () => {
+  it("dial a node, ask and are answered within four round trips", () => {
     const { network, node, client, ask } = nodeAndClient([1, 1]);
     const startMs = network.nowMs;
     const connection = ask();
@@ -190,7 +190,7 @@ describe("clients", () => {
     expect(node.endpoint.counters.dropped["not a client's frame"]).toBe(1);
   });
 
-  it("that are gone are sent nothing more, forgotten after a minute, and come back by greeting", () => {
+  it("that are gone are sent nothing more, forgotten after a minute, and come back by dialing", () => {
     const { network, node, client, ask } = nodeAndClient();
     ask();
     network.stop(client);
@@ -211,7 +211,7 @@ describe("clients", () => {
     for (let i = 0; i < CLIENTS_MAX + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
       const client = network.client({ boot: 9, address, seed: i });
-      client.endpoint.greet(node.address, network.nowMs);
+      client.endpoint.dial(node.address, network.nowMs);
       node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
       client.endpoint.receive(network.seen.at(-1)!.datagram, node.address, network.nowMs);
       node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);

@@ -3,7 +3,7 @@
 import { seededRandom } from "../../src/base/random.ts";
 import { type Address, addressText } from "../../src/base/hosts.ts";
 import type { ClusterId, NodeIdentity } from "../../src/base/types.ts";
-import type { Dice } from "../../src/transport/clock.ts";
+import type { Entropy } from "../../src/transport/clock.ts";
 import { Endpoint } from "../../src/transport/endpoint.ts";
 import { Handshake, type HandshakeOptions, type Session } from "../../src/transport/handshake.ts";
 import type { Introduction } from "../../src/transport/codec.ts";
@@ -16,7 +16,7 @@ import type {
   NodeHello,
 } from "../../src/transport/types.ts";
 
-export function seededDice(seed: number): Dice {
+export function seededEntropy(seed: number): Entropy {
   const next = seededRandom(seed);
   return (count) => Uint8Array.from({ length: count }, () => Math.floor(next() * 256));
 }
@@ -53,10 +53,10 @@ export interface Spec {
   readonly clusterId?: ClusterId | null;
   readonly address?: Address;
   readonly key?: ClusterKey;
-  /** Of the dice; default: the boot. */
+  /** Of the entropy; default: the boot. */
   readonly seed?: number;
   /** Others than those of a seed. */
-  readonly dice?: Dice;
+  readonly entropy?: Entropy;
 }
 
 export interface Party {
@@ -141,7 +141,7 @@ export class Network {
   stranger(to: Address, hello: NodeHello | null, key = openKey("test")): Stranger {
     const address = { host: STRANGERS, port: 1 + (this.#strangers++ % 60_000) };
     const transmit = (datagram: Uint8Array, at: Address) => this.inject(datagram, address, at);
-    const parts = { dice: seededDice(this.#strangers), transmit };
+    const parts = { entropy: seededEntropy(this.#strangers), transmit };
     const stranger = new Stranger(address, parts, hello, key);
     this.ears.set(addressText(address), (...heard) => stranger.receive(...heard));
     stranger.ask(to, this.nowMs);
@@ -153,7 +153,7 @@ export class Network {
   meet(asking: Party, asked: Party, withinMs?: number): void {
     const told = asking.hello === null ? [asking] : [asking, asked];
     const before = told.map(({ hellos }) => hellos.length);
-    asking.endpoint.greet(asked.address, this.nowMs);
+    asking.endpoint.dial(asked.address, this.nowMs);
     const haveMet = (): boolean => told.every(({ hellos }, at) => hellos.length > before[at]!);
     this.runUntil("both met", haveMet, withinMs);
   }
@@ -222,8 +222,8 @@ export class Network {
       host: "10.0.0.1",
       port: 7400 + (spec.id === 0 ? 500 + spec.boot : spec.id),
     };
-    const dice =
-      spec.dice ?? seededDice((spec.seed ?? spec.boot) + 10_000 * (this.#options.seed ?? 1));
+    const entropy =
+      spec.entropy ?? seededEntropy((spec.seed ?? spec.boot) + 10_000 * (this.#options.seed ?? 1));
     const frames: Party["frames"] = [];
     const party: Omit<Party, "endpoint"> = {
       bootId: hex16(spec.boot),
@@ -238,7 +238,7 @@ export class Network {
       key: spec.key ?? openKey("test"),
       self,
       hello: hello === null ? null : () => party.hello!,
-      dice,
+      entropy,
       datagramBytesMax: () => this.#options.datagramBytesMax ?? 1_200,
       receiveWindowBytes: this.#options.receiveWindowBytes ?? 425_984,
       transmit: (datagram, to) => this.#transmit(datagram, party.address, to),
@@ -299,7 +299,7 @@ export class Stranger {
 
   constructor(
     address: Address,
-    parts: Pick<HandshakeOptions, "dice" | "transmit">,
+    parts: Pick<HandshakeOptions, "entropy" | "transmit">,
     hello: NodeHello | null,
     key = openKey("test"),
   ) {

@@ -16,9 +16,9 @@ import {
   sharedSecret,
   withFormer,
 } from "../../src/transport/key.ts";
-import { seededDice } from "./harness.ts";
+import { seededEntropy } from "./harness.ts";
 
-const key = newKey("lab", seededDice(1));
+const key = newKey("lab", seededEntropy(1));
 const text = renderKeyFile(key);
 
 describe("a key file", () => {
@@ -36,7 +36,7 @@ describe("a key file", () => {
   });
 
   it("may hold the key before it, or say that there was none, while a cluster changes", () => {
-    const other = newKey("lab", seededDice(2));
+    const other = newKey("lab", seededEntropy(2));
     for (const former of [other, openKey("lab")]) {
       const both = withFormer(key, former);
       expect(parseKeyFile(renderKeyFile(both))).toEqual({ ok: true, key: both });

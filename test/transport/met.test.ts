@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { newKey, withFormer } from "../../src/transport/key.ts";
-import { append, metPair, Network, type Party, seededDice, sendTo } from "./harness.ts";
+import { append, metPair, Network, type Party, seededEntropy, sendTo } from "./harness.ts";
 
 describe("nodes", () => {
   it.each([2, 3])("also where each answer takes %i s", (seconds) => {
@@ -12,7 +12,7 @@ describe("nodes", () => {
       const a = network.client({ boot: 1 });
       const b = network.node({ id: 2, boot: 2 });
       // Its cookies change every five seconds, and that comes at another moment each time.
-      b.endpoint.greet({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
+      b.endpoint.dial({ host: "10.66.6.6", port: 666 }, network.nowMs, 1);
       network.run(1_000 * second);
       network.meet(a, b, 15_000);
     }
@@ -20,7 +20,7 @@ describe("nodes", () => {
 });
 
 describe("a node that has two keys, while its cluster changes them,", () => {
-  const [former, key] = [newKey("test", seededDice(5)), newKey("test", seededDice(6))];
+  const [former, key] = [newKey("test", seededEntropy(5)), newKey("test", seededEntropy(6))];
 
   it.each([
     ["the former", former],
@@ -63,7 +63,7 @@ describe("two processes with one id", () => {
       incarnation: 2,
       address: { host: "10.0.0.3", port: 7402 },
     });
-    second.endpoint.greet(first.address, network.nowMs);
+    second.endpoint.dial(first.address, network.nowMs);
     network.runUntil("both know", () => first.doubles.length > 0 && second.doubles.length > 0);
     network.run(3_000);
     expect([first.doubles.length, second.doubles.length]).toEqual([1, 1]);
@@ -83,7 +83,7 @@ describe("another directory under a node's id", () => {
       incarnation: 99,
       address: { host: "10.0.0.3", port: 7402 },
     });
-    other.endpoint.greet(a.address, network.nowMs);
+    other.endpoint.dial(a.address, network.nowMs);
     for (let i = 0; i < 40; i++) {
       sendTo(b, 1);
       if (other.endpoint.nodeConnection(1) !== undefined)
@@ -134,7 +134,7 @@ describe("a process that has forgotten the other", () => {
     }
     expect(a.frames.length).toBe(200);
     forget(network, a, b);
-    b.endpoint.greet(a.address, network.nowMs);
+    b.endpoint.dial(a.address, network.nowMs);
     network.runUntil("met again", () => b.endpoint.nodeConnection(1) !== undefined);
     a.frames.length = 0;
     b.hello = { ...b.hello!, userHost: "ana@lab-08" };

@@ -23,12 +23,12 @@ describe("a relay without a key", () => {
   it("of ever new addresses keeps nothing back: all arrives", () => {
     const { network, a, b } = twoNodes({ delayMs: [5, 5] });
     // Each may come to use the connection that it opened.
-    b.endpoint.greet(a.address, network.nowMs);
+    b.endpoint.dial(a.address, network.nowMs);
     network.meet(a, b);
     let sent = 0;
     for (let port = 1; port <= 60; port++) {
       relay(network, a, b, { host: ELSEWHERE.host, port });
-      a.endpoint.greet({ host: ELSEWHERE.host, port }, network.nowMs, 1);
+      a.endpoint.dial({ host: ELSEWHERE.host, port }, network.nowMs, 1);
       for (let round = 0; round < 20; round++, sent++) {
         sendTo(a, 2);
         sendTo(b, 1);
@@ -42,7 +42,7 @@ describe("a relay without a key", () => {
   it("of small datagrams only: who met through him is past him within half a minute", () => {
     const { network, a, b } = twoNodes();
     relay(network, a, b, ELSEWHERE, 200);
-    a.endpoint.greet(ELSEWHERE, network.nowMs, 1);
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     network.runUntil("met through him", () => a.hellos.length > 0 && b.hellos.length > 0);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
     for (let second = 0; second < 36; second++) {
@@ -63,7 +63,7 @@ describe("a relay without a key", () => {
         a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
         sendTo(b, 1);
         network.run(100);
-        if (round === 3) a.endpoint.greet(ELSEWHERE, network.nowMs, 1);
+        if (round === 3) a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
       }
     };
     talk(1);

@@ -28,7 +28,7 @@ import {
   helloOf,
   hex16,
   metPair,
-  seededDice,
+  seededEntropy,
   sendTo,
   twoNodes,
 } from "./harness.ts";
@@ -66,11 +66,11 @@ describe("rule 1: an ASK", () => {
 
   it.each([
     ["of another cluster", openKey("other")],
-    ["under another key", newKey("test", seededDice(5))],
+    ["under another key", newKey("test", seededEntropy(5))],
   ])("%s is not answered", (_, key) => {
     const network = new Network();
     const a = network.node({ id: 1, boot: 1 });
-    network.node({ id: 2, boot: 2, key }).endpoint.greet(a.address, network.nowMs);
+    network.node({ id: 2, boot: 2, key }).endpoint.dial(a.address, network.nowMs);
     network.run(1);
     expect(a.endpoint.counters).toMatchObject({
       datagramsOut: 0,
@@ -83,7 +83,7 @@ describe("rule 2: a COOKIE", () => {
   it("that comes from another address leads to a question there", () => {
     const { network, a, b } = twoNodes();
     network.parties.set("10.0.0.99:7402", b);
-    a.endpoint.greet({ host: "10.0.0.99", port: 7402 }, network.nowMs);
+    a.endpoint.dial({ host: "10.0.0.99", port: 7402 }, network.nowMs);
     network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
@@ -99,7 +99,7 @@ describe("rule 3: an OPEN is dropped by the cheapest check that it fails", () =>
   ])("%s", (reason, from, change) => {
     const { network, a, b } = twoNodes();
     network.filter = (datagram) => kindOf(datagram) !== kinds.open;
-    a.endpoint.greet(b.address, network.nowMs);
+    a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
     const [open] = sentTo(network, b.address, kinds.open);
     b.endpoint.receive(change(open!), from ?? a.address, network.nowMs);
@@ -125,7 +125,7 @@ describe("a changed copy of an OPEN", () => {
     const a = network.node({ id: 1, boot: 1 });
     const b = network.node({ id: 2, boot: 2, key: { ...key, node } });
     network.filter = (datagram) => kindOf(datagram) !== kinds.open;
-    a.endpoint.greet(b.address, network.nowMs);
+    a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
     const [open] = sentTo(network, b.address, kinds.open);
     for (let i = 0; i < 100; i++)
@@ -163,7 +163,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
   it("when the cookie was that of a process that has ended", () => {
     const { network, a, b } = twoNodes();
     network.filter = (datagram) => kindOf(datagram) !== kinds.open;
-    a.endpoint.greet(b.address, network.nowMs);
+    a.endpoint.dial(b.address, network.nowMs);
     network.run(10);
     network.stop(b);
     network.filter = () => true;
@@ -173,12 +173,12 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
 
   it("ten times at most, and nobody else is kept from being asked meanwhile", () => {
     const { network, a, b } = twoNodes();
-    a.endpoint.greet(ELSEWHERE, network.nowMs);
+    a.endpoint.dial(ELSEWHERE, network.nowMs);
     for (let port = 1; port <= 2_000; port++)
-      a.endpoint.greet({ host: "10.6.6.6", port }, network.nowMs, 1);
-    a.endpoint.greet(b.address, network.nowMs, 1);
+      a.endpoint.dial({ host: "10.6.6.6", port }, network.nowMs, 1);
+    a.endpoint.dial(b.address, network.nowMs, 1);
     for (let port = 1; port <= 200; port++)
-      a.endpoint.greet({ host: "10.7.7.7", port }, network.nowMs, 1);
+      a.endpoint.dial({ host: "10.7.7.7", port }, network.nowMs, 1);
     network.runUntil("b", () => a.hellos.length === 1, 10);
     network.run(20_000);
     expect(sentTo(network, ELSEWHERE, kinds.ask).length).toBe(10);
@@ -187,11 +187,11 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
   it("ten times at most, though somebody with a client's key answers with ever new cookies", () => {
     const network = new Network();
     const a = network.node({ id: 1, boot: 1 });
-    a.endpoint.greet(ELSEWHERE, network.nowMs, 1);
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     const connection = Buffer.from(sentTo(network, ELSEWHERE, kinds.ask)[0]!).readUInt32BE(4);
-    const dice = seededDice(5);
+    const entropy = seededEntropy(5);
     for (let round = 0; round < 300; round++) {
-      const content = [pairOf(dice(32)).publicKey, dice(16)];
+      const content = [pairOf(entropy(32)).publicKey, entropy(16)];
       const cookie = writeShort(openKey("test").client, kinds.cookie, connection, content);
       network.inject(cookie, ELSEWHERE, a.address);
       network.run(400);
@@ -204,13 +204,13 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     const address = { host: "10.0.0.1", port: 7_403 };
     const pairs = (to: Address) =>
       sentTo(network, to, kinds.open).map((open) => hexOf(readOpening(open).subarray(4)));
-    a.endpoint.greet(b.address, network.nowMs);
+    a.endpoint.dial(b.address, network.nowMs);
     for (let round = 0; round < 20; round++) {
-      a.endpoint.greet(address, network.nowMs);
+      a.endpoint.dial(address, network.nowMs);
       network.run(2_000);
     }
     network.node({ id: 3, boot: 3, address });
-    a.endpoint.greet(address, network.nowMs);
+    a.endpoint.dial(address, network.nowMs);
     network.runUntil("the late one", () => a.hellos.length === 2);
     expect(pairs(b.address).length).toBeGreaterThan(0);
     expect(pairs(b.address)).not.toContain(pairs(address)[0]);
@@ -256,8 +256,8 @@ describe("rule 6: a counter", () => {
 describe("rule 7: data goes back the way the latest data came", () => {
   it("so two that ask each other at once come to use one connection", () => {
     const { network, a, b } = twoNodes({ delayMs: [0.5, 0.5] });
-    a.endpoint.greet(b.address, network.nowMs);
-    b.endpoint.greet(a.address, network.nowMs);
+    a.endpoint.dial(b.address, network.nowMs);
+    b.endpoint.dial(a.address, network.nowMs);
     network.run(300);
     expect([a.hellos.length, b.hellos.length]).toEqual([1, 1]);
     const before = network.seen.length;
@@ -403,7 +403,7 @@ describe("rule 9: silence", () => {
       network.move(party, { host: "10.0.0.77", port: party.address.port });
     sendTo(a, 2);
     network.run(100);
-    a.endpoint.greet(b.address, network.nowMs, 1);
+    a.endpoint.dial(b.address, network.nowMs, 1);
     network.run(105);
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
@@ -509,7 +509,7 @@ describe("rule 11: a later boot of a data directory", () => {
     network.meet(again, a);
     for (let i = 0; i < 20; i++) {
       sendTo(b, 1);
-      b.endpoint.greet(a.address, network.nowMs);
+      b.endpoint.dial(a.address, network.nowMs);
       network.run(500);
       sendTo(again, 1);
     }
@@ -542,7 +542,7 @@ describe("rule 11: a later boot of a data directory", () => {
   it("and whoever meets itself drops the connection", () => {
     const network = new Network();
     const a = network.node({ id: 1, boot: 1 });
-    a.endpoint.greet(a.address, network.nowMs);
+    a.endpoint.dial(a.address, network.nowMs);
     network.run(1_000);
     expect(a.endpoint.connections()).toEqual([]);
     expect([a.hellos, a.doubles]).toEqual([[], []]);
@@ -602,10 +602,10 @@ describe("whoever recorded everything and gets the key later", () => {
 describe("rule 13: an address that only a beacon names", () => {
   it("is asked once, and again when a cookie has come back", () => {
     const { network, a, b } = twoNodes();
-    a.endpoint.greet(ELSEWHERE, network.nowMs, 1);
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     let lost = 0;
     network.filter = (datagram) => kindOf(datagram) !== kinds.open || ++lost > 3;
-    a.endpoint.greet(b.address, network.nowMs, 1);
+    a.endpoint.dial(b.address, network.nowMs, 1);
     network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
     network.run(20_000);
     expect(sentTo(network, ELSEWHERE, kinds.ask).length).toBe(1);

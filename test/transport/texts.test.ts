@@ -41,7 +41,7 @@ function textsIn(value: unknown, name = ""): [string, string][] {
 }
 
 const wireOf = (bytes: Uint8Array): Wire => unpack(bytes);
-const greeting = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
+const introduced = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
 const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as Wire));
 
 it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
@@ -64,8 +64,8 @@ it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly strin
     ["0", "cluster", "dataDir", "executable", "userHost", "version"],
   ],
   [
-    "a greeting",
-    [introduction.write(greeting)],
+    "a hello",
+    [introduction.write(introduced)],
     (spoil) => decode(introduction, packed(spoil)),
     ["userHost", "version"],
   ],

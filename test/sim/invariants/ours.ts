@@ -68,7 +68,7 @@ export const firstEntry: Invariant = {
 export const boundedMemory: Invariant = {
   name: "Bounded memory",
   watch({ cluster: { plan } }) {
-    const { sessionsMax, tailBytesMax } = plan.limits;
+    const { sessionsMax, cacheBytesMax } = plan.limits;
     // What is not durable yet stays: no more than clients have under way, and a page.
     const underWay = plan.clients * plan.outstanding + 2;
     return {
@@ -77,7 +77,7 @@ export const boundedMemory: Invariant = {
           ["requests held", sizes.held, HELD_MAX],
           ["records waiting", sizes.waiting, WAITERS_MAX],
           ["sessions", sizes.sessions, sessionsMax],
-          ["bytes of records", sizes.tailBytes, tailBytesMax + underWay * PAYLOADS_BYTES_MAX],
+          ["bytes of records", sizes.cacheBytes, cacheBytesMax + underWay * PAYLOADS_BYTES_MAX],
           ["connections", sizes.connections, CLIENTS_MAX + NODES_MAX],
           [
             "uncommitted entries",
@@ -96,7 +96,7 @@ export const boundedMemory: Invariant = {
 
 /** How long is looked at, election timeouts. */
 const WINDOW_ELECTIONS = 4;
-/** Greetings, announcements, the end of what was under way. */
+/** Handshakes, announcements, the end of what was under way. */
 const BURST = 2_000;
 /** To each connection, while entries move: four a millisecond are 4.8 MB/s in small datagrams. An
  *  entry of a mebibyte goes to every peer at such a rate, and again where its parts are lost. */

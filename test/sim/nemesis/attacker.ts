@@ -8,7 +8,7 @@ import { encodeBeacon, isDiscoveryDatagram } from "../../../src/discovery/beacon
 import type { NodeLoop } from "../../../src/node/loop.ts";
 import { HEADER_BYTES, kinds } from "../../../src/transport/datagram.ts";
 import { randomId } from "../../../src/transport/clock.ts";
-import { between, diceOf, pick } from "../../../src/sim/chance.ts";
+import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
 import { later, type Nemesis } from "./nemesis.ts";
@@ -164,9 +164,9 @@ class Attack {
   /** Anybody can make a beacon: `whom` hears that a process like `other` is there. Gives back its
    *  length. */
   #lure(whom: NodeLoop, other: NodeLoop, there: Address): number {
-    const dice = diceOf(this.#random);
-    const mine = { bootId: randomId(dice), port: there.port, bye: false };
-    const beacon = encodeBeacon({ ...other.beacon(), ...mine }, dice);
+    const entropy = entropyOf(this.#random);
+    const mine = { bootId: randomId(entropy), port: there.port, bye: false };
+    const beacon = encodeBeacon({ ...other.beacon(), ...mine }, entropy);
     this.#cluster.network.inject(there, whom.address, beacon);
     return beacon.length;
   }

@@ -5,7 +5,7 @@ import { type Address, DISCOVERY_PORT } from "../../../src/base/hosts.ts";
 import type { Random } from "../../../src/base/random.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { newKey, openKey } from "../../../src/transport/key.ts";
-import { between, diceOf, pick } from "../../../src/sim/chance.ts";
+import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
 import { budgetOf } from "./budget.ts";
@@ -19,7 +19,7 @@ export const foreignCluster: Nemesis = {
   strike(cluster, random) {
     if (cluster.strangers.some(({ running }) => running)) return;
     const secret = random() < 0.5;
-    const key = secret ? newKey(cluster.key.cluster, diceOf(random)) : openKey("other");
+    const key = secret ? newKey(cluster.key.cluster, entropyOf(random)) : openKey("other");
     const net = `10.1.${cluster.strangers.length}`;
     const strangers = [1, 2, 3].map((id) => cluster.addStranger(id, `${net}.${id}`, key));
     cluster.count(secret ? "same name, other key" : "foreign cluster", "others share the network");
@@ -61,7 +61,7 @@ export const garbage: Nemesis = {
     const host = pick(random, hosts);
     const ears: Address[] = [...network.earsOf(host), { host, port: DISCOVERY_PORT }];
     for (let count = between(random, 1, 20); count > 0; count--) {
-      const bytes = diceOf(random)(between(random, 0, pick(random, [40, 1_200])));
+      const bytes = entropyOf(random)(between(random, 0, pick(random, [40, 1_200])));
       // The magic of either kind of datagram, so that some of it gets further.
       if (random() < 0.5 && bytes.length > 2) bytes.set(pick(random, MAGICS));
       network.inject(from, pick(random, ears), bytes);

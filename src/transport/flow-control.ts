@@ -25,7 +25,7 @@ const FIRST_MS = 250;
 /** One that waits asks again more often than this. */
 const GONE_MS = 1_500;
 
-/** A stream as the intake sees it. */
+/** A stream as flow control sees it. */
 export interface Incomer {
   readonly totalBytes: number;
   readonly partBytes: number;
@@ -44,7 +44,7 @@ interface Turn {
   readonly untilMs: MonotonicMs;
 }
 
-interface IntakeOptions {
+interface FlowControlOptions {
   /** What may be in flight to here, over all streams. */
   readonly windowBytes: number;
   /** What unfinished frames may take in memory. */
@@ -53,8 +53,8 @@ interface IntakeOptions {
   readonly heldBytes: (() => number) | null;
 }
 
-export class Intake {
-  readonly #options: IntakeOptions;
+export class FlowControl {
+  readonly #options: FlowControlOptions;
   readonly #begun = new Map<Incomer, Turn>();
   /** In order of arrival. */
   readonly #waiting = new Set<Incomer>();
@@ -68,7 +68,7 @@ export class Intake {
   /** When the last one was let in, or began to wait alone. */
   #firstSinceMs: MonotonicMs = 0;
 
-  constructor(options: IntakeOptions) {
+  constructor(options: FlowControlOptions) {
     this.#options = options;
   }
 

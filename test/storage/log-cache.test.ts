@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from "vitest";
 import { encodePayloads, encodeRecord, NO_CLIENT, readHead } from "../../src/storage/record.ts";
-import { Tail } from "../../src/storage/tail.ts";
+import { LogCache } from "../../src/storage/log-cache.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
 
-const LIMITS = { tailBytesMax: 1_048_576, tailPageBytes: 4_096 };
+const LIMITS = { cacheBytesMax: 1_048_576, cachePageBytes: 4_096 };
 /** Two of them do not fit into one page. */
 const PAYLOADS = encodePayloads([new Uint8Array(3_000).fill(7)]);
 
@@ -16,8 +16,8 @@ function fieldsAt(firstIndex: number) {
 
 describe("records in memory", () => {
   it("are the same bytes whether they are made in place or copied", () => {
-    const made = new Tail(0, 5, LIMITS);
-    const copied = new Tail(0, 5, LIMITS);
+    const made = new LogCache(0, 5, LIMITS);
+    const copied = new LogCache(0, 5, LIMITS);
     let chain = 5;
     for (const index of [1, 2, 3]) {
       const record = encodeRecord(fieldsAt(index), PAYLOADS, chain);
@@ -33,26 +33,26 @@ describe("records in memory", () => {
   });
 
   it("do not change where others take the place of those that were truncated", () => {
-    const tail = new Tail(0, 5, LIMITS);
-    tail.make(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
-    const view = tail.read(1, 0)?.bytes ?? new Uint8Array(0);
+    const cache = new LogCache(0, 5, LIMITS);
+    cache.make(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
+    const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
     const before = view.slice();
-    tail.truncate(1, 5);
-    tail.make({ ...fieldsAt(1), term: 2 }, encodePayloads([new Uint8Array(9)]));
+    cache.truncate(1, 5);
+    cache.make({ ...fieldsAt(1), term: 2 }, encodePayloads([new Uint8Array(9)]));
     expect(view).toEqual(before);
   });
 
   it("do not change before the second sync after they fell out, and are used again then", () => {
-    const tail = new Tail(0, 5, { ...LIMITS, tailBytesMax: 1 });
-    for (const index of [1, 2]) tail.make(fieldsAt(index), PAYLOADS);
-    const view = tail.read(1, 0)?.bytes ?? new Uint8Array(0);
+    const cache = new LogCache(0, 5, { ...LIMITS, cacheBytesMax: 1 });
+    for (const index of [1, 2]) cache.make(fieldsAt(index), PAYLOADS);
+    const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
     const before = view.slice();
-    tail.evict(2);
-    expect(tail.read(1, 0)).toBeNull();
-    tail.make(fieldsAt(3), PAYLOADS);
+    cache.evict(2);
+    expect(cache.read(1, 0)).toBeNull();
+    cache.make(fieldsAt(3), PAYLOADS);
     expect(view).toEqual(before);
-    tail.evict(2);
-    tail.make(fieldsAt(4), PAYLOADS);
-    expect(tail.read(4, 0)?.bytes.buffer).toBe(view.buffer);
+    cache.evict(2);
+    cache.make(fieldsAt(4), PAYLOADS);
+    expect(cache.read(4, 0)?.bytes.buffer).toBe(view.buffer);
   });
 });

@@ -22,14 +22,14 @@ interface Page {
 }
 
 /** A run of whole records as it lies in memory. */
-export interface TailRun {
+export interface CachedRun {
   readonly views: readonly Uint8Array[];
   readonly bytes: number;
   readonly lastIndex: LogIndex;
   readonly lastChain: number;
 }
 
-export class Tail {
+export class LogCache {
   private pages: Page[] = [];
   /** Memory of pages that fell out: spent since the last sync, and free since the one before. */
   private spent: Uint8Array[] = [];
@@ -43,12 +43,12 @@ export class Tail {
   constructor(
     lastIndex: LogIndex,
     lastChain: number,
-    limits: Pick<LogLimits, "tailBytesMax" | "tailPageBytes">,
+    limits: Pick<LogLimits, "cacheBytesMax" | "cachePageBytes">,
   ) {
     this.last = lastIndex;
     this.chain = lastChain;
-    this.bytesMax = limits.tailBytesMax;
-    this.pageBytes = limits.tailPageBytes;
+    this.bytesMax = limits.cacheBytesMax;
+    this.pageBytes = limits.cachePageBytes;
   }
 
   /** Bytes of all records held. */
@@ -190,7 +190,7 @@ export class Tail {
 
   /** Views of the records `from`..`to` (both ends of records), as many as fit into `bytesMax`;
    *  null when nothing fits. */
-  take(from: LogIndex, to: LogIndex, bytesMax: number): TailRun | null {
+  take(from: LogIndex, to: LogIndex, bytesMax: number): CachedRun | null {
     const views: Uint8Array[] = [];
     let bytes = 0;
     let next = from;
