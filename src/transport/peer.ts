@@ -31,8 +31,9 @@ const WINDOW_BYTES_MIN = 16_384;
 /** What so many senders send before they are answered finds room in a receive buffer. */
 const UNASKED_SHARE = 16;
 const UNASKED_BYTES_MIN = 1_024;
-/** The bounds of retry times that adapt to measured round trips. */
-const RETRY_MIN_MS = 5;
+/** The bounds of retry times that adapt to measured round trips. On a LAN a lost part is waited for
+ *  as long as the lower one says: two ticks of a timer. */
+const RETRY_MIN_MS = 2;
 const RETRY_MAX_MS = 250;
 const RETRY_UNKNOWN_MS = 100;
 /** A round trip longer than this is a clock that was stopped. */
