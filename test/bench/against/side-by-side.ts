@@ -81,7 +81,6 @@ interface Asked {
 }
 
 function typed(words: readonly string[], directory: string): Asked {
-  refuseMisplaced(words);
   const { values, positionals } = parseArgs({
     args: [...words],
     allowPositionals: true,
@@ -131,17 +130,6 @@ function typed(words: readonly string[], directory: string): Asked {
     directory: values.dir,
     json: values.json,
   };
-}
-
-/** Sentences of our own where the parser would speak of its grammar. */
-function refuseMisplaced(words: readonly string[]): void {
-  const next = words[words.indexOf("--against") + 1];
-  if (words.includes("--against") && (next === undefined || next.startsWith("-")))
-    throw new UsageError(
-      `--against: beside whom? ${PEERS.map(({ name }) => name).join(", ")}, one or more: --against etcd,nats`,
-    );
-  if (words.includes("--all"))
-    throw new UsageError("--all: not with --against, beside others no scenario is run");
 }
 
 /** Refuses more than the client library lets wait. */
