@@ -10,6 +10,7 @@
 
 import { dlopen } from "bun:ffi";
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { type Clock, sleep } from "../transport/clock.ts";
@@ -85,14 +86,19 @@ export function checkCommand(file: string): void {
 }
 
 /** Starts the second process, so that it is there when the lock is. What it is given to run then
- *  starts as soon as it is told of a question that was confirmed in time; one after the other. */
-export function guardedStart(program: Program, context: CommandContext): (run: Run) => Running {
+ *  starts as soon as it is told of a question that was confirmed in time; one after the other.
+ *  `end`: nothing more is to run. */
+export function guardedStart(program: Program, context: CommandContext) {
   let second = new SecondProcess(program, context);
-  return (run) => {
+  const start = (run: Run): Running => {
     if (!second.isThere) second = new SecondProcess(program, context);
     return second.start(run);
   };
+  return { start, end: () => second.end() };
 }
+
+/** A second process that is stopped holds up nobody for longer. */
+const END_MS_MAX = 2_000;
 
 class SecondProcess {
   readonly #child: ChildProcess;
@@ -147,6 +153,13 @@ class SecondProcess {
       givenUp: givenUp.promise,
       ended: ended.promise,
     };
+  }
+
+  /** It ends before this process does: a lock around both would take it for left running. */
+  async end(): Promise<void> {
+    if (!this.isThere) return;
+    this.#child.disconnect();
+    await once(this.#child, "exit", { signal: AbortSignal.timeout(END_MS_MAX) }).catch(() => null);
   }
 
   #send(message: ToGuard): void {

@@ -182,7 +182,7 @@ async function withHolder(
     throw new CommandError("Windows lacks what ends a command for certain", 8);
   // Who finds out later has the lock by then, or the key.
   checkCommand(file);
-  const start = guardedStart(program, context);
+  const { start, end } = guardedStart(program, context);
   const keyFile = findKey(args.text("key-file"), machine)?.path;
   const peers = args.text("peers");
   const hold = async (session: ClientSession): Promise<number> => {
@@ -206,7 +206,11 @@ async function withHolder(
       command: (words) => session.hints.command(words),
       onSilence: silenceTeller(session, context),
     });
-    return use(holder);
+    try {
+      return await use(holder);
+    } finally {
+      await end();
+    }
   };
   return withClient(args, context, hold, { saysWait: false });
 }
