@@ -10,6 +10,8 @@ const FOUNDED = /founded cluster \S+ \(([0-9a-f]+)\)/;
 
 export class Stage extends World {
   readonly #acknowledged = new Map<string, number>();
+  /** Processes whose disk was lost in a mishap. */
+  readonly #lost = new Set<Running>();
   #sends = 0;
 
   /** Several stages share this machine, and what is asked has nothing to do with time. */
@@ -19,6 +21,7 @@ export class Stage extends World {
 
   /** The process ends as in a crash, and its machine is installed anew. */
   async wipe(id: NodeId): Promise<Running> {
+    this.#lost.add(this.node(id));
     await this.node(id).kill();
     rmSync(this.dataOf(id), { recursive: true, force: true });
     return this.again(id);
@@ -48,15 +51,15 @@ export class Stage extends World {
     this.checkOneCluster();
   }
 
-  /** The ids of the clusters that processes became members of. */
+  /** The ids of the clusters that processes became members of. One whose only member was lost in
+   *  the midst of the founding is none: it never had a leader. */
   get clusterIds(): readonly string[] {
-    const lines = this.starts.flatMap(({ running }) => running.lines);
+    const lines = this.starts.flatMap(({ running: one }) => (this.#lost.has(one) ? [] : one.lines));
     return [...new Set(lines.flatMap((line) => FOUNDED.exec(line)?.[1] ?? []))];
   }
 
   checkOneCluster(): void {
-    const { clusterIds: ids } = this;
-    if (ids.length > 1) throw new Error(`a split: clusters ${ids.join(" and ")}`);
+    if (this.clusterIds.length > 1) throw new Error(`a split: ${this.clusterIds.join(" and ")}`);
   }
 }
 

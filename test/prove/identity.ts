@@ -197,7 +197,7 @@ async function founderWiped(stage: Stage, random: Random): Promise<void> {
   for (let wipes = between(random, 1, 2); wipes > 0; wipes--) {
     await sleep(random() * 900);
     // Two lost disks of three are the end of a cluster that is there.
-    const isFounded = stage.nodes.some((node) => says(node, /founded cluster/));
+    const isFounded = stage.starts.some(({ running }) => says(running, /founded cluster/));
     if (id === 0 || !isFounded) id = between(random, 1, 3);
     await stage.wipe(id);
   }
