@@ -105,9 +105,9 @@ describe("the key file", () => {
   mkdirSync(join(folder, "raft"));
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  function write(path: string, cluster: string, mode = 0o600): void {
+  function write(path: string, cluster: string): void {
     writeFileSync(path, renderKeyFile(newKey(cluster, (count) => new Uint8Array(count).fill(7))));
-    chmodSync(path, mode);
+    chmodSync(path, 0o600);
   }
 
   function failure(path: string | null): CommandError {

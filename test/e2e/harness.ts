@@ -111,7 +111,7 @@ export class Flow {
 }
 
 /** A command in a terminal of its own, which ends with the test; `text`: what it shows so far. */
-export function onTerminal(made: World, words: readonly string[], columns = 80) {
+export function onTerminal(made: World, words: readonly string[]) {
   const decoder = new TextDecoder();
   let text = "";
   const child = Bun.spawn([executable, ...words], {
@@ -119,7 +119,7 @@ export function onTerminal(made: World, words: readonly string[], columns = 80) 
     cwd: made.directory,
     env: made.env,
     terminal: {
-      cols: columns,
+      cols: 80,
       rows: 24,
       data: (_terminal, chunk) => void (text += decoder.decode(chunk, { stream: true })),
     },

@@ -14,19 +14,13 @@ export interface Injection {
 }
 
 /** Attaches to every thread of a node. `calls`: the calls that are traced; `fault`: what happens to
- *  them, as strace writes it (`error=EIO:when=3`, `delay_enter=2000000`); `paths`: only calls on
- *  these files; `output`: where the calls are noted. It lasts until it is ended, or the node is. */
-export async function attach(
-  node: Running,
-  calls: string,
-  fault: string,
-  { paths = [], output = "/dev/null" }: { paths?: readonly string[]; output?: string } = {},
-): Promise<Injection> {
-  const onPaths = paths.flatMap((path) => ["-P", path]);
+ *  them, as strace writes it (`error=EIO:when=3`, `delay_enter=2000000`). It lasts until it is
+ *  ended, or the node is. */
+export async function attach(node: Running, calls: string, fault: string): Promise<Injection> {
   const tracer = spawn(
     "strace",
     [
-      ...["-f", "-qq", "-o", output, ...onPaths],
+      ...["-f", "-qq", "-o", "/dev/null"],
       ...["-e", `trace=${calls}`, "-e", `inject=${calls}:${fault}`, "-p", String(node.pid)],
     ],
     { stdio: "ignore" },

@@ -2,7 +2,7 @@
  *  it whatever happened: one cluster, nothing acknowledged lost or doubled. */
 import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
-import { type RunOptions, type Running, World } from "../e2e/world.ts";
+import { type Running, World } from "../e2e/world.ts";
 
 const SEND_TIMEOUT = "20s";
 /** Who became a member says so with the first digits of the cluster's id. */
@@ -28,9 +28,9 @@ export class Stage extends World {
   }
 
   /** Sends one entry of its own. What was acknowledged is remembered. */
-  async send(options: RunOptions = {}): Promise<void> {
+  async send(): Promise<void> {
     const text = `entry ${++this.#sends} of ${this.cluster}`;
-    const told = await this.must(["send", text, "--timeout", SEND_TIMEOUT], options);
+    const told = await this.must(["send", text, "--timeout", SEND_TIMEOUT]);
     this.#acknowledged.set(text, Number.parseInt(told, 10));
   }
 

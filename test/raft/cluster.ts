@@ -136,12 +136,9 @@ export class Cluster {
     return result.firstIndex;
   }
 
-  change(id: NodeId, change: MembershipChange, expected?: LogIndex): string | null {
+  change(id: NodeId, change: MembershipChange): string | null {
     const node = this.node(id);
-    const result = node.core.proposeConfiguration(
-      change,
-      expected ?? node.core.configuration.index,
-    );
+    const result = node.core.proposeConfiguration(change, node.core.configuration.index);
     if (!result.ok) return result.reason;
     this.#appendOwn(node, { ...result.configuration, term: result.term });
     this.pump(node);

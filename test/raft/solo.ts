@@ -202,21 +202,16 @@ export class Solo {
   }
 }
 
-export function vote(
-  term: Term,
-  lastIndex: LogIndex,
-  lastTerm: Term,
-  ordered = false,
-): RaftMessage {
-  return { type: "vote", term, round: 1, lastIndex, lastTerm, ordered };
+export function vote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
+  return { type: "vote", term, round: 1, lastIndex, lastTerm, ordered: false };
 }
 
 export function preVote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
   return { type: "preVote", term, round: 1, lastIndex, lastTerm };
 }
 
-export function heartbeat(term: Term, commitIndex: LogIndex, round = 1): RaftMessage {
-  return { type: "heartbeat", term, round, commitIndex };
+export function heartbeat(term: Term, commitIndex: LogIndex): RaftMessage {
+  return { type: "heartbeat", term, round: 1, commitIndex };
 }
 
 /** `entries`: the term of each, or whole records. */
@@ -226,12 +221,11 @@ export function append(
   prevTerm: Term,
   entries: readonly (Term | RecordOutline)[],
   commitIndex: LogIndex = 0,
-  round = 1,
 ): RaftMessage {
   const records = entries.map((entry, at) =>
     typeof entry === "number" ? recordOf(prevIndex + 1 + at, entry) : entry,
   );
-  return { type: "append", term, round, prevIndex, prevTerm, commitIndex, records };
+  return { type: "append", term, round: 1, prevIndex, prevTerm, commitIndex, records };
 }
 
 /** The head of a log that begins behind `lastIndex`. */

@@ -13,7 +13,7 @@ import { FAST_DISK, type Machine } from "./machine.ts";
 import type { ProcessEnd } from "../../src/sim/machine.ts";
 import { CALM } from "../../src/sim/network.ts";
 import { LIMITS, timingsOf, type Plan } from "./plan.ts";
-import { type Evidence, type Invariant, Watch } from "./watch.ts";
+import { type Invariant, Watch } from "./watch.ts";
 
 /** "entry 3", "entry 4". */
 export function numbered(from: number, to: number): readonly string[] {
@@ -48,7 +48,6 @@ const PATIENCE_ELECTIONS = 60;
 
 export class Stage {
   readonly cluster: Cluster;
-  readonly evidence: Evidence;
   readonly violations: string[] = [];
   /** How processes ended by themselves, strangers' too: "2 id in use ...". */
   readonly ends: string[] = [];
@@ -77,15 +76,11 @@ export class Stage {
     const watch = new Watch(this.cluster, invariants, (name, sentence) => {
       this.violations.push(`${name}: ${sentence}`);
     });
-    this.evidence = watch.evidence;
   }
 
   /** All founders started at once, founded, and one leads. */
-  static async founded(
-    wish: Partial<Plan> = {},
-    invariants: readonly Invariant[] = INVARIANTS,
-  ): Promise<Stage> {
-    const stage = new Stage(wish, invariants);
+  static async founded(wish: Partial<Plan> = {}): Promise<Stage> {
+    const stage = new Stage(wish);
     for (const machine of stage.cluster.machines.values()) machine.start();
     await stage.until("a leader", () => stage.leader() !== null);
     await stage.until("members", () => stage.members().length === stage.cluster.plan.nodes);

@@ -31,13 +31,11 @@ const PIECE = 57_000;
 
 /** A log of so many full segments and the beginning of another; `middle`: a record of the
  *  second. */
-async function fullSegments(
-  count: number,
-): Promise<{ disk: MemoryDisk; middle: Uint8Array; bytes: number }> {
+async function fullSegments(): Promise<{ disk: MemoryDisk; middle: Uint8Array; bytes: number }> {
   const { disk, log, hardStates } = begun(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
-  for (let at = 0; bytes < (count + 0.2) * LIMITS.segmentBytesMax; at++) {
+  for (let at = 0; bytes < 3.2 * LIMITS.segmentBytesMax; at++) {
     const record = appendText(log, 1, [`entry ${at} `.padEnd(9_000, ".")]);
     if (at === 150) middle = record;
     bytes += record.length;
@@ -51,7 +49,7 @@ async function fullSegments(
 
 describe("an old segment", () => {
   it("is read about once by whoever reads it from its beginning to its end", async () => {
-    const { disk, bytes } = await fullSegments(3);
+    const { disk, bytes } = await fullSegments();
     const counted = new CountedDisk(disk);
     const { log } = open(counted.disk, LIMITS);
     const before = counted.readBytes;
@@ -65,7 +63,7 @@ describe("an old segment", () => {
   });
 
   it("is read into memory that is used again when the turn is over, and not before", async () => {
-    const { log } = open((await fullSegments(3)).disk, LIMITS);
+    const { log } = open((await fullSegments()).disk, LIMITS);
     const first = log.read(1, PIECE)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
     const second = log.read(100, PIECE)?.bytes;
@@ -78,7 +76,7 @@ describe("an old segment", () => {
   });
 
   it("does not hold more memory for later than a bound", async () => {
-    const { log } = open((await fullSegments(3)).disk, LIMITS);
+    const { log } = open((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
       new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, PIECE)?.bytes.buffer));
     const before = readAll();
@@ -91,7 +89,7 @@ describe("an old segment", () => {
   });
 
   it("gives what lies behind damage, and says what is damaged, whoever reads first", async () => {
-    const { disk, middle } = await fullSegments(3);
+    const { disk, middle } = await fullSegments();
     flipInside(disk, middle);
     const { log } = open(disk, LIMITS);
     // The rest of its batch hangs on it.

@@ -121,11 +121,6 @@ export class Network {
     return this.#join(spec, { kind: "node", identity }, hello);
   }
 
-  /** Something is on its way. */
-  get busy(): boolean {
-    return this.#flying.length > 0;
-  }
-
   /** Bytes on their way to that address. */
   bytesTo({ host, port }: Address): number {
     return this.#flying
