@@ -9,8 +9,8 @@ import { segmentHeadBytes } from "../../src/storage/segment-head.ts";
 import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
 import {
   appendText,
+  begun,
   contentsOf,
-  create,
   flushed,
   nextRecord,
   open,
@@ -18,7 +18,7 @@ import {
   tryOpen,
   written,
 } from "./fixture.ts";
-import { MemoryDisk } from "./memory-disk.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 
 const LATER = FORMAT + 100;
 const BIG = "x".repeat(6_000);
@@ -32,10 +32,8 @@ vi.mock("../../src/storage/format.ts", async (load) => ({
 }));
 
 function newLog(): { disk: MemoryDisk; log: LogStore } {
-  const disk = new MemoryDisk();
   release.knows = LATER;
-  create(disk);
-  return { disk, log: open(disk).log };
+  return begun();
 }
 
 /** What a leader writes once all members know it. */

@@ -15,6 +15,7 @@ import { logIdOf, openIdentity, readIdentity, writeIdentity } from "../../src/st
 import { inspectDisk } from "../../src/storage/inspect.ts";
 import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
 import { createStore, openStore, type StoreOptions } from "../../src/storage/recovery.ts";
+import { finish } from "../../src/storage/segment-scan.ts";
 import {
   appendText,
   create,
@@ -84,13 +85,6 @@ function offline(disk: Disk): OfflineLog {
   return held;
 }
 
-function finished(steps: Generator<number, Identity, void>): Identity {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
-}
-
 function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
   const made = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL);
   if ("ok" in made) throw new Error(made.reason);
@@ -122,7 +116,7 @@ describe.each([
     async () => {
       const { held, entries } = await backup();
       const disk = new MemoryDisk();
-      return { disk, entries, identity: finished(restore(held, disk, CHILD)) };
+      return { disk, entries, identity: finish(restore(held, disk, CHILD)) };
     },
   ],
   [
@@ -188,7 +182,7 @@ describe("a log that is restored", () => {
     const damage = new StorageDamage("it is not whole", "0000000002.log", 7);
     const disk = new MemoryDisk();
     const held = { damage } as unknown as OfflineLog;
-    expect(() => finished(restore(held, disk, CHILD))).toThrow(damage);
+    expect(() => finish(restore(held, disk, CHILD))).toThrow(damage);
     expect(disk.list()).toEqual([]);
   });
 
@@ -270,7 +264,7 @@ describe("a log that is recovered", () => {
     await flushed(again);
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
-    const copied = finished(restore(offline(disk), new MemoryDisk(), CHILD));
+    const copied = finish(restore(offline(disk), new MemoryDisk(), CHILD));
     expect(foundingOf(copied).parent?.earlier).toEqual([31, GAP_END + 1]);
 
     const [one, two, three] = [first, second, third].map(foundingOf);

@@ -2,7 +2,7 @@
  *  them back to a reader. */
 
 import { describe, expect, it } from "vitest";
-import { MemoryDisk } from "./memory-disk.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 import { encodeMembers, encodeTrim } from "../../src/storage/record.ts";
 import { segmentNames } from "../../src/storage/segment-file.ts";
 import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
@@ -10,7 +10,6 @@ import {
   begun,
   appendText,
   CLIENT,
-  create,
   flipInside,
   flush,
   flushed,
@@ -37,12 +36,8 @@ async function fill(log: LogStore, from: number, to: number, batch = 1): Promise
 }
 
 /** Ten of them, two in each segment. */
-async function tenEntries(
-  batch = 1,
-  disk = new MemoryDisk(),
-): Promise<{ disk: MemoryDisk; log: LogStore }> {
-  create(disk);
-  const { log } = open(disk);
+async function tenEntries(batch = 1): Promise<{ disk: MemoryDisk; log: LogStore }> {
+  const { disk, log } = begun();
   await fill(log, 1, 10, batch);
   log.committed(10);
   return { disk, log };
