@@ -5,7 +5,7 @@ import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { installed, startServers, stopServers } from "./side.ts";
+import { installed, startServers } from "./side.ts";
 import type { Servers, Side } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
@@ -35,24 +35,17 @@ async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
   const client = (id: number) => `http://127.0.0.1:${ports[id - 1]}`;
   const peer = (id: number) => `http://127.0.0.1:${ports[id + 2]}`;
   const members = [1, 2, 3].map((id) => `m${id}=${peer(id)}`).join(",");
-  const servers = startServers(installed("etcd") ?? "etcd", directory, (id, own) => [
+  const argumentsOf = (id: number, own: string) => [
     ...["--name", `m${id}`, "--data-dir", own, "--initial-cluster", members],
     ...["--listen-client-urls", client(id), "--advertise-client-urls", client(id)],
     ...["--listen-peer-urls", peer(id), "--initial-advertise-peer-urls", peer(id)],
-  ]);
-  const stop = () => stopServers(servers);
-  try {
+  ];
+  return startServers("etcd", directory, argumentsOf, async () => {
     const ask = () => leaderOf([1, 2, 3].map(client));
     const leader = await until("etcd elects a leader", ask, READY_TIMEOUT_MS);
     const port = Number(new URL(leader).port);
-    const pids = servers.map(({ pid }) => pid);
-    return { pids, target: { side: isHttp ? "etcd over HTTP" : "etcd", port }, stop };
-  } catch (error) {
-    await stop();
-    throw new Error(`etcd did not start:\n${servers[0]?.lines.slice(-5).join("\n")}`, {
-      cause: error,
-    });
-  }
+    return { side: isHttp ? "etcd over HTTP" : "etcd", port };
+  });
 }
 
 /** What tells an entry from all others: its run, then its number. */

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { installed, type Servers, type Side, startServers, stopServers } from "./side.ts";
+import { installed, type Servers, type Side, startServers } from "./side.ts";
 import { NatsClient } from "./nats-client.ts";
 
 const READY_TIMEOUT_MS = 30_000;
@@ -55,7 +55,7 @@ function version(): string {
 async function startNats(directory: string, more: readonly string[]): Promise<Servers> {
   const ports = await freePorts(6);
   const routes = ports.slice(3).map((port) => `nats://127.0.0.1:${port}`);
-  const servers = startServers(installed("nats-server") ?? "nats-server", directory, (id, own) => {
+  const argumentsOf = (id: number, own: string) => {
     const file = join(own, "server.conf");
     const lines = [
       `server_name: s${id}`,
@@ -65,18 +65,12 @@ async function startNats(directory: string, more: readonly string[]): Promise<Se
     ];
     writeFileSync(file, `${lines.join("\n")}\n`);
     return ["-c", file];
-  });
-  const stop = () => stopServers(servers);
-  try {
+  };
+  return startServers("nats-server", directory, argumentsOf, async () => {
     const make = () => makeStream(ports[0] ?? 0);
     const leader = await until("NATS makes a stream", make, READY_TIMEOUT_MS);
-    const port = ports[Number(leader.slice(1)) - 1] ?? 0;
-    return { pids: servers.map(({ pid }) => pid), target: { side: "nats", port }, stop };
-  } catch (error) {
-    await stop();
-    const last = servers[0]?.lines.slice(-5).join("\n");
-    throw new Error(`nats-server did not start:\n${last}`, { cause: error });
-  }
+    return { side: "nats", port: ports[Number(leader.slice(1)) - 1] ?? 0 };
+  });
 }
 
 /** Makes the stream if it is not there; the name of the server that leads it, null while none

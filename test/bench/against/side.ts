@@ -2,7 +2,7 @@
  *  `ours.ts`, `etcd.ts` and `nats.ts` are sides; what servers of other people need to start and end
  *  is here. */
 import { spawn } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { Running } from "../../e2e/world.ts";
 
@@ -35,32 +35,34 @@ export type Target =
 
 const IDS = [1, 2, 3];
 
-/** Starts one server of each id, with its arguments and a directory of its own. */
-export function startServers(
+/** Starts one server of each id, with its arguments and a directory of its own. `targetOf` waits
+ *  until they take entries; where it fails they are ended. */
+export async function startServers(
   command: string,
   directory: string,
   argumentsOf: (id: number, own: string) => readonly string[],
-): Running[] {
-  return IDS.map((id) => {
+  targetOf: () => Promise<Target>,
+): Promise<Servers> {
+  const path = installed(command) ?? command;
+  const servers = IDS.map((id) => {
     const own = join(directory, String(id));
     mkdirSync(own, { recursive: true });
-    return new Running(spawn(command, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));
+    return new Running(spawn(path, argumentsOf(id, own), { cwd: own, stdio: "pipe" }));
   });
-}
-
-/** Ends what `startServers` started, as a person would. */
-export async function stopServers(servers: readonly Running[]): Promise<void> {
-  await Promise.all(servers.map((server) => server.stop()));
+  const stop = async () => void (await Promise.all(servers.map((server) => server.stop())));
+  try {
+    return { target: await targetOf(), pids: servers.map(({ pid }) => pid), stop };
+  } catch (error) {
+    await stop();
+    const last = servers[0]?.lines.slice(-5).join("\n");
+    throw new Error(`${command} did not start:\n${last}`, { cause: error });
+  }
 }
 
 /** The path of an installed command: in the folders of PATH, and in the `sbin` beside each `bin`,
  *  which a person's PATH leaves out. */
 export function installed(command: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
-  return (
-    folders
-      .flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")])
-      .map((folder) => join(folder, command))
-      .find((path) => existsSync(path)) ?? null
-  );
+  const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);
+  return Bun.which(command, { PATH: all.join(delimiter) });
 }
