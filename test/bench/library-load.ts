@@ -23,15 +23,10 @@ export class LibraryLoad {
 
   /** Entries have `size` bytes, 16 at least, and go to all targets in turn; there are `entriesMax`
    *  at most. */
-  constructor(
-    targets: Readable | readonly [Readable, ...LoadTarget[]],
-    size: number,
-    entriesMax?: number,
-  ) {
-    const all = "send" in targets ? ([targets] as const) : targets;
-    [this.#reader] = all;
+  constructor(targets: readonly [Readable, ...LoadTarget[]], size: number, entriesMax?: number) {
+    [this.#reader] = targets;
     const form = new EntryForm(runName(systemEntropy(5)), size);
-    this.#load = new Load({ targets: all, form, clock: systemClock, entriesMax });
+    this.#load = new Load({ targets, form, clock: systemClock, entriesMax });
   }
 
   /** Entries that were acknowledged. */

@@ -70,7 +70,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
     // Four requests of each client are under way at once, the others wait there.
     const [clients, outstanding] = [15, 90];
     const made = await cluster(3);
-    const small = new LibraryLoad(await made.client(), 100);
+    const small = new LibraryLoad([await made.client()], 100);
     const [first, ...others] = await Promise.all(
       Array.from({ length: clients }, () => made.client()),
     );
@@ -99,7 +99,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
    *  One entry outstanding is the disk's affair; test/sim/costs.test.ts counts what each takes. */
   it("need less than five sealed datagrams' time an entry with 1,000 outstanding", async () => {
     const made = await cluster(3);
-    const load = new LibraryLoad(await made.client(), 100);
+    const load = new LibraryLoad([await made.client()], 100);
     const cpuUs = () =>
       made.nodes.reduce((sum, { pid }) => sum + processUse(pid).cpuSeconds * 1e6, 0);
     await load.run(1_000, 1);

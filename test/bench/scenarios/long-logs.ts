@@ -70,7 +70,7 @@ export const longLogs: readonly Scenario[] = [
       async (bench) => {
         const args = mtu === null ? [] : ["--mtu", String(mtu)];
         const { cluster, fill, away } = await filledWithout(bench, LONG, args);
-        const load = new LibraryLoad(await cluster.client(), ENTRY_BYTES);
+        const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES);
         const before = await load.run(OUTSTANDING, bench.seconds, 0.5);
         const end = load.start(OUTSTANDING);
         const caughtUp = await catchUp(cluster, away, fill.lastIndex);
@@ -126,7 +126,7 @@ export const longLogs: readonly Scenario[] = [
 
 /** As many entries as that, at full speed. */
 async function filled(cluster: Cluster, entries: number): Promise<LibraryLoad> {
-  const load = new LibraryLoad(await cluster.client(), ENTRY_BYTES, entries);
+  const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES, entries);
   await load.run(FILL_OUTSTANDING, FILL_SECONDS_MAX, 0);
   return load;
 }
