@@ -35,6 +35,12 @@ export function pick<T>(random: Random, list: readonly T[]): T {
   return chosen;
 }
 
+/** The same items in an order of chance. */
+export function shuffled<T>(random: Random, list: readonly T[]): readonly T[] {
+  const places = list.map((item) => ({ item, at: random() }));
+  return places.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
+}
+
 /** A hash of everything that happened, in order: equal for equal runs. */
 export class Fingerprint {
   #a = 0x9e3779b9 | 0;

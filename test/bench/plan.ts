@@ -1,17 +1,8 @@
-/** What a series of runs needs: another order each time, a quiet machine, and an end on Ctrl-C. */
+/** What a series of runs needs: a quiet machine, and an end on Ctrl-C. */
 
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import type { Random } from "../../src/base/random.ts";
 import { sleep } from "../e2e/world.ts";
-
-/** The same values in an order of chance. */
-export function shuffled<T>(values: readonly T[], random: Random): readonly T[] {
-  return values
-    .map((value) => ({ value, at: random() }))
-    .toSorted((a, b) => a.at - b.at)
-    .map(({ value }) => value);
-}
 
 // ---------------------------------------------------------------------------------------------
 // Waits until the machine is quiet: what one run left to be written, or removed from the disk,

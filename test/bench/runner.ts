@@ -3,7 +3,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
-import { orAborted, settle, shuffled } from "./plan.ts";
+import { shuffled } from "../../src/sim/chance.ts";
+import { orAborted, settle } from "./plan.ts";
 import { Cluster } from "./cluster.ts";
 import { numberText } from "./report.ts";
 import type { Bench, RunResult, Scenario } from "./scenario.ts";
@@ -50,8 +51,8 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
   const random = seededRandom(options.seed);
   const builds = options.before === undefined ? [{}] : [{}, { executable: options.before }];
   const turns = Array.from({ length: options.runs }, (_, round) =>
-    shuffled(scenarios, random).flatMap((scenario) =>
-      shuffled(builds, random).map((build) => ({ scenario, build, round })),
+    shuffled(random, scenarios).flatMap((scenario) =>
+      shuffled(random, builds).map((build) => ({ scenario, build, round })),
     ),
   ).flat();
   const runs: Run[] = [];

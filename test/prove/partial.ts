@@ -6,7 +6,7 @@
  *  there is a time to settle; then for ten election timeouts nobody of that majority may see
  *  another leader or term, and writes typed at any of its nodes must succeed in time. */
 import { type Random, seededRandom } from "../../src/base/random.ts";
-import { pick } from "../../src/sim/chance.ts";
+import { pick, shuffled } from "../../src/sim/chance.ts";
 import { buildLan, found, type Lan, type Machine, noLanReason } from "../e2e/lan.ts";
 import { sleep } from "../e2e/world.ts";
 import { type Measure, trySeeds } from "./measure.ts";
@@ -81,8 +81,7 @@ export async function hold(
   stableMs = STABLE_MS,
 ): Promise<string | null> {
   const random = seededRandom(seed);
-  const order = machines.map((machine) => ({ machine, key: random() }));
-  const mixed = order.toSorted((a, b) => a.key - b.key).map(({ machine }) => machine);
+  const mixed = shuffled(random, machines);
   const majority = mixed.slice(0, Math.floor(machines.length / 2) + 1);
   const shape = pick(random, SHAPES);
   const told = connect(random, machines, majority, shape === "flapping" ? "cut" : shape);

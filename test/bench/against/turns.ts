@@ -2,8 +2,8 @@
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
 import { type Floors, measureFloors } from "../floor.ts";
-import { shuffled } from "../plan.ts";
 import { figure, type Scenario } from "../scenario.ts";
+import { shuffled } from "../../../src/sim/chance.ts";
 import { Drivers } from "./drivers.ts";
 import type { DriverWork } from "./driver.ts";
 import type { Side } from "./side.ts";
@@ -65,7 +65,7 @@ export function turnOf(side: Side, levels: readonly Level[], measure: Measure): 
       let verified = 0;
       for (const level of levels) verified += (await drivers.run(level, first)).verified;
       const figures = [];
-      for (const level of shuffled(levels, seededRandom(round))) {
+      for (const level of shuffled(seededRandom(round), levels)) {
         const run = await drivers.run(level, measure);
         figures.push(...run.figures);
         verified += run.verified;

@@ -2,7 +2,7 @@
  *  clusters. Programs' machines are on one side or another, as chance has it. */
 
 import type { Random } from "../../../src/base/random.ts";
-import { between, pick } from "../../../src/sim/chance.ts";
+import { between, pick, shuffled } from "../../../src/sim/chance.ts";
 import type { LinkQuality } from "../../../src/sim/network.ts";
 import type { Cluster } from "../cluster.ts";
 import { later, type Nemesis } from "./nemesis.ts";
@@ -159,11 +159,6 @@ function linksWhere(
   return hosts.flatMap((from) =>
     hosts.flatMap((to): Link[] => (from !== to && isCut(from, to) ? [[from, to]] : [])),
   );
-}
-
-export function shuffled<T>(random: Random, list: readonly T[]): readonly T[] {
-  const places = list.map((item) => ({ item, at: random() }));
-  return places.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
 }
 
 // ---------------------------------------------------------------------------------------------
