@@ -24,7 +24,7 @@ export function linesOf(file: string): string[] {
 
 /** That process, the one that it has started first, and so on: `raft lock`, the one that keeps its
  *  deadlines, the command. */
-export function chainOf(pid: number): readonly number[] {
+function chainOf(pid: number): readonly number[] {
   try {
     const [child = ""] = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ");
     return child === "" ? [pid] : [pid, ...chainOf(Number(child))];
@@ -34,8 +34,10 @@ export function chainOf(pid: number): readonly number[] {
   }
 }
 
-export function signalAll(pids: readonly number[], name: NodeJS.Signals): void {
-  for (const pid of pids) {
+/** Signals those at these places in the chain of `first`. */
+export function signalAt(first: number, places: readonly number[], name: NodeJS.Signals): void {
+  const chain = chainOf(first);
+  for (const pid of places.flatMap((place) => chain[place] ?? [])) {
     try {
       process.kill(pid, name);
     } catch {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { cluster, executable, onTerminal, refused, type Running, sleep } from "./harness.ts";
 import { parseLog, until, World } from "./harness.ts";
-import { chainOf, linesOf, signalAll, startWriter, tokensOf, WRITER } from "./lock-writer.ts";
+import { linesOf, signalAt, startWriter, tokensOf, WRITER } from "./lock-writer.ts";
 
 /** One node: on a busy machine three would elect now and then, and that is another test. */
 let made: World;
@@ -29,11 +29,7 @@ async function goesOn(...[how, places, signal]: Harm): Promise<void> {
   const second = startWriter(made, how);
   await second.waitForLine(/belongs to ana@.* \(token \d+\): waiting/);
   expect(first.isRunning, first.lines.join("\n")).toBe(true);
-  const chain = chainOf(first.pid);
-  signalAll(
-    places.flatMap((place) => chain[place] ?? []),
-    signal,
-  );
+  signalAt(first.pid, places, signal);
   await until("the second one writes", () => tokensOf(made, how).at(-1) !== token);
   await sleep(300);
   const tokens = tokensOf(made, how);

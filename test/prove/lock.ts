@@ -3,7 +3,7 @@
  *  are sent under the token that wrote last, as by a machine that stood still: the log may have
  *  them only while that token had the lock. */
 import { pick } from "../../src/sim/chance.ts";
-import { chainOf, signalAll, startWriter, tokensOf } from "../e2e/lock-writer.ts";
+import { signalAt, startWriter, tokensOf } from "../e2e/lock-writer.ts";
 import { lastLeader, type Running, sleep, until } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
@@ -100,11 +100,7 @@ export const measure = campaign({
       if (roll > 0.25) {
         const { what, places, signal } = pick(random, BLOWS);
         const token = last();
-        const chain = chainOf(holder.pid);
-        signalAll(
-          places.flatMap((place) => chain[place] ?? []),
-          signal,
-        );
+        signalAt(holder.pid, places, signal);
         await until(
           `another one writes after ${what} was hit`,
           () => last() > token,
