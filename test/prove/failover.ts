@@ -9,7 +9,7 @@ import { sleep } from "../e2e/world.ts";
 import { quantile } from "../quantile.ts";
 import { campaign } from "./campaign.ts";
 import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX } from "./round.ts";
+import { GOES_ON_MS_MAX, repeat } from "./round.ts";
 
 const OUTSTANDING_MAX = 8;
 /** Quiet before a kill, ms: long enough that heartbeats and kills are at no fixed distance. */
@@ -49,25 +49,18 @@ export const measure = campaign({
   },
   async trouble({ nodes, recorder, random, defer }, latenciesMs) {
     const client = await nodes.client();
-    const state = { outstanding: 1, isOver: false };
+    let outstanding = 1;
     /** An entry follows each acknowledgement, while so many are to be under way. */
-    const work = async (at: number): Promise<void> => {
-      for (let number = 0; !state.isOver;) {
-        if (at >= state.outstanding) await sleep(10);
-        else {
-          const entry = `${at}.${number++}`.padEnd(20 + Math.floor(random() * 100), "x");
-          await recorder.send(client, "loop", [entry], { timeoutMs: SEND_TIMEOUT_MS });
-        }
-      }
+    const worker = (at: number) => (number: number) => {
+      if (at >= outstanding) return sleep(10);
+      const entry = `${at}.${number}`.padEnd(20 + Math.floor(random() * 100), "x");
+      return recorder.send(client, "loop", [entry], { timeoutMs: SEND_TIMEOUT_MS });
     };
-    const workers = Array.from({ length: OUTSTANDING_MAX }, (_, at) => work(at));
-    defer(() => {
-      state.isOver = true;
-      return Promise.all(workers);
-    });
+    const workers = Array.from({ length: OUTSTANDING_MAX }, (_, at) => worker(at));
+    repeat(defer, workers);
     await recorder.nextSend(() => true, GOES_ON_MS_MAX);
     return async () => {
-      state.outstanding = 1 + Math.floor(random() * OUTSTANDING_MAX);
+      outstanding = 1 + Math.floor(random() * OUTSTANDING_MAX);
       await sleep(QUIET_MS_MIN + random() * QUIET_MS_SPREAD);
       const leader = await nodes.leader();
       const next = recorder.nextSend(({ term }) => (term ?? 0) > leader.term, GOES_ON_MS_MAX);

@@ -8,7 +8,7 @@ import { lastLeader, type Running, sleep, until } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn } from "./round.ts";
+import { GOES_ON_MS_MAX, mustGoOn, repeat } from "./round.ts";
 
 const LOCK = "writer";
 const WANTING = 3;
@@ -71,19 +71,13 @@ export const measure = campaign({
     };
 
     /** Like a machine that stood still and does not know yet that its lock is lost. */
-    const state = { isOver: false };
-    const sending = (async () => {
-      for (let number = 0; !state.isOver; number++) {
-        const token = last() || 1;
-        const options = { lock: { name: LOCK, token }, timeoutMs: 2_000 };
-        await recorder.send(client, "holder", [`under ${token}: ${number}`], options);
-        await sleep(20);
-      }
-    })();
-    defer(() => {
-      state.isOver = true;
-      return sending;
-    });
+    const send = async (number: number): Promise<void> => {
+      const token = last() || 1;
+      const options = { lock: { name: LOCK, token }, timeoutMs: 2_000 };
+      await recorder.send(client, "holder", [`under ${token}: ${number}`], options);
+      await sleep(20);
+    };
+    repeat(defer, [send]);
 
     /** Hits nodes, or whoever has the lock, or both, and waits until all goes on. */
     return async () => {

@@ -13,7 +13,7 @@ import { sleep } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
-import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS } from "./round.ts";
+import { GOES_ON_MS_MAX, mustGoOn, QUICK_ELECTION_MAX_MS, repeat } from "./round.ts";
 
 const TIMEOUTS_MIN = 2;
 const TIMEOUTS_MAX = 20;
@@ -54,22 +54,14 @@ export const measure = campaign({
     `${operations} operations in all`,
   async trouble({ nodes, recorder, random, defer }, tally) {
     const client = await nodes.client();
-    const state = { isOver: false };
     /** Reads the last known entry at one node, whether it leads, follows or sleeps. */
-    const ask = async (node: number): Promise<void> => {
-      while (!state.isOver) {
-        const from = Math.max(1, recorder.highestIndex);
-        await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
-        await sleep(ASKER_REST_MS);
-      }
+    const asker = (node: number) => async (): Promise<void> => {
+      const from = Math.max(1, recorder.highestIndex);
+      await recorder.read(client, "asker", { from, node, timeoutMs: ASKER_PATIENCE_MS });
+      await sleep(ASKER_REST_MS);
     };
-    const askers = nodes.ids.flatMap((id) =>
-      Array.from({ length: ASKERS_PER_NODE }, () => ask(id)),
-    );
-    defer(() => {
-      state.isOver = true;
-      return Promise.all(askers);
-    });
+    const askers = nodes.ids.flatMap((id) => Array<number>(ASKERS_PER_NODE).fill(id));
+    repeat(defer, askers.map(asker));
 
     let sent = 0;
     const send = () =>

@@ -113,6 +113,21 @@ export async function mustGoOn(
     throw new Error(`nothing was acknowledged within ${GOES_ON_MS_MAX} ms of ${what}`);
 }
 
+/** Does each step again and again, beside the others, until the trouble is over. */
+export function repeat(
+  defer: Troubled["defer"],
+  steps: readonly ((number: number) => Promise<unknown>)[],
+): void {
+  const state = { isOver: false };
+  const running = steps.map(async (step) => {
+    for (let number = 0; !state.isOver; number++) await step(number);
+  });
+  defer(() => {
+    state.isOver = true;
+    return Promise.all(running);
+  });
+}
+
 /** Every node's whole log becomes a read of the history, the last one the final log. */
 async function readAll(nodes: World, recorder: Recorder): Promise<readonly string[]> {
   const client = await nodes.client();
