@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { noLanReason } from "../e2e/lan.ts";
-import { until, World } from "../e2e/world.ts";
 import { temporaryFolder } from "../folder.ts";
+import { cluster, until } from "../e2e/harness.ts";
 import { suffer } from "./identity.ts";
 import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "./loop-disk.ts";
 import { MEASURES } from "./measures.ts";
@@ -97,9 +97,7 @@ it.skipIf(noLoopDisk !== null)(
 );
 
 it("nodes end as they are told, and any other end is an accident", async () => {
-  const made = new World();
-  onTestFinished(() => made.end());
-  await made.founded(3);
+  const made = await cluster(3);
   await made.node(1).kill();
   expect(await made.node(2).stop()).toBe(0);
   // Somebody else's SIGKILL, as the kernel sends it when memory runs out.

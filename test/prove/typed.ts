@@ -86,12 +86,7 @@ function headOf(url: string): string {
   const comment = /\/\*\*([^]*?)\*\//.exec(text)?.[1] ?? "";
   return comment
     .split("\n")
-    .map((line) =>
-      line
-        .replace(/^ \* ? ?/, "")
-        .replace(/^ \*$/, "")
-        .trimEnd(),
-    )
+    .map((line) => line.replace(/^ \* ? ?/, "").trimEnd())
     .join("\n")
     .trim();
 }
