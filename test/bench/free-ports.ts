@@ -1,4 +1,5 @@
 /** Ports for servers that listen for TCP. */
+import { once } from "node:events";
 import { createServer } from "node:net";
 
 /** `n` ports of this machine that nobody uses now, all different. */
@@ -11,10 +12,7 @@ export async function freePorts(n: number): Promise<number[]> {
 
 async function listening(): Promise<{ port: number; close: () => Promise<void> }> {
   const server = createServer();
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(0, "127.0.0.1", resolve);
-  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
   const address = server.address();
   if (address === null || typeof address === "string") throw new Error("no port");
   const close = () => new Promise<void>((resolve) => server.close(() => resolve()));

@@ -2,7 +2,6 @@
  *  loopback. */
 
 import { createCipheriv, createHash } from "node:crypto";
-import { createSocket } from "node:dgram";
 import { pack, type Wire } from "../../src/base/schema.ts";
 import { systemClock } from "../../src/transport/clock.ts";
 import {
@@ -48,18 +47,6 @@ export function forged(fields: readonly Wire[] | Uint8Array, kind: number): Uint
   cipher.setAAD(header);
   const body = cipher.update(fields instanceof Uint8Array ? fields : pack(fields));
   return Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]);
-}
-
-/** A UDP port that nobody has now. */
-export function freePort(): Promise<number> {
-  const socket = createSocket("udp4");
-  return new Promise((resolve, reject) => {
-    socket.on("error", reject);
-    socket.bind({ address: "0.0.0.0", port: 0, exclusive: true }, () => {
-      const { port } = socket.address();
-      socket.close(() => resolve(port));
-    });
-  });
 }
 
 export interface Voice {

@@ -5,7 +5,8 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import { REJOIN_MS, SCAN_MS, broadcastOf } from "../../src/discovery/multicast-socket.ts";
-import { type Voice, beaconOf, bootId, freePort, openVoice } from "./discovery-world.ts";
+import { boundSocket, freePort } from "../sockets.ts";
+import { type Voice, beaconOf, bootId, openVoice } from "./discovery-world.ts";
 
 const open: Voice[] = [];
 afterEach(async () => {
@@ -204,12 +205,8 @@ describe("over time", () => {
 
 describe("where the network refuses", () => {
   it("a discovery port held by another program is a sentence, and asking still works", async () => {
-    const other = createSocket("udp4");
-    const port = await new Promise<number>((resolve) => {
-      other.bind({ address: "0.0.0.0", port: 0, exclusive: true }, () =>
-        resolve(other.address().port),
-      );
-    });
+    const other = await boundSocket();
+    const { port } = other.address();
     const client = await voice(port, null);
     const heard = new Promise((resolve) => other.on("message", resolve));
     client.discovery.query();

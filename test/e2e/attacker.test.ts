@@ -14,6 +14,7 @@ import type { RaftClient } from "../../src/index.ts";
 import { kinds } from "../../src/transport/datagram.ts";
 import { randomId, systemEntropy } from "../../src/transport/clock.ts";
 import { median } from "../quantile.ts";
+import { boundSocket } from "../sockets.ts";
 import { cluster, Flow, sleep, until, type World } from "./harness.ts";
 
 /** A machine that is busy otherwise may spoil one of them. */
@@ -45,9 +46,7 @@ class Ear {
   }
 
   static async open(): Promise<Ear> {
-    const socket = createSocket("udp4");
-    await new Promise<void>((resolve) => socket.bind(0, "127.0.0.1", () => resolve()));
-    return new Ear(socket);
+    return new Ear(await boundSocket("127.0.0.1"));
   }
 
   /** Hears what is asked of everybody. */

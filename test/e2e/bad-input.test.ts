@@ -1,10 +1,10 @@
 /** What was typed wrongly, what is in the way, and what is not there: each ends with one clear
  *  sentence and the exit code that says which kind of failure it was, and nothing is lost. */
 import { spawnSync } from "node:child_process";
-import { createSocket } from "node:dgram";
 import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { boundSocket } from "../sockets.ts";
 import { changedBuild, cluster, executable, parseLog, refused, World, world } from "./harness.ts";
 
 const ENTRY_BYTES_MAX = 1_048_576;
@@ -136,8 +136,7 @@ it("where no cluster is, those of other names are named", async () => {
 });
 
 it("a typed port that is taken ends with 8, one that was not typed is replaced", async () => {
-  const socket = createSocket("udp4");
-  await new Promise<void>((resolve) => socket.bind(0, "0.0.0.0", () => resolve()));
+  const socket = await boundSocket();
   onTestFinished(() => void socket.close());
   const { port } = socket.address();
   const made = world();

@@ -1,11 +1,11 @@
 /** What lies and runs on this machine, as commands see it: several clusters under one account,
  *  commands side by side, nodes in the background. */
 import { Database } from "bun:sqlite";
-import { createSocket } from "node:dgram";
 import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/lock.ts";
+import { boundSocket } from "../sockets.ts";
 import { cluster, type Running, type RunOptions, type World, world } from "./harness.ts";
 
 /** A founded cluster of one node. */
@@ -149,8 +149,7 @@ describe("a node in the background", () => {
 
   it("that fails, at once or late, shows its last words", async () => {
     const made = world();
-    const taken = createSocket("udp4");
-    await new Promise<void>((resolve) => taken.bind(0, () => resolve()));
+    const taken = await boundSocket();
     onTestFinished(() => void taken.close());
     const directory = join(made.directory, "data");
     mkdirSync(directory);

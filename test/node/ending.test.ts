@@ -12,7 +12,7 @@ import type { NodeParts } from "../../src/node/types.ts";
 import type { Core } from "../../src/raft/types.ts";
 import { type Clock, systemClock } from "../../src/transport/clock.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
-import { freePort } from "../discovery/discovery-world.ts";
+import { freePort } from "../sockets.ts";
 import { helloOf } from "./formation-world.ts";
 import { temporaryFolder } from "../folder.ts";
 

@@ -1,26 +1,19 @@
 /** Real sockets on loopback: what cannot be shown in memory. */
 
-import { createSocket } from "node:dgram";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
 import type { UdpSocket } from "../../src/transport/types.ts";
 import { type UdpSocketOptions, openUdpSocket } from "../../src/transport/udp-socket.ts";
+import { freePort } from "../sockets.ts";
 
-const closing: (() => Promise<void>)[] = [];
-
-afterEach(async () => {
-  for (const close of closing.splice(0)) await close();
-});
+function tryOpen(options: Partial<UdpSocketOptions>) {
+  return openUdpSocket({ host: "127.0.0.1", port: 0, onDatagram: () => {}, ...options });
+}
 
 async function open(options: Partial<UdpSocketOptions> = {}): Promise<UdpSocket> {
-  const opened = await openUdpSocket({
-    host: "127.0.0.1",
-    port: 0,
-    onDatagram: () => {},
-    ...options,
-  });
+  const opened = await tryOpen(options);
   if (!opened.ok) throw new Error(opened.reason);
-  closing.push(() => opened.socket.close());
+  onTestFinished(() => opened.socket.close());
   return opened.socket;
 }
 
@@ -29,29 +22,18 @@ describe("a socket", () => {
     const socket = await open();
     expect(socket.receiveBufferBytes).toBeGreaterThan(100_000);
     expect(socket.address.port).toBeGreaterThan(0);
-    const again = await openUdpSocket({
-      host: "127.0.0.1",
-      port: socket.address.port,
-      onDatagram: () => {},
-    });
+    const again = await tryOpen({ port: socket.address.port });
     expect(again).toEqual({
       ok: false,
       code: "EADDRINUSE",
       reason: `cannot listen on 127.0.0.1:${socket.address.port}: EADDRINUSE`,
     });
-    const foreign = await openUdpSocket({
-      host: "192.0.2.1",
-      port: 0,
-      onDatagram: () => {},
-    });
+    const foreign = await tryOpen({ host: "192.0.2.1" });
     expect(foreign).toMatchObject({ ok: false, code: "EADDRNOTAVAIL" });
   });
 
   it("still reaches the living when a dead process is named first in the same turn", async () => {
-    const dead = createSocket("udp4");
-    await new Promise<void>((resolve) => dead.bind(0, "127.0.0.1", () => resolve()));
-    const deadAddress: Address = { host: "127.0.0.1", port: dead.address().port };
-    await new Promise<void>((resolve) => dead.close(() => resolve()));
+    const deadAddress: Address = { host: "127.0.0.1", port: await freePort() };
     const heard = new Set<number>();
     const receiver = await open({ onDatagram: (datagram) => heard.add(datagram[0]!) });
     const sender = await open();
