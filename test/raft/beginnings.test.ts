@@ -3,6 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { LogIndex, Term } from "../../src/base/types.ts";
+import { naming } from "../naming.ts";
 import { Cluster } from "./cluster.ts";
 
 /** Committed: the terms of the log that nodes 1 and 2 hold. */
@@ -66,12 +67,8 @@ it("wherever two logs begin and part, the leader's is everybody's soon", () => {
   for (let base = 0; base <= COMMITTED.length; base++) {
     for (const behind of behinds()) {
       for (let lost = 0; lost <= LOST_MAX; lost++) {
-        try {
-          catchUp(base, behind, lost);
-        } catch (error) {
-          const what = JSON.stringify({ leaderBase: base, ...behind, lost });
-          throw new Error(`${what}: ${String(error)}`, { cause: error });
-        }
+        const what = JSON.stringify({ leaderBase: base, ...behind, lost });
+        naming(what, () => catchUp(base, behind, lost));
       }
     }
   }

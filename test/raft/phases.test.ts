@@ -5,6 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import type { MembershipChange, RaftMessage } from "../../src/raft/types.ts";
+import { naming } from "../naming.ts";
 import { Cluster } from "./cluster.ts";
 import { Clients } from "./clients.ts";
 import { TIMINGS } from "./test-node.ts";
@@ -182,12 +183,8 @@ describe("a leader", () => {
       for (const cut of Object.keys(CUTS))
         for (const first of ASKS)
           for (const arrived of ARRIVED) {
-            try {
-              play(phase, first, arrived, cut);
-            } catch (error) {
-              const how = `${phase}; ${first}; ${arrived} messages arrive; ${cut}`;
-              throw new Error(`${how}: ${String(error)}`, { cause: error });
-            }
+            const how = `${phase}; ${first}; ${arrived} messages arrive; ${cut}`;
+            naming(how, () => play(phase, first, arrived, cut));
           }
     },
   );

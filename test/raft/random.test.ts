@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Random } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
+import { naming } from "../naming.ts";
 import { Clients } from "./clients.ts";
 import { Cluster } from "./cluster.ts";
 import { roleIn } from "./test-node.ts";
@@ -23,15 +24,10 @@ describe("random faults", () => {
     const seeds =
       ONLY === undefined ? Array.from({ length: RUNS }, (_, at) => at + 1) : [Number(ONLY)];
     let committed = 0;
-    for (const seed of seeds) {
-      try {
-        committed += new Run(seed).play();
-      } catch (error) {
-        throw new Error(`seed ${seed} (replay with RAFT_SEED=${seed}): ${String(error)}`, {
-          cause: error,
-        });
-      }
-    }
+    for (const seed of seeds)
+      committed += naming(`seed ${seed} (replay with RAFT_SEED=${seed})`, () =>
+        new Run(seed).play(),
+      );
     expect(committed).toBeGreaterThan(seeds.length);
   }, 600_000);
 });

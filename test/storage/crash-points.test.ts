@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/storage/types.ts";
+import { naming } from "../naming.ts";
 import { open, SMALL } from "./fixture.ts";
 import { type MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 import { foundBy, Model, type Promised } from "./model.ts";
@@ -116,12 +117,8 @@ it(
     let count = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
       for (const [at, left] of endsOf(seed).entries()) {
-        try {
-          count += checkEnds(left, STARTS);
-        } catch (thrown) {
-          const where = `seed ${seed}, end ${at}, ${left.disk.list().join(" ")}`;
-          throw new Error(`${where}: ${String(thrown)}`, { cause: thrown });
-        }
+        const where = `seed ${seed}, end ${at}, ${left.disk.list().join(" ")}`;
+        count += naming(where, () => checkEnds(left, STARTS));
       }
     }
     expect(count).toBeGreaterThan(200 * SEEDS);
