@@ -447,6 +447,13 @@ export async function connected(
   return { cluster, client: await connect(cluster) };
 }
 
+/** Three nodes, and a client that knows its leader: this entry of it is acknowledged. */
+export async function connectedWith(entry: string): ReturnType<typeof connected> {
+  const { cluster, client } = await connected();
+  await cluster.time.settled(client.send(entry));
+  return { cluster, client };
+}
+
 export function connect({ world }: FakeCluster): Promise<RaftClient> {
   return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, world);
 }

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
 import type { ClientEnvironment } from "../../src/client/wire.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { connected, FakeCluster, KEY } from "./fake-world.ts";
+import { connected, connectedWith, FakeCluster, KEY } from "./fake-world.ts";
 
 /** Of the last request for an entry. */
 function lastBirth({ requests }: FakeCluster): number | undefined {
@@ -27,15 +27,13 @@ async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<v
 
 describe("a client whose leader has died", () => {
   it("goes on at once when a node tells who leads now, unasked", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("before"));
+    const { cluster, client } = await connectedWith("before");
     cluster.kill(1);
     await expectGoesOn(cluster, client);
   });
 
   it("goes on as soon as it has met the new process of a node that was started anew and leads now", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("before"));
+    const { cluster, client } = await connectedWith("before");
     cluster.kill(2);
     cluster.node(2).alive = true;
     cluster.kill(1);
@@ -44,8 +42,7 @@ describe("a client whose leader has died", () => {
 
   it("sends to the new one directly, however long the one before was silent", async () => {
     for (let silentMs = 60; silentMs < 900; silentMs += 60) {
-      const { cluster, client } = await connected();
-      await cluster.time.settled(client.send("before"));
+      const { cluster, client } = await connectedWith("before");
       cluster.kill(1);
       const sent = client.send("after");
       await cluster.time.run(silentMs);
@@ -62,8 +59,7 @@ describe("a client whose leader has died", () => {
   it.each([2, 3])(
     "goes through the only node that hears it, within a second and from then on at once (not %i)",
     async (deaf) => {
-      const { cluster, client } = await connected();
-      await cluster.time.settled(client.send("before"));
+      const { cluster, client } = await connectedWith("before");
       for (const id of [1, deaf]) cluster.node(id).hearsClient = false;
       const tookMs: number[] = [];
       for (const entry of ["first", "second"]) {
@@ -78,8 +74,7 @@ describe("a client whose leader has died", () => {
   );
 
   it("asks every node now and then, so that none forgets it while only the leader is needed", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("first"));
+    const { cluster, client } = await connectedWith("first");
     const sinceMs = cluster.time.nowMs;
     await cluster.time.run(60_000);
     for (const id of [1, 2, 3]) {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { parseRequestId } from "../../src/client/session.ts";
-import { connect, connected, failure, FakeCluster } from "./fake-world.ts";
+import { connect, connected, connectedWith, failure, FakeCluster } from "./fake-world.ts";
 
 const NAME = { requestId: "order 66" };
 
@@ -77,8 +77,7 @@ describe("a name of the user's own", () => {
   });
 
   it("is born anew where nothing of it is open and all that was heard is too old", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("first"));
+    const { cluster, client } = await connectedWith("first");
     for (let at = 0; at < 20; at++) cluster.host.noop();
     cluster.host.commitIndex = cluster.host.lastIndex;
     cluster.host.forgottenAt = cluster.host.lastIndex;

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { Receipt } from "../../src/client/types.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { connect, connected, failure, FakeCluster, refusal } from "./fake-world.ts";
+import { connect, connected, connectedWith, failure, FakeCluster, refusal } from "./fake-world.ts";
 
 /** Node `id` leads, and there is no way between it and the client. */
 function unmet(id: number): FakeCluster {
@@ -22,8 +22,7 @@ describe("send", () => {
   });
 
   it("calls of one turn share a record, in the order of the calls, and at most four requests are under way", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("warm"));
+    const { cluster, client } = await connectedWith("warm");
     cluster.commitMs = 1_000;
     const all: Promise<Receipt>[] = [];
     for (let at = 0; at < 5_000; at++) all.push(client.send(`${at}`));
@@ -104,8 +103,7 @@ describe("send", () => {
     });
 
     it("what was printed for a session that was forgotten is refused", async () => {
-      const { cluster, client } = await connected();
-      await cluster.time.settled(client.send("first"));
+      const { cluster, client } = await connectedWith("first");
       const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
       cluster.forget(clientId, 2);
       const requestId = `${clientId.slice(0, 16)}-1-1`;
@@ -115,8 +113,7 @@ describe("send", () => {
     });
 
     it("a session is born anew after what the leader has committed, when all that was heard is older", async () => {
-      const { cluster, client } = await connected();
-      await cluster.time.settled(client.send("first"));
+      const { cluster, client } = await connectedWith("first");
       const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
       cluster.forget(clientId, 15);
       await cluster.time.settled(client.send("second"));
@@ -212,8 +209,7 @@ const LARGE = new Uint8Array(300_000);
 /** When a large request leaves for a leader that answers no append; it is heard until `heardMs`,
  *  and the request has not arrived whole before `arrivedMs`. */
 async function copiesOf(arrivedMs: number, heardMs: number): Promise<readonly number[]> {
-  const { cluster, client } = await connected();
-  await cluster.time.settled(client.send("found"));
+  const { cluster, client } = await connectedWith("found");
   const sinceMs = cluster.time.nowMs;
   const passedMs = (): number => cluster.time.nowMs - sinceMs;
   const sent: number[] = [];

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftError, type Receipt } from "../../src/client/types.ts";
-import { connected, type FakeCluster } from "./fake-world.ts";
+import { connected, connectedWith, type FakeCluster } from "./fake-world.ts";
 
 const SESSIONS = 50;
 
@@ -130,8 +130,7 @@ describe("sessions of one client", () => {
   });
 
   it("share what their client may hold: more is refused, and taken once there is room", async () => {
-    const { cluster, client } = await connected();
-    await cluster.time.settled(client.send("0:0"));
+    const { cluster, client } = await connectedWith("0:0");
     cluster.node(1).hearsClient = false;
     const entry = new Uint8Array(1 << 20);
     const code = (): Promise<number> => codeOf(client.session().send(entry));
