@@ -5,7 +5,7 @@ import type { Address } from "../../src/base/hosts.ts";
 import { decodeRequest, decodeResponse } from "../../src/transport/requests.ts";
 import type { Session } from "../../src/transport/handshake.ts";
 import type { Connection, Frame, NodeHello } from "../../src/transport/types.ts";
-import { Network, type Party, type Stranger, STRANGERS } from "../transport/harness.ts";
+import { Network, type Party, type Said, type Stranger, STRANGERS } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 import { strangersHello } from "./frames.ts";
 
@@ -16,12 +16,6 @@ export interface Hold {
   readonly session: Session;
   readonly party: Party;
   readonly from: Address;
-}
-
-interface Said {
-  readonly datagram: Uint8Array;
-  readonly from: Address;
-  readonly to: Address;
 }
 
 export class WireWorld {

@@ -8,6 +8,7 @@ import { CLIENTS_MAX, IDLE_MS } from "../../src/transport/endpoint.ts";
 import { hexOf } from "../../src/transport/key.ts";
 import { pack, type Wire } from "../../src/base/schema.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
+import type { Network } from "./harness.ts";
 import {
   append,
   CLUSTER_ID,
@@ -15,7 +16,7 @@ import {
   helloOf,
   hex16,
   metPair,
-  Network,
+  oneNode,
   type Party,
 } from "./harness.ts";
 
@@ -151,8 +152,7 @@ describe("a frame larger than a datagram", () => {
 describe("clients", () => {
   /** A node, and a client that meets it, asks something, and returns as whom the node knows it. */
   function nodeAndClient(delayMs?: readonly [number, number]) {
-    const network = new Network(delayMs && { delayMs });
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode(delayMs && { delayMs });
     const client = network.client({ boot: 9 });
     const ask = (): Connection => {
       network.meet(client, node);
@@ -206,8 +206,7 @@ describe("clients", () => {
   });
 
   it("are at most 4,096 at a node: the longest silent of the machine with the most leaves", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode();
     for (let i = 0; i < CLIENTS_MAX + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
       const client = network.client({ boot: 9, address, seed: i });
@@ -224,8 +223,7 @@ describe("clients", () => {
   });
 
   it("have five connections each at most, whatever they say on them", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode();
     const strangers = Array.from({ length: 20 }, () => network.stranger(node.address, null));
     const sayOnEach = (): void => {
       for (const { sessions } of strangers) {

@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import { HEADER_BYTES } from "../../src/transport/datagram.ts";
 import { type Incomer, FlowControl, UNASKED_BYTES } from "../../src/transport/flow-control.ts";
-import { Network } from "./harness.ts";
+import { oneNode } from "./harness.ts";
 
 const MIB = 1_048_576;
 const WINDOW_BYTES = 400_000;
@@ -138,8 +138,7 @@ describe("many clients that send large frames to one node", () => {
     const receiveWindowBytes = 212_992;
     const clients = 15;
     const frameBytes = 150_000;
-    const network = new Network({ receiveWindowBytes, delayMs: [0.3, 0.6] });
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode({ receiveWindowBytes, delayMs: [0.3, 0.6] });
     const all = Array.from({ length: clients }, (_, at) => network.client({ boot: 100 + at }));
     for (const client of all) network.meet(client, node);
     network.run(200);

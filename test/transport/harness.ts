@@ -81,12 +81,16 @@ export interface NetworkOptions {
   readonly receiveWindowBytes?: number;
 }
 
-interface InFlight {
-  readonly atMs: number;
-  readonly order: number;
+/** A datagram and its way. */
+export interface Said {
   readonly datagram: Uint8Array;
   readonly from: Address;
   readonly to: Address;
+}
+
+interface InFlight extends Said {
+  readonly atMs: number;
+  readonly order: number;
 }
 
 /** Delivers datagrams after a delay, turn by turn. */
@@ -324,10 +328,15 @@ export class Stranger {
   }
 }
 
+/** Node 1, alone on its network. */
+export function oneNode(options: NetworkOptions = {}): { network: Network; node: Party } {
+  const network = new Network(options);
+  return { network, node: network.node({ id: 1, boot: 1 }) };
+}
+
 /** Two nodes of one cluster that know nothing of each other. */
 export function twoNodes(options: NetworkOptions = {}): { network: Network; a: Party; b: Party } {
-  const network = new Network(options);
-  const a = network.node({ id: 1, boot: 1 });
+  const { network, node: a } = oneNode(options);
   return { network, a, b: network.node({ id: 2, boot: 2 }) };
 }
 

@@ -23,6 +23,7 @@ import { pack } from "../../src/base/schema.ts";
 import type { Frame } from "../../src/transport/types.ts";
 import {
   Network,
+  oneNode,
   type Party,
   heartbeat,
   helloOf,
@@ -68,8 +69,7 @@ describe("rule 1: an ASK", () => {
     ["of another cluster", openKey("other")],
     ["under another key", newKey("test", seededEntropy(5))],
   ])("%s is not answered", (_, key) => {
-    const network = new Network();
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode();
     network.node({ id: 2, boot: 2, key }).endpoint.dial(a.address, network.nowMs);
     network.run(1);
     expect(a.endpoint.counters).toMatchObject({
@@ -121,8 +121,7 @@ describe("a changed copy of an OPEN", () => {
         return key.node!.pair;
       },
     };
-    const network = new Network();
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode();
     const b = network.node({ id: 2, boot: 2, key: { ...key, node } });
     network.filter = (datagram) => kindOf(datagram) !== kinds.open;
     a.endpoint.dial(b.address, network.nowMs);
@@ -185,8 +184,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
   });
 
   it("ten times at most, though somebody with a client's key answers with ever new cookies", () => {
-    const network = new Network();
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode();
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     const connection = Buffer.from(sentTo(network, ELSEWHERE, kinds.ask)[0]!).readUInt32BE(4);
     const entropy = seededEntropy(5);
@@ -219,8 +217,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
 
 describe("rule 6: a counter", () => {
   it("is used once by a process, whatever is lost and repeated", () => {
-    const network = new Network({ loss: 0.3, duplication: 0.3 });
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode({ loss: 0.3, duplication: 0.3 });
     const nodes = [2, 3].map((id) => network.node({ id, boot: id }));
     for (const node of nodes) network.meet(a, node);
     for (let round = 0; round < 300; round++) {
@@ -290,8 +287,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
   });
 
   it("by its counter also where nothing came before: what was held back leads nowhere", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode();
     const [first, held, latest] = [1, 2, 3].map(() => network.stranger(node.address, null));
     const say = (stranger: typeof first, times: number): void => {
       for (let i = 0; i < times; i++) {
@@ -409,8 +405,7 @@ describe("rule 9: silence", () => {
   });
 
   it("of a node that has only stood still costs it no new connections", () => {
-    const network = new Network();
-    const node = network.node({ id: 1, boot: 1 });
+    const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
     for (const client of clients) network.meet(client, node);
     const opened = () => sentTo(network, node.address, kinds.open).length;
@@ -531,8 +526,7 @@ describe("rule 11: a later boot of a data directory", () => {
   });
 
   it("nor does a client's key lead to what is said under the nodes' one", () => {
-    const network = new Network();
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode();
     for (const key of [openKey("test"), clientKey(openKey("test"))])
       expect(network.stranger(a.address, null, key).sessions.length).toBe(1);
     const clients = a.endpoint.connections().map(({ remote }) => remote);
@@ -540,8 +534,7 @@ describe("rule 11: a later boot of a data directory", () => {
   });
 
   it("and whoever meets itself drops the connection", () => {
-    const network = new Network();
-    const a = network.node({ id: 1, boot: 1 });
+    const { network, node: a } = oneNode();
     a.endpoint.dial(a.address, network.nowMs);
     network.run(1_000);
     expect(a.endpoint.connections()).toEqual([]);

@@ -11,6 +11,7 @@ import { randomId } from "../../../src/transport/clock.ts";
 import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
+import type { Said } from "../../transport/harness.ts";
 import { later, type Nemesis } from "./nemesis.ts";
 
 /** In one strike. */
@@ -21,12 +22,6 @@ const FLOOD = 100;
 const KEPT_MAX = 32;
 /** Handshakes and heartbeats are smaller, most entries larger. */
 const SMALL_BYTES = 500;
-
-interface Said {
-  readonly from: Address;
-  readonly to: Address;
-  readonly datagram: Uint8Array;
-}
 
 /** What he makes of something that has arrived. `other`: another node's address. */
 const TRICKS: readonly ((said: Said, other: Address, random: Random) => Said)[] = [
