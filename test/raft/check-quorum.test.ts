@@ -9,10 +9,7 @@ import { TIMINGS } from "./test-node.ts";
 describe("check-quorum", () => {
   it("a learner's answers do not keep a leader", () => {
     const solo = new Solo({ voters: [1, 2], learners: [3] }).lead();
-    for (let i = 0; i < 13; i++) {
-      solo.answerHeartbeat(3);
-      solo.pass(50);
-    }
+    solo.answerAlone(3, 13);
     expect(solo.core.role).toBe("follower");
   });
 

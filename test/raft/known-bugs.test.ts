@@ -152,10 +152,7 @@ describe("time, and late answers", () => {
   it("the same late answer over and over does not keep a leader", () => {
     const solo = new Solo().lead();
     const round = solo.lastRound();
-    for (let i = 0; i < 13; i++) {
-      solo.answerHeartbeat(2, round);
-      solo.pass(50);
-    }
+    solo.answerAlone(2, 13, round);
     expect(solo.core.role).toBe("follower");
   });
 

@@ -29,10 +29,7 @@ describe("thesis §6.4 ReadIndex", () => {
   it("gives up when no entry of the term commits within an election timeout", () => {
     const solo = new Solo({ voters: [1, 2, 3] }).lead();
     solo.core.readIndex(1, solo.nowMs);
-    for (let i = 0; i < 13; i++) {
-      solo.answerHeartbeat(2);
-      solo.pass(50);
-    }
+    solo.answerAlone(2, 13);
     expect([...solo.reads]).toEqual([[1, null]]);
   });
 });

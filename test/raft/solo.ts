@@ -157,6 +157,14 @@ export class Solo {
     return this.step(id, { type: "heartbeatReply", term, round, durableIndex: 1, commitIndex: 1 });
   }
 
+  /** So many times `id` alone answers a heartbeat, and 50 ms pass. */
+  answerAlone(id: NodeId, times: number, round?: number): void {
+    for (let i = 0; i < times; i++) {
+      this.answerHeartbeat(id, round);
+      this.pass(50);
+    }
+  }
+
   /** The follower `id` acknowledges everything up to `matchIndex` under the newest round. */
   ack(
     id: NodeId | NodeIdentity,

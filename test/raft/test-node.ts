@@ -17,12 +17,8 @@ import type {
   WriteId,
 } from "../../src/raft/types.ts";
 
-export interface LogRecord {
-  readonly firstIndex: LogIndex;
-  readonly lastIndex: LogIndex;
-  readonly term: Term;
+export interface LogRecord extends RecordOutline {
   readonly payload: string;
-  readonly members?: readonly Member[];
 }
 
 /** What a log begins behind: the last entry that is gone, and the members in force there. */

@@ -11,10 +11,7 @@ describe("thesis §3.10 leadership transfer", () => {
     solo.ack(2, 1);
     expect(solo.core.transferLeadership(2, solo.nowMs)).toMatchObject({ ok: true, to: 2 });
     expect(solo.core.propose(1, 1)).toMatchObject({ ok: false, reason: "transferring" });
-    for (let i = 0; i < TIMINGS.electionMaxMs / 50; i++) {
-      solo.answerHeartbeat(2);
-      solo.pass(50);
-    }
+    solo.answerAlone(2, TIMINGS.electionMaxMs / 50);
     expect(solo.events).toContainEqual({ type: "transfer", to: 2, outcome: "timed out" });
     expect(solo.core.propose(1, 1).ok).toBe(true);
   });
