@@ -10,13 +10,13 @@ interface Place {
   bytes: Uint8Array;
 }
 
-/** A hundred entries, acknowledged at 11, 12, ...; the log as it should be. */
-function written(): { all: Written; log: Place[] } {
+/** So many entries, acknowledged from `first` on; the log as it should be. */
+function written(count = COUNT, first = 11): { all: Written; log: Place[] } {
   const all = new Written(FORM);
-  const log = Array.from({ length: COUNT }, (_, at) => {
+  const log = Array.from({ length: count }, (_, at) => {
     const bytes = FORM.blank();
-    all.acknowledge(all.next(bytes), 11 + at);
-    return { index: 11 + at, bytes };
+    all.acknowledge(all.next(bytes), first + at);
+    return { index: first + at, bytes };
   });
   return { all, log };
 }
@@ -107,12 +107,7 @@ describe("a log is found wrong when an acknowledged entry", () => {
 });
 
 it("more entries than one piece of its memory holds are told apart", async () => {
-  const all = new Written(FORM);
-  const log = Array.from({ length: 70_000 }, (_, at) => {
-    const bytes = FORM.blank();
-    all.acknowledge(all.next(bytes), 7 + at);
-    return { index: 7 + at, bytes };
-  });
+  const { all, log } = written(70_000, 7);
   expect(await verdict(all, log)).toMatchObject({ verified: 70_000, problemCount: 0 });
   expect(await verdict(all, log.toSpliced(69_000, 1))).toMatchObject({ problemCount: 1 });
 });

@@ -1,7 +1,6 @@
 /** The help: it names what exists, all of it, and nothing else. */
 
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { checkArguments } from "../../src/cli/arguments.ts";
@@ -16,6 +15,7 @@ import {
 import { completionCommand } from "../../src/cli/completion.ts";
 import { renderCommandHelp, renderMainHelp, renderShortScreen } from "../../src/cli/help.ts";
 import { FLAG_ENVIRONMENT, FLAGS, SettingsReader } from "../../src/cli/settings.ts";
+import { temporaryFolder } from "../folder.ts";
 
 const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
   (command) => command !== null,
@@ -150,7 +150,7 @@ for (const [shell, flags, setUp] of SHELLS) {
   const isMissing = Bun.which(shell) === null;
   if (isMissing) console.warn(`skipped: what ${shell} makes of Tab (there is no ${shell})`);
   it.skipIf(isMissing)(`${shell} completes commands, flags and words`, async () => {
-    const directory = mkdtempSync(join(tmpdir(), "raft-completion-"));
+    const directory = temporaryFolder("completion");
     const file = join(directory, "script");
     writeFileSync(file, `${setUp}\n${await scriptFor(shell)}`);
     let text = "";
@@ -162,7 +162,6 @@ for (const [shell, flags, setUp] of SHELLS) {
     onTestFinished(async () => {
       child.kill("SIGKILL");
       await child.exited;
-      rmSync(directory, { recursive: true, force: true });
     });
     child.terminal?.write(`source ${file}\n`);
     for (const [typed, whole] of LINES) {

@@ -1,5 +1,6 @@
 /** `raft send -`: all in order, a few batches at a time, and an exact account when it fails. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import type { CommandContext } from "../../src/cli/command.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
@@ -59,10 +60,6 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
     },
   };
   return { session, sent, log, underWayMax: () => underWayMax };
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 function contextOf(input: readonly string[], signal = new AbortController().signal) {
@@ -160,15 +157,18 @@ describe("an input that is interrupted", () => {
 });
 
 describe("an input that fails in the middle", () => {
+  async function failureOf(session: InputSession, requestId?: string): Promise<CommandError> {
+    const { context } = contextOf(["a\n", "b\n", "c\n"]);
+    const ended = await sendInput(session, QUIET, context, requestId).catch(
+      (error: unknown) => error,
+    );
+    if (ended instanceof CommandError) return ended;
+    throw new Error("it did not fail as a command does", { cause: ended });
+  }
+
   async function failure(error: RaftError, failing = 2, requestId?: string): Promise<CommandError> {
     const { session } = fakeLog(failing, error);
-    try {
-      await sendInput(session, QUIET, contextOf(["a\n", "b\n", "c\n"]).context, requestId);
-    } catch (thrown) {
-      if (thrown instanceof CommandError) return thrown;
-      throw thrown;
-    }
-    throw new Error("it did not fail");
+    return failureOf(session, requestId);
   }
 
   const silent = new RaftError("unknown: node 2 took the entry and fell silent (5.0 s)", 5);
@@ -218,15 +218,7 @@ describe("an input that fails in the middle", () => {
         });
         return Promise.race([givenUp, sleep(500).then(() => session.client.send(entries))]);
       };
-      const running = sendInput(
-        { ...session, client: { send } },
-        QUIET,
-        contextOf(["a\n", "b\n", "c\n"]).context,
-        undefined,
-      );
-      const error = await running.catch((thrown: unknown) => thrown);
-      if (error instanceof CommandError) return error;
-      throw new Error("it did not fail");
+      return failureOf({ ...session, client: { send } });
     }
 
     it("gives up the rest, and says of all that it may be sent again", async () => {

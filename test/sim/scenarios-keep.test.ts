@@ -7,15 +7,21 @@ import { Stage } from "./stage.ts";
 
 let stage: Stage;
 
-it("a log keeps what its rule says, busy or quiet, whoever leads, and never less", async () => {
+/** A new stage, and a client that sends so many entries of 2 KB. */
+async function founded() {
   stage = await Stage.founded();
   // From elsewhere an open cluster takes no orders.
   const client = await stage.client(stage.machine(1).host);
   let sent = 0;
-  const send = async (count: number): Promise<void> => {
+  const send = async (count = 1): Promise<void> => {
     for (const end = sent + count; sent < end; sent++)
       await stage.send(client, `entry ${sent} ${".".repeat(2_000)}`);
   };
+  return { client, send };
+}
+
+it("a log keeps what its rule says, busy or quiet, whoever leads, and never less", async () => {
+  const { client, send } = await founded();
   await send(40);
   const bytes = 30_000;
   const rule = { bytes, ageMs: null };
@@ -42,14 +48,7 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
 });
 
 it("disks that fill up are never too full for the rule that cures them, nor for whom it helps", async () => {
-  stage = await Stage.founded();
-  // From elsewhere an open cluster takes no orders.
-  const client = await stage.client(stage.machine(1).host);
-  let sent = 0;
-  const send = async (count = 1): Promise<void> => {
-    for (const end = sent + count; sent < end; sent++)
-      await stage.send(client, `entry ${sent} ${".".repeat(2_000)}`);
-  };
+  const { client, send } = await founded();
   await send(20);
   const followers = stage.cluster.others(stage.leader()!);
   const [near, behind] = followers as [Machine, Machine];
