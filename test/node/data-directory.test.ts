@@ -12,7 +12,6 @@ import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Disk, type DiskSpace, LOG_LIMITS } from "../../src/storage/types.ts";
 import { systemClock, systemEntropy } from "../../src/transport/clock.ts";
-import { openUdpSocket } from "../../src/transport/udp-socket.ts";
 import {
   appendText,
   flushed,
@@ -23,6 +22,7 @@ import {
 } from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { temporaryFolder } from "../folder.ts";
+import { boundSocket } from "../sockets.ts";
 
 function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
   return openDataDirectory({
@@ -174,10 +174,7 @@ describe("a start on a disk of whatever size", () => {
         if (how === "power goes") disk.powerCut(seededRandom(bytes));
         else disk.crash();
         disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-        expect(
-          thrownBy(() => start(disk)),
-          `${bytes} bytes, then enough`,
-        ).toBeUndefined();
+        expect(() => start(disk), `${bytes} bytes, then enough`).not.toThrow();
       }
       expect(refused).toBeGreaterThan(60);
     },
@@ -189,11 +186,9 @@ describe("a start on a disk of whatever size", () => {
 
 it("leaves nothing behind, and what was there before as it was", async () => {
   const folder = temporaryFolder("refused");
-  const nobody = { onDatagram: () => {} };
-  const other = await openUdpSocket({ host: "127.0.0.1", port: 0, ...nobody });
-  if (!other.ok) throw new Error(other.reason);
-  onTestFinished(() => other.socket.close());
-  const { port } = other.socket.address;
+  const other = await boundSocket("127.0.0.1");
+  onTestFinished(() => void other.close());
+  const { port } = other.address();
   const dataDir = join(folder, "4");
   const start = { key: openKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
   await expect(startNode(start)).rejects.toThrow(`port ${port} cannot be used`);

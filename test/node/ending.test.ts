@@ -10,7 +10,6 @@ import { foundingRecord } from "../../src/node/formation-record.ts";
 import { NodeLoop } from "../../src/node/loop.ts";
 import type { NodeParts } from "../../src/node/types.ts";
 import type { Core } from "../../src/raft/types.ts";
-import { type Clock, systemClock } from "../../src/transport/clock.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 import { freePort } from "../sockets.ts";
 import { helloOf } from "./formation-world.ts";
@@ -29,11 +28,7 @@ it("a stopping leader hands over to another one when the node that was to take o
     },
   };
   let wakes = 0;
-  const clock: Clock = {
-    ...systemClock,
-    monotonicMs: () => time.nowMs,
-    after: (ms, run) => time.after(ms, run),
-  };
+  const { clock } = time;
   const turns = { ask: () => (wakes += 1) };
   const peers = { anyMemberHere: () => true };
   const ending = new Ending({ clock, turns, peers } as unknown as NodeParts);

@@ -31,32 +31,29 @@ it.each([
   );
 });
 
+function isTold(pauses: Pauses, fromMs: number, toMs: number, isMember = true): boolean {
+  pauses.due(fromMs);
+  return pauses.turned(toMs, toMs, isMember) !== null;
+}
+
 it("nothing is said of what was no danger, or no worse than what was said just now", () => {
   const pauses = new Pauses(200, () => 0);
-  const isTold = (fromMs: number, toMs: number, isMember = true): boolean => {
-    pauses.due(fromMs);
-    return pauses.turned(toMs, toMs, isMember) !== null;
-  };
-  expect(isTold(-9_900, -9_000, false)).toBe(false);
-  expect(isTold(1_000, 1_199)).toBe(false);
-  expect(isTold(2_000, 2_300)).toBe(true);
-  expect(isTold(3_000, 3_200)).toBe(false);
-  expect(isTold(4_000, 4_400)).toBe(true);
-  expect(isTold(70_000, 70_300)).toBe(true);
+  expect(isTold(pauses, -9_900, -9_000, false)).toBe(false);
+  expect(isTold(pauses, 1_000, 1_199)).toBe(false);
+  expect(isTold(pauses, 2_000, 2_300)).toBe(true);
+  expect(isTold(pauses, 3_000, 3_200)).toBe(false);
+  expect(isTold(pauses, 4_000, 4_400)).toBe(true);
+  expect(isTold(pauses, 70_000, 70_300)).toBe(true);
   expect(pauses.longestMs).toBe(900);
 });
 
 it("nothing is said while a node starts, nor just after it became a member", () => {
   const pauses = new Pauses(200, () => 0);
-  const isTold = (fromMs: number, isMember: boolean): boolean => {
-    pauses.due(fromMs);
-    return pauses.turned(fromMs + 700, fromMs + 700, isMember) !== null;
-  };
-  expect(isTold(0, true)).toBe(false);
-  expect(isTold(2_000, true)).toBe(false);
-  expect(isTold(8_000, false)).toBe(false);
-  expect(isTold(10_000, true)).toBe(false);
-  expect(isTold(14_000, true)).toBe(true);
+  expect(isTold(pauses, 0, 700)).toBe(false);
+  expect(isTold(pauses, 2_000, 2_700)).toBe(false);
+  expect(isTold(pauses, 8_000, 8_700, false)).toBe(false);
+  expect(isTold(pauses, 10_000, 10_700)).toBe(false);
+  expect(isTold(pauses, 14_000, 14_700)).toBe(true);
 });
 
 /** The node of a process that stands still until `nowMs`, after `begin`: what happens then, and for
