@@ -92,6 +92,14 @@ class Leader {
   }
 }
 
+/** Ana has the lock, and that is committed. */
+function claimed(): { leader: Leader; token: number } {
+  const leader = new Leader();
+  const token = leader.claim(ANA)!;
+  leader.commit();
+  return { leader, token };
+}
+
 describe("a lock is given to another", () => {
   it.each([
     ["T after its claim, if nobody asks for it", 400, T],
@@ -119,9 +127,7 @@ describe("a lock is given to another", () => {
   });
 
   it("T after the last question of its holder came, whenever that is answered", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
+    const { leader, token } = claimed();
     leader.pass(0.9 * T);
     leader.names.offer(look(token), () => {}, leader.nowMs);
     leader.pass(1.5 * T);
@@ -146,9 +152,7 @@ describe("a lock is given to another", () => {
   });
 
   it("15: though those who wait for it ask all the time", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
+    const { leader, token } = claimed();
     for (let atMs = 1_000; atMs < T; atMs += 1_000) {
       leader.pass(atMs);
       leader.names.offer({ type: "wait", name: "vip", token, waitMs: 2_000 }, () => {}, atMs);
@@ -181,9 +185,7 @@ describe("a lock is given to another", () => {
 
 describe("a question", () => {
   it("7: whose round ends after the release is not answered with yes", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
+    const { leader, token } = claimed();
     const told: Response[] = [];
     leader.names.offer(look(token), (response) => void told.push(response), leader.nowMs);
     leader.pass(T);
@@ -212,9 +214,7 @@ describe("a question", () => {
   });
 
   it("of who waits is answered when the lock is given up, by what is committed, or after its time", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
+    const { leader, token } = claimed();
     const told: Response[] = [];
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
     const ask = (): null =>
@@ -236,9 +236,7 @@ describe("a question", () => {
   });
 
   it("of one of many who wait is no look at all of them", () => {
-    const leader = new Leader();
-    const token = leader.claim(ANA)!;
-    leader.commit();
+    const { leader, token } = claimed();
     const looks = vi.spyOn(leader.log.names, "get");
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
     let told = 0;
