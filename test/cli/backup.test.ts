@@ -3,8 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { pagesOf } from "../../src/cli/backup.ts";
 import type { RaftClient } from "../../src/client/client.ts";
-import type { FakeCluster } from "../client/fake-world.ts";
-import { connected } from "../client/fake-world.ts";
+import { connected, type FakeCluster } from "../client/fake-world.ts";
 
 const { signal } = new AbortController();
 

@@ -1,8 +1,7 @@
 /** The planted bugs: each is put into the sources, one at a time, and whatever must find it is run.
  *  A suite that finds nothing any more shows here, one that fails without any bug in `npm test`. */
 import { BUGS } from "../planted/bugs.ts";
-import { isFound, showAll } from "../planted/suites.ts";
-import type { Finding, Row } from "../planted/suites.ts";
+import { type Finding, isFound, type Row, showAll } from "../planted/suites.ts";
 import type { Figure, Measure } from "./measure.ts";
 
 /** A run of some other day has a seed so much larger, and begins one bug further on: one that is

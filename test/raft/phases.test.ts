@@ -8,8 +8,7 @@ import type { MembershipChange, RaftMessage } from "../../src/raft/types.ts";
 import { naming } from "../naming.ts";
 import { Cluster } from "./cluster.ts";
 import { Clients } from "./clients.ts";
-import { TIMINGS } from "./test-node.ts";
-import type { Envelope } from "./test-node.ts";
+import { type Envelope, TIMINGS } from "./test-node.ts";
 
 /** Node 1 leads or led, 2 to 4 vote, 5 learns, 6 is no member. Without node 1 two of three are a
  *  majority, so a leader that counted itself by mistake would be caught with one other. */

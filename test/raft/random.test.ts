@@ -3,14 +3,12 @@
  *  elect and commit, and clients must have been told the truth. */
 
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../src/base/random.ts";
-import type { Random } from "../../src/base/random.ts";
+import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
 import { naming } from "../naming.ts";
 import { Clients } from "./clients.ts";
 import { Cluster } from "./cluster.ts";
-import { roleIn } from "./test-node.ts";
-import type { Envelope, TestNode } from "./test-node.ts";
+import { type Envelope, roleIn, type TestNode } from "./test-node.ts";
 
 /** RAFT_SEED replays one run, RAFT_RUNS asks for more of them. */
 const ONLY = process.env["RAFT_SEED"];

@@ -4,8 +4,7 @@ import { describe, expect, it } from "vitest";
 import { type Address, addressText } from "../../src/base/hosts.ts";
 import { kinds } from "../../src/transport/datagram.ts";
 import type { Frame } from "../../src/transport/types.ts";
-import type { Network } from "./harness.ts";
-import { type Party, metPair, sendTo, twoNodes } from "./harness.ts";
+import { metPair, type Network, type Party, sendTo, twoNodes } from "./harness.ts";
 
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 

@@ -5,8 +5,7 @@ import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { installed, startServers } from "./side.ts";
-import type { Servers, Side } from "./side.ts";
+import { installed, type Servers, type Side, startServers } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /** Entries read back at once, and bytes of them: an answer comes as one piece of JSON. */
