@@ -5,18 +5,18 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { plantedFigure } from "../prove/planted.ts";
 import { MEASURES } from "../prove/measures.ts";
-import { BUGS } from "./bugs.ts";
+import { BUGS, editsOf } from "./bugs.ts";
 import { planted, root } from "./suites.ts";
 
-describe.each(BUGS)("$name", ({ edits, foundBy }) => {
-  it.each(edits)("fits $file once, and it still parses", (edit) => {
+describe.each(BUGS)("$name", (bug) => {
+  it.each(editsOf(bug))("fits $file once, and it still parses", (edit) => {
     const text = planted(edit, readFileSync(join(root, edit.file), "utf8"));
     new Bun.Transpiler({ loader: "ts" }).transformSync(text);
   });
 
   it("names suites that there are", () => {
     const names = ["simulator", "simulator under load", ...MEASURES.map(({ name }) => name)];
-    for (const suite of foundBy)
+    for (const suite of bug.foundBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });
 });

@@ -4,7 +4,7 @@ import { symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { Bug, Edit } from "./bugs.ts";
+import { type Bug, type Edit, editsOf } from "./bugs.ts";
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -52,7 +52,7 @@ export async function showAll(
   const work = async (): Promise<void> => {
     for (let bug = waiting.shift(); bug !== undefined; bug = waiting.shift()) {
       if (performance.now() >= endMs) return;
-      const row = { bug, findings: await show(bug.edits, bug.foundBy) };
+      const row = { bug, findings: await show(bug) };
       rows.push(row);
       onRow(row);
     }
@@ -61,10 +61,7 @@ export async function showAll(
   return rows;
 }
 
-async function show(
-  edits: readonly Edit[],
-  suites: readonly string[],
-): Promise<readonly Finding[]> {
+async function show(bug: Bug): Promise<readonly Finding[]> {
   const directory = mkdtempSync(join(tmpdir(), "raft-planted-"));
   try {
     for (const part of ["src", "test", "build", "package.json", "tsconfig.json"]) {
@@ -72,12 +69,12 @@ async function show(
       cpSync(join(root, part), join(directory, part), { recursive: true, filter: isWanted });
     }
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
-    for (const edit of edits) {
+    for (const edit of editsOf(bug)) {
       const file = join(directory, edit.file);
       writeFileSync(file, planted(edit, readFileSync(file, "utf8")));
     }
     const findings: Finding[] = [];
-    for (const suite of suites) {
+    for (const suite of bug.foundBy) {
       const finding = await ask(directory, suite);
       if (finding !== null) findings.push(finding);
     }
