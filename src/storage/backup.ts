@@ -39,7 +39,7 @@ import { advance } from "./log-store.ts";
 import type { LogOptions } from "./log-writer.ts";
 import { nameNow, preparingName } from "./preallocation.ts";
 import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "./record.ts";
-import { findLog, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
+import { findLog, NOT_WHOLE, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
 import { ReadMemory, readSegmentHead, SegmentList, segmentNames } from "./segment-file.ts";
 import {
   BACKUP_INCARNATION,
@@ -56,9 +56,6 @@ import { finish, gapText } from "./segment-scan.ts";
 // changed.
 //
 // A backup is a data directory without an identity: closed segments, which any tool may copy.
-
-/** Why a file of a backup is damaged that would be unfinished in a node's directory. */
-export const NOT_WHOLE = "it is not whole";
 
 /** What the checksums of a log's batches are seeded with. */
 export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
@@ -319,7 +316,6 @@ function heldBy(disk: Disk, owner: LogOwner): Held {
   assert(first !== undefined && last !== undefined, "a log has a segment");
   const [gap] = scan.gaps;
   if (gap !== undefined) throw new StorageDamage(gapText(gap), last.name, gap.offset);
-  if (scan.torn !== null) throw new StorageDamage(NOT_WHOLE, last.name, scan.torn.offset);
   const reached = segments.map(({ name }) => name);
   const other = segmentNames(disk).find((name) => !reached.includes(name));
   if (other !== undefined) throw new StorageDamage(NOT_WHOLE, other, 0);

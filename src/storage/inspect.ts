@@ -14,12 +14,12 @@ import {
 import { isNeed } from "./format.ts";
 import { HARD_STATE_FILE, ONE_SLOT, slotsOf } from "./hard-state.ts";
 import { IDENTITY_FILE, readIdentity } from "./identity.ts";
-import { type LogOwner, NOT_WHOLE, ownerOf } from "./backup.ts";
+import { type LogOwner, ownerOf } from "./backup.ts";
 import { isDirectory, openRealDisk } from "./real-disk.ts";
 import { creationOf, segmentName } from "./segment-head.ts";
 import { SegmentFile, segmentNames } from "./segment-file.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
-import { findLog, lookAt, scanDirectory, type ScanOptions, ZEROS } from "./recovery.ts";
+import { findLog, lookAt, NOT_WHOLE, scanDirectory, type ScanOptions, ZEROS } from "./recovery.ts";
 import type { FoundingRecord, WallMs } from "../base/types.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */

@@ -207,6 +207,8 @@ function recoverLog(
 
 /** Why a segment that should be there is damaged. */
 export const ZEROS = "all of it reads as zeros";
+/** Why a file of a backup is damaged that would be unfinished in a node's directory. */
+export const NOT_WHOLE = "it is not whole";
 
 export type ScanOptions = Pick<LogOptions, "disk" | "clusterId" | "incarnation" | "limits">;
 
@@ -370,12 +372,17 @@ function reachedSegments(files: Files, last: SegmentFile, from: LogIndex = 1): S
 export function findLog(
   options: ScanOptions,
   from: LogIndex = 1,
-  refuse?: Refuse,
+  refuse = endStart,
 ): { readonly segments: readonly SegmentFile[]; readonly scan: Scan } {
   const files = scanDirectory(options);
   const { last, scan } = settleLast(files, [], refuse);
+  const isBackup = options.incarnation === BACKUP_INCARNATION;
+  const [begun] = notBegun(files, last.head.creation);
+  if (isBackup && scan.endOffset < last.head.segmentBytes)
+    refuse(new StorageDamage(NOT_WHOLE, last.name, scan.endOffset));
+  if (isBackup && begun !== undefined) refuse(new StorageDamage(NOT_WHOLE, segmentName(begun), 0));
   // Whoever keeps a backup may delete its oldest files.
-  const [oldest] = options.incarnation === BACKUP_INCARNATION ? files.values() : [];
+  const [oldest] = isBackup ? files.values() : [];
   const begin = oldest instanceof SegmentFile ? oldest.firstIndex : 1;
   return { segments: reachedSegments(files, last, Math.max(from, begin)), scan };
 }

@@ -253,6 +253,10 @@ describe("damage in a backup", () => {
       cut.cutFile(last, size);
       expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
       expect(() => opened(cut)).toThrow();
+      expect(OfflineLog.open(cut)?.damage, `${size} of ${bytes}`).toMatchObject({ file: last });
+      // A copy that took its room first.
+      cut.overwrite(last, size, new Uint8Array(bytes - size));
+      expect(OfflineLog.open(cut)?.damage, `zeros from ${size}`).toMatchObject({ file: last });
     }
     disk.remove(middle);
     const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "damaged");
