@@ -165,7 +165,7 @@ interface Held {
   lastTerm: Term;
   readonly derived: Derived;
   /** Null: there is none yet. */
-  newest: Pick<SegmentHead, "creation" | "firstIndex"> | null;
+  newest: Pick<SegmentHead, "creation" | "firstIndex" | "logStart"> | null;
 }
 
 /** The segment that is being written. */
@@ -276,6 +276,8 @@ export class BackupWriter {
     const { newest, firstIndex, lastIndex, lastChain, lastTerm, derived } = this.#held;
     const { clusterId, incarnation } = this.#owner;
     const creation = (newest?.creation ?? 0) + 1;
+    // Files that were deleted here may still be in a copy, or come back.
+    const logStart = newest?.logStart ?? firstIndex;
     const head = {
       segmentBytes: 0,
       creation,
@@ -284,8 +286,8 @@ export class BackupWriter {
       termBefore: lastTerm,
       chainBefore: lastChain,
       firstBatch: 1,
-      logStart: firstIndex,
-      firstEntry: firstIndex,
+      logStart,
+      firstEntry: logStart,
       previous: newest?.creation ?? 0,
       derived: derived.headAt(lastIndex + 1, newest?.firstIndex ?? 0),
     };

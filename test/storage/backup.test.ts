@@ -155,7 +155,7 @@ describe("a backup", () => {
     expect(heldTexts(disk)).toEqual(texts(log));
   });
 
-  it("begins where the log does, and later where its oldest file does", async () => {
+  it("begins where the log does, and later where its oldest file does, if it is put back too", async () => {
     const log = await running(30, { ...SMALL, firstIndex: 100 });
     const disk = new MemoryDisk();
     backUp(log, disk);
@@ -164,12 +164,15 @@ describe("a backup", () => {
     await grow(log, 10);
     backUp(log, disk);
     expect(heldTexts(disk)).toEqual(texts(log));
-    disk.remove(segmentNames(disk)[0] ?? "");
+    disk.rename("0000000001.log", "on tape");
     expect(verifyDisk(disk).ok).toBe(true);
     expect(heldTexts(disk)).toEqual(texts(log).slice(old));
     await grow(log, 10);
     backUp(log, disk);
     expect(heldTexts(disk)).toEqual(texts(log).slice(old));
+    disk.rename("on tape", "0000000001.log");
+    expect(heldTexts(disk)).toEqual(texts(log));
+    expect(opened(disk).firstIndex).toBe(100);
   });
 
   it("of a large log has files of a bounded size", async () => {
