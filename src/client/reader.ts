@@ -202,11 +202,14 @@ async function* readPages(reading: Reading, cursor: Cursor, to: LogIndex): Async
 }
 
 /** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the
- *  log. */
+ *  log. Throws where the log does not reach up to there. */
 export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerator<Records, void> {
   const cursor = new Cursor(options.from ?? 1, options.from !== undefined);
-  for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity))
+  for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity)) {
+    const other = `the log ends at ${page.commitIndex}, a copy with more is of another history`;
+    if (page.commitIndex < cursor.next - 1) throw new RaftError(`${other}: begin a new one`, 8);
     if (page.bytes.length > 0) yield page;
+  }
 }
 
 /** What is wanted from the cursor on, up to `to`. */

@@ -41,6 +41,14 @@ describe("what a backup reads", () => {
     await expect(cluster.time.settled(gone)).rejects.toMatchObject({ exitCode: 8 });
   });
 
+  it("is refused where the copy has more than the log, which is another history then", async () => {
+    const { cluster, client } = await filled();
+    const after = (last: number) =>
+      cluster.time.settled(pagesOf(client, [2], last + 1, signal).next());
+    expect(await after(31)).toMatchObject({ done: true });
+    await expect(after(32)).rejects.toMatchObject({ exitCode: 8 });
+  });
+
   it("comes from a single node, too, that has failed once", async () => {
     const { cluster, client } = await filled();
     let failures = 1;
