@@ -45,6 +45,7 @@ import {
   BACKUP_INCARNATION,
   BATCH_HEAD_BYTES,
   batchSeed,
+  type DerivedHead,
   encodeBatchHead,
   encodeSegmentHead,
   type SegmentHead,
@@ -133,6 +134,20 @@ export class OfflineLog {
     throw new StorageDamage(reason, segment.name, gap?.offset ?? 0);
   }
 
+  /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
+   *  StorageDamage, or DiskError. */
+  headBefore(): DerivedHead {
+    const { first } = this.#segments;
+    const derived = new Derived(first.wholeHead().derived!);
+    const { firstIndex } = this.read(this.firstIndex, 0);
+    for (let next = first.firstIndex; next < firstIndex;) {
+      const { bytes, lastIndex } = this.read(next, STEP_BYTES);
+      advance(derived, bytes);
+      next = lastIndex + 1;
+    }
+    return derived.headAt(firstIndex, firstIndex);
+  }
+
   close(): void {
     this.#segments.close();
   }
@@ -149,8 +164,8 @@ export class OfflineLog {
 
 /** A segment that has grown so large is closed. */
 const SEGMENT_BYTES = LOG_LIMITS.segmentBytesMax;
-/** Heads would grow with the number of clients. All but the last one count as forgotten, so nothing
- *  of theirs can enter a log twice that goes on from a backup. */
+/** A backup's heads would grow with the number of clients. All but the last one count as forgotten
+ *  there; `restore` finds the others again in the records. */
 const SESSIONS_MAX = 1;
 /** What may lie in a directory that becomes a backup: what an earlier run left, and what disks have
  *  at their root. */
@@ -191,10 +206,8 @@ export class BackupWriter {
   }
 
   /** Begins a log where there is none, as that directory's own. */
-  static begin(disk: Disk, founding: FoundingRecord, incarnation: Incarnation): BackupWriter {
-    const derived = new Derived(foundingHead(founding), SESSIONS_MAX);
+  static begin(disk: Disk, owner: LogOwner, derived: Derived): BackupWriter {
     const empty = { firstIndex: 1, lastIndex: 0, lastChain: 0, lastTerm: 0, newest: null };
-    const owner = { clusterId: logIdOf(founding), incarnation };
     return new BackupWriter(disk, owner, { ...empty, derived });
   }
 
@@ -205,7 +218,7 @@ export class BackupWriter {
     if (segmentNames(disk).length === 0) {
       const other = disk.list().find((name) => !HARMLESS.test(name));
       if (other !== undefined) return `it holds something else: ${other}`;
-      return BackupWriter.begin(disk, founding, BACKUP_INCARNATION);
+      return BackupWriter.begin(disk, owner, new Derived(foundingHead(founding), SESSIONS_MAX));
     }
     const there = ownerOf(disk);
     if (there?.incarnation !== BACKUP_INCARNATION) return "it holds a node's data";
@@ -359,7 +372,13 @@ export function* restore(
 ): Generator<LogIndex, Identity, void> {
   if (source.damage !== null) throw source.damage;
   beginWipe(disk);
-  const copy = BackupWriter.begin(disk, foundingOn(source, [], founder), founder.incarnation);
+  const { configurations } = foundingHead(foundingOn(source, [], founder));
+  const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
+  const copy = BackupWriter.begin(
+    disk,
+    owner,
+    new Derived({ ...source.headBefore(), configurations }),
+  );
   const earlier: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);

@@ -1,6 +1,8 @@
 /** A new cluster on the log of another one: on a copy of it, and where it lies. */
 
 import { describe, expect, it } from "vitest";
+import { nameChange } from "../../src/base/names.ts";
+import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/backup.ts";
 import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
@@ -191,6 +193,24 @@ describe("a log that is restored", () => {
     create(disk);
     writeIdentity(disk, PARENT);
     expect(OfflineLog.open(disk)).toBeNull();
+  });
+
+  it("knows the readers and clients of entries that were let go", async () => {
+    const { disk } = await parent();
+    const { log } = open(disk);
+    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+    const wish = { name: "list", holder, periodMs: 5_000, position: 20, after: 31 };
+    const claim = encode(nameChange, { type: "claim", kind: "reader", ...wish });
+    log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.claim }));
+    await written(log, 3, ["another client's"], { clientId: "5".repeat(32) });
+    await written(log, 3, ["stays"], { clientId: "6".repeat(32) });
+    log.committed(34);
+    log.letGo(34);
+    await written(log, 3, ["stays too"]);
+    const target = new MemoryDisk();
+    const child = opened(optionsOf(target, finish(restore(offline(disk), target, CHILD))));
+    expect([child.firstEntry, child.names.get("list")?.position]).toEqual([34, 20]);
+    expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
   it("and was cut off anywhere leaves a new node", async () => {
