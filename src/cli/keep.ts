@@ -47,7 +47,8 @@ export const keepCommand: RaftCommand = {
       const first =
         rule === null ? (from ?? before.firstIndex) : await client.keep(rule, { isTrial: true });
       const oldest = await entryFrom(client, before.firstIndex);
-      const goes = oldest !== null && oldest.index < first && first <= before.lastIndex;
+      // Also beyond `before.lastIndex`: the log grows, and a new leader tells too little at first.
+      const goes = oldest !== null && oldest.index < first;
       if (goes && !args.on("yes") && !(await isConfirmed(client, oldest, first, context))) return 4;
       let { firstIndex } = before;
       if (rule !== null) firstIndex = await client.keep(rule);
