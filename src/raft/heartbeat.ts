@@ -27,6 +27,20 @@ export function tellCommitIndex(state: CoreState, leadership: Leadership): void 
   }
 }
 
+/** An append up to `lastIndex` has carried the commit index. Once all have it nothing is left to
+ *  tell, so appends that follow each other closely need no heartbeats in between, while
+ *  no peer is away or behind. */
+export function noteCommitCarried(
+  { commitIndex }: CoreState,
+  leadership: Leadership,
+  peer: Progress,
+  lastIndex: LogIndex,
+): void {
+  peer.commitTold = Math.max(peer.commitTold, Math.min(commitIndex, lastIndex));
+  for (const { commitTold } of leadership.peers.values()) if (commitTold < commitIndex) return;
+  leadership.tellCommitAtMs = Infinity;
+}
+
 /** The commit index as far as this peer is known to hold the log: a heartbeat verifies nothing, so
  *  it must not commit an entry that no append has verified there (§5.3; the follower's tail may be
  *  another's). */

@@ -3,7 +3,7 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { advanceCommitIndex } from "./commit.ts";
-import { advanceReads, sendHeartbeat } from "./heartbeat.ts";
+import { advanceReads, noteCommitCarried, sendHeartbeat } from "./heartbeat.ts";
 import { noteLostData, showsLoss, tellLostData } from "./lost-data.ts";
 import {
   askMs,
@@ -84,7 +84,7 @@ export function handleSent(
   // Nothing could be read there just now: the order stays open and is given again after a while.
   if (peer.state === "replicate" && lastIndex < order.fromIndex) return;
   peer.order = null;
-  peer.commitTold = Math.max(peer.commitTold, Math.min(state.commitIndex, lastIndex));
+  noteCommitCarried(state, leadership, peer, lastIndex);
   startTiming(peer, lastIndex, state.nowMs);
   if (peer.state === "probe") {
     peer.probePrevIndex = prevIndex;

@@ -29,6 +29,19 @@ describe("§5.3 the leader", () => {
     expect(solo.sends).toEqual([]);
   });
 
+  it("tells the commit index by a heartbeat only where no append has carried it in time", () => {
+    const solo = new Solo().lead();
+    for (let index = 1; index <= 10; index++) {
+      solo.sendAll();
+      expect(solo.pass(1)).toEqual([]);
+      for (const id of [2, 3]) solo.ack(id, index);
+      expect(solo.pass(2)).toEqual([]);
+      if (index < 10) solo.core.propose(1, 100);
+      solo.settle();
+    }
+    expect(solo.pass(3)).toMatchObject([{ commitIndex: 10 }, { commitIndex: 10 }]);
+  });
+
   it("a peer of which nothing is known yet is probed where the no-op is, also when it is met anew", () => {
     const solo = new Solo({ log: [1, 1, 1] }).lead();
     solo.sendAll();
