@@ -75,7 +75,7 @@ export class ChunkReceiver {
     ) {
       return "chunk: does not fit its stream";
     }
-    this.#toAcknowledge.add(chunk.stream);
+    if (!this.#needsNoAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
     this.#flow.heard(stream, nowMs);
     if (stream.bytes.length === 0) return "chunk: not its turn";
     if (hasBit(stream.have, chunk.part)) return null;
@@ -87,6 +87,13 @@ export class ChunkReceiver {
     this.#remove(chunk.stream, stream);
     this.#finish(chunk.stream);
     return stream.bytes;
+  }
+
+  /** The next part of a frame that a node sends without waiting for any answer, and not the last:
+   *  that one's acknowledgement does for all. No window of a node is below PROBE_BYTES. */
+  #needsNoAck({ part }: Chunk, { totalBytes, parts, base, end }: Incoming): boolean {
+    const isNext = part === base && part === end && part + 1 < parts;
+    return isNext && totalBytes <= PROBE_BYTES && !this.#flow.takesTurns;
   }
 
   /** One acknowledgement for each stream heard since the last call. */
@@ -208,8 +215,9 @@ function hasBit(bits: Uint8Array, at: number): boolean {
 const REORDER_SHARE = 0.25;
 const REORDER_MIN_MS = 0.5;
 /** A lost part goes out in two copies: on a bad network the last parts of a stream would cost a
- *  retry time each. So do the next parts that leave after a loss, where the frame is small: all of
- *  it waits for one lost part, and the sender for the frame. */
+ *  retry time each. So do the next parts that leave after one was overtaken, where the frame is
+ *  small: all of it waits for one lost part, and the sender for the frame. Silence alone shows no
+ *  bad network: the other side may have waited for a processor. */
 const COPIED_AFTER_LOSS = 64;
 const SMALL_BYTES = 32_768;
 /** The ceiling of the retry time, however long nothing comes back. */
@@ -508,7 +516,9 @@ export class ChunkSender {
       if (lostMs > nowMs) this.#overtakenMs = Math.min(this.#overtakenMs, lostMs);
       return lostMs <= nowMs;
     });
-    if (lost > 0) this.#shrink(stream.partBytes, nowMs);
+    if (lost === 0) return;
+    this.#shrink(stream.partBytes, nowMs);
+    this.#copiedUntil = this.#sendings + COPIED_AFTER_LOSS;
   }
 
   #handleTimeouts(nowMs: MonotonicMs, patienceMs: number): void {
@@ -537,7 +547,6 @@ export class ChunkSender {
       stream.nextUnsent = Math.min(stream.nextUnsent, part);
       lost++;
     }
-    if (lost > 0) this.#copiedUntil = this.#sendings + COPIED_AFTER_LOSS;
     return lost;
   }
 

@@ -77,6 +77,11 @@ export class FlowControl {
     return this.#bytes;
   }
 
+  /** Streams of clients wait for their turn; those of nodes do not. */
+  get takesTurns(): boolean {
+    return this.#options.heldBytes !== null;
+  }
+
   /** A stream's first part is here. "wait": `begin` is called when its turn has come, which `turn`
    *  finds out. "full": it is not known here. */
   enter(incomer: Incomer, nowMs: MonotonicMs): "begun" | "wait" | "full" {

@@ -172,6 +172,27 @@ describe("a chunk stream", () => {
     expect(sent(8, wide)).toEqual(["3:0", "3:1"]);
   });
 
+  it.each([
+    ["a node", 9_600, null, false],
+    ["a node", 9_601, null, true],
+    ["a client", 9_600, () => 0, true],
+  ])("of %s and %d bytes: is its first part answered?", (_, totalBytes, held, isAnswered) => {
+    const receiver = receiverFor(flow(undefined, held));
+    const bytes = new Uint8Array(1_000);
+    receiver.accept({ type: "chunk", stream: 1, totalBytes, partBytes: 1_000, part: 0, bytes }, 0);
+    expect(receiver.owesAcks).toBe(isAnswered);
+  });
+
+  it("leaves in one copy where the one before it met mere silence", () => {
+    const { sender, sent, hears } = stage();
+    sender.add(new Uint8Array(3_000), null, 1_000, 0);
+    sent(0);
+    expect(sent(20)).toEqual(["1:1", "1:2", "1:1", "1:2"]);
+    hears(21, 1, 3);
+    sender.add(new Uint8Array(2_000), null, 1_000, 21);
+    expect(sent(21)).toEqual(["2:0", "2:1"]);
+  });
+
   it("survives acknowledgements that make no sense", () => {
     const { sender, sent, hears } = stage();
     sender.add(new Uint8Array(50_000), null, 1_000, 0);
