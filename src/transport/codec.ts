@@ -202,6 +202,9 @@ const frames = {
 const RAFT_CODE = 1;
 const at = { term: count, round: count };
 const answer = choice("granted", "refused", "withheld");
+const APPEND_CODE = 4;
+const APPEND_REPLY_CODE = 5;
+const RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
 const raftMessages = variants({
   preVote: [0, { ...at, lastIndex: count, lastTerm: count }],
@@ -209,14 +212,14 @@ const raftMessages = variants({
   vote: [2, { ...at, lastIndex: count, lastTerm: count, ordered: flag }],
   voteReply: [3, { ...at, answer }],
   append: [
-    4,
+    APPEND_CODE,
     { ...at, prevIndex: count, prevTerm: count, commitIndex: count, prevChain: u32, bytes: body },
   ],
   appendReply: [
-    5,
+    APPEND_REPLY_CODE,
     {
       ...at,
-      result: choice("matched", "conflict", "diverged", "lost data"),
+      result: choice(...RESULTS),
       prevIndex: count,
       matchIndex: count,
       hintIndex: count,
@@ -256,14 +259,26 @@ export type SentFrame =
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Requests and answers are written out here and read in place below: there are far more of them
- *  than of all others, and a loop over fields takes longer. */
+/** The four frames that each entry needs, a request, an append and their answers, are written out
+ *  here and read in place below: a loop over fields takes longer. */
 export function encodeFrame(frame: SentFrame | LinkFrame): readonly Wire[] {
   if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
   if (frame.type !== "raft") return allFrames.write(frame);
   const { message, prevChain = 0, bytes = NO_BYTES } = frame;
-  const said = { ...message, prevChain, bytes };
+  if (message.type === "append") {
+    const { term, round, prevIndex, prevTerm, commitIndex } = message;
+    const row: Wire[] = [RAFT_CODE, APPEND_CODE, term, round];
+    row.push(prevIndex, prevTerm, commitIndex, prevChain, bytes);
+    return row;
+  }
+  if (message.type === "appendReply") {
+    const { term, round, prevIndex, matchIndex, hintIndex, hintTerm, durableIndex } = message;
+    const row = [RAFT_CODE, APPEND_REPLY_CODE, term, round, RESULTS.indexOf(message.result)];
+    row.push(prevIndex, matchIndex, hintIndex, hintTerm, durableIndex);
+    return row;
+  }
+  const said = { ...message, bytes };
   return [RAFT_CODE, ...raftMessages.write(said)];
 }
 
@@ -297,7 +312,7 @@ export function decodeBody(bytes: Uint8Array): Body | string {
   return decodeExchange(bytes) ?? decodeAnyBody(bytes);
 }
 
-/** Of requests and answers alone; null: the schema says what it is, or why it is nothing. */
+/** Of those four frames alone; null: the schema says what it is, or why it is nothing. */
 function decodeExchange(bytes: Uint8Array): Body | null {
   const reader = new Reader(bytes, 0);
   const values = reader.array();
@@ -305,20 +320,66 @@ function decodeExchange(bytes: Uint8Array): Body | null {
   const echoUs = reader.skips(NULL) ? null : reader.count();
   const frames: WireFrame[] = [];
   for (let i = 2; i < values; i++) {
-    const fields = reader.array();
-    const code = reader.count();
-    const requestId = reader.count();
-    const hops = fields === 4 ? reader.count() : 0;
-    const body = reader.bytes();
-    if (requestId < 0 || hops < 0 || hops > HOPS_MAX || body === null) return null;
-    if (code === REQUEST_CODE && fields === 4)
-      frames.push({ type: "request", requestId, hops, body });
-    else if (code === RESPONSE_CODE && fields === 3)
-      frames.push({ type: "response", requestId, body });
-    else return null;
+    const frame = frameInPlace(reader);
+    if (frame === null) return null;
+    frames.push(frame);
   }
   const areTimes = timeUs >>> 0 === timeUs && (echoUs === null || echoUs >>> 0 === echoUs);
   return values >= 2 && areTimes && reader.isDone ? { timeUs, echoUs, frames } : null;
+}
+
+function frameInPlace(reader: Reader): Frame | null {
+  const fields = reader.array();
+  const code = reader.count();
+  if (code === RAFT_CODE) return raftInPlace(reader, fields);
+  const requestId = reader.count();
+  const hops = fields === 4 ? reader.count() : 0;
+  const body = reader.bytes();
+  if (requestId < 0 || hops < 0 || hops > HOPS_MAX || body === null) return null;
+  if (code === REQUEST_CODE && fields === 4) return { type: "request", requestId, hops, body };
+  return code === RESPONSE_CODE && fields === 3 ? { type: "response", requestId, body } : null;
+}
+
+function raftInPlace(reader: Reader, fields: number): RaftFrame | null {
+  const code = reader.count();
+  const term = reader.count();
+  const round = reader.count();
+  if (code === APPEND_CODE && fields === 9) {
+    const prevIndex = reader.count();
+    const prevTerm = reader.count();
+    const commitIndex = reader.count();
+    const prevChain = reader.count();
+    const bytes = reader.bytes();
+    if (Math.min(term, round, prevIndex, prevTerm, commitIndex) < 0) return null;
+    if (prevChain >>> 0 !== prevChain || bytes === null) return null;
+    const type = "append" as const;
+    const message = { type, term, round, prevIndex, prevTerm, commitIndex, records: [] };
+    return { type: "raft", message, prevChain, bytes };
+  }
+  const result = RESULTS[reader.count()];
+  if (code !== APPEND_REPLY_CODE || fields !== 10 || result === undefined) return null;
+  const prevIndex = reader.count();
+  const matchIndex = reader.count();
+  const hintIndex = reader.count();
+  const hintTerm = reader.count();
+  const durableIndex = reader.count();
+  if (Math.min(term, round, prevIndex, matchIndex, hintIndex, hintTerm, durableIndex) < 0)
+    return null;
+  const type = "appendReply" as const;
+  return {
+    type: "raft",
+    message: {
+      type,
+      term,
+      round,
+      result,
+      prevIndex,
+      matchIndex,
+      hintIndex,
+      hintTerm,
+      durableIndex,
+    },
+  };
 }
 
 export function decodeAnyBody(bytes: Uint8Array): Body | string {

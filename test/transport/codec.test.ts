@@ -19,7 +19,7 @@ import {
 } from "../../src/transport/requests.ts";
 import type { Frame, NodeHello } from "../../src/transport/types.ts";
 import { mutate, Rolls } from "../fuzz/bytes.ts";
-import { exchanges, requests, responses, strangersHello } from "../fuzz/frames.ts";
+import { exchanges, frames, requests, responses, strangersHello } from "../fuzz/frames.ts";
 import { hex16, introductionOf } from "./harness.ts";
 
 /** What the introduction of a node says. */
@@ -65,11 +65,18 @@ describe("a hello", () => {
   });
 });
 
+function datagramOf(type: string): Uint8Array {
+  const frame = frames.find((one) => one.type === "raft" && one.message.type === type)!;
+  return pack([1, 2, encodeFrame(frame)]);
+}
+
 /** There is code by hand for an append, its answer, and datagrams of nothing else. */
 it.each([
   ["append", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
   ["answer", encodeResponse(responses[0]!), decodeResponse, (b) => decode(responseKinds, b)],
   ["datagram", pack([1, 2, ...exchanges.map(encodeFrame)]), decodeBody, decodeAnyBody],
+  ["append frame", datagramOf("append"), decodeBody, decodeAnyBody],
+  ["appendReply", datagramOf("appendReply"), decodeBody, decodeAnyBody],
 ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
   "an %s that is changed or cut anywhere is read by hand as by its schema",
   (_, whole, byHand, bySchema) => {
