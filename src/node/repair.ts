@@ -128,7 +128,8 @@ export class ChainCheck {
 
 // ---------------------------------------------------------------------------------------------
 // Looks for rot: reads all old entries from the disk, slowly, and again every day. What has
-// changed there, or cannot be read, is damage from then on, and repaired as any is.
+// changed there, or cannot be read, is damage from then on, and repaired as any is. The first round
+// is of what the start found: what was written since would come from the kernel's cache.
 
 const ROUND_MS = 86_400_000;
 /** A start is work enough for a machine. */
@@ -143,18 +144,19 @@ const REST_MS_MIN = 50;
 export class Scrub {
   readonly #log: LogStore;
   readonly #clock: Clock;
-  #beganMs: MonotonicMs = 0;
+  #beganMs: MonotonicMs;
   #stepAtMs: MonotonicMs;
   /** What is left of this round. */
   #next: LogIndex = 1;
-  #last: LogIndex = 0;
+  #last: LogIndex;
   /** When the last round ended; null: none has since the start. */
   endedMs: WallMs | null = null;
 
   constructor(log: LogStore, clock: Clock) {
     this.#log = log;
     this.#clock = clock;
-    this.#stepAtMs = clock.monotonicMs() + FIRST_MS;
+    this.#beganMs = this.#stepAtMs = clock.monotonicMs() + FIRST_MS;
+    this.#last = log.closedSegments.at(-1)?.lastIndex ?? 0;
   }
 
   nextDeadlineMs(): MonotonicMs {
@@ -164,7 +166,8 @@ export class Scrub {
   /** One step. Call at nextDeadlineMs. */
   tick(): void {
     const startMs = this.#clock.monotonicMs();
-    if (this.#next > this.#last) {
+    // The first round was laid out at the start.
+    if (this.#next > this.#last && this.endedMs !== null) {
       this.#beganMs = startMs;
       this.#next = 1;
       this.#last = this.#log.closedSegments.at(-1)?.lastIndex ?? 0;

@@ -71,10 +71,13 @@ const TURN_MS = 0.4;
 it("finds what has rotted though nobody reads it, and takes less than 2% of a core", async () => {
   const { disk, log } = begun();
   const records: Uint8Array[] = [];
-  for (let at = 0; at < 60; at++) {
-    records.push(appendText(log, 1, [`${at} ${"x".repeat(3_000)}`]).slice());
-    await flushed(log);
-  }
+  const write = async (): Promise<void> => {
+    for (let at = 0; at < 60; at++) {
+      records.push(appendText(log, 1, [`${records.length} ${"x".repeat(3_000)}`]).slice());
+      await flushed(log);
+    }
+  };
+  await write();
   let nowMs = 1_000;
   const readStored: LogStore["readStored"] = (...wanted) => {
     nowMs += STEP_MS;
@@ -97,12 +100,15 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
       if (scrub.endedMs !== endedMs) return workedMs / (nowMs - beganMs);
     }
   };
+  // What is written since the start has its turn on the next day.
+  await write();
+  flipInside(disk, records[80]!);
   flipInside(disk, records[20]!);
   expect(round()).toBeLessThan(0.02);
   expect(log.damage).toMatchObject([{ from: 21, to: 21 }]);
   flipInside(disk, records[40]!);
   expect(scrub.nextDeadlineMs()).toBeGreaterThan(DAY_MS);
   round();
-  expect(log.damage.map(({ from }) => from)).toEqual([21, 41]);
+  expect(log.damage.map(({ from }) => from)).toEqual([21, 41, 81]);
   log.close();
 });
