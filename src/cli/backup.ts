@@ -17,7 +17,7 @@ import { FLAGS } from "./settings.ts";
 import { BACKUP_MENDED } from "./verify.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
-const ANOTHER = "Name a new directory, or an empty one";
+const ANOTHER = "Leave it as it is, and name a new directory";
 
 export const backupCommand: RaftCommand = {
   name: "backup",
@@ -86,7 +86,7 @@ async function copyLog(
       if (problem !== null && isNeed(problem))
         throw new CommandError(`the cluster's log cannot be copied: ${problem}`, 8);
       if (problem !== null)
-        throw new CommandError(`the cluster's log does not follow it: ${problem}. ${ANOTHER}`, 8);
+        throw new CommandError(`the backup is of another history (${problem}). ${ANOTHER}`, 8);
       bytes += page.bytes.length;
       const part = (page.lastIndex - lastIndex) / (page.commitIndex - lastIndex);
       terminal.progress(`${Math.floor(part * 100)}%  ${sizeText(bytes)}`);

@@ -206,8 +206,9 @@ async function* readPages(reading: Reading, cursor: Cursor, to: LogIndex): Async
 export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerator<Records, void> {
   const cursor = new Cursor(options.from ?? 1, options.from !== undefined);
   for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity)) {
-    const other = `the log ends at ${page.commitIndex}, a copy with more is of another history`;
-    if (page.commitIndex < cursor.next - 1) throw new RaftError(`${other}: begin a new one`, 8);
+    const other = `the log ends at ${page.commitIndex}, so a copy with more is of another history`;
+    if (page.commitIndex < cursor.next - 1)
+      throw new RaftError(`${other}. Leave it as it is, and begin a new one`, 8);
     if (page.bytes.length > 0) yield page;
   }
 }
