@@ -2,7 +2,7 @@
  *  fdatasync on, everything sealed, default settings.
  *
  *      npm run bench                              the main scenarios, five to six minutes
- *      npm run bench -- --all                     all of them, more than an hour
+ *      npm run bench -- --all                     all of them, more than four hours
  *      npm run bench -- closed-1000 closed-64     those
  *      --runs N       runs of each scenario (3); they take turns in random order
  *      --seconds S    how long each one measures (2)

@@ -2,6 +2,7 @@
 import type { Scenario } from "../scenario.ts";
 import { loads } from "./loads.ts";
 import { longLogs } from "./long-logs.ts";
+import { soak } from "./soak.ts";
 import { waits } from "./waits.ts";
 
-export const SCENARIOS: readonly Scenario[] = [...loads, ...longLogs, waits];
+export const SCENARIOS: readonly Scenario[] = [...loads, ...longLogs, waits, soak];
