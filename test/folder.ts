@@ -1,13 +1,16 @@
-/** A folder for one test. */
+/** A folder for one test, or for one suite. */
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 
-/** It goes when the test has finished. `what`: a word that tells whose it was, if it stays. */
-export function temporaryFolder(what: string): string {
+type AtEnd = (remove: () => void) => void;
+
+/** It goes when the test has finished, or with `afterAll` when the suite has. `what`: a word that
+ *  tells whose it was, if it stays. */
+export function temporaryFolder(what: string, atEnd: AtEnd = onTestFinished): string {
   const folder = mkdtempSync(join(tmpdir(), `raft-${what}-`));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+  atEnd(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   return folder;
 }

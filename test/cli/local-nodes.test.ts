@@ -1,7 +1,5 @@
 /** The nodes whose data lies on this machine, in the usual place and where people work. */
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { nodesHere, nodesNear } from "../../src/cli/local-nodes.ts";
@@ -9,9 +7,9 @@ import { localNodes } from "../../src/cli/with-client.ts";
 import { wipeDirectory } from "../../src/storage/identity.ts";
 import { FOUNDING } from "../storage/fixture.ts";
 import { hints, linuxMachine, makeNode } from "./context.ts";
+import { temporaryFolder } from "../folder.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "raft-near-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder("near", afterAll);
 
 function nodeIn(id: number, ...path: string[]): string {
   return makeNode(join(folder, ...path), { cluster: "raft", id });

@@ -6,12 +6,10 @@ import {
   existsSync,
   lchownSync,
   mkdirSync,
-  mkdtempSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { CommandError } from "../../src/cli/exit-codes.ts";
@@ -23,6 +21,7 @@ import { Hints } from "../../src/explain/hints.ts";
 import { openAppend } from "../../src/storage/real-disk.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
+import { temporaryFolder } from "../folder.ts";
 
 const noHome = (): string => {
   throw new Error("no passwd entry");
@@ -95,7 +94,7 @@ it.each([
 const STRANGER = 60_001;
 
 describe("the key file", () => {
-  const folder = mkdtempSync(join(tmpdir(), "raft-key-"));
+  const folder = temporaryFolder("key", afterAll);
   const machine = linuxMachine({
     environment: { XDG_CONFIG_HOME: folder },
     executableDirectory: join(folder, "beside"),
@@ -103,7 +102,6 @@ describe("the key file", () => {
   const [beside = "", own = ""] = usualKeyPaths(machine);
   mkdirSync(join(folder, "beside"));
   mkdirSync(join(folder, "raft"));
-  afterAll(() => rmSync(folder, { recursive: true }));
 
   function write(path: string, cluster: string): void {
     writeFileSync(path, renderKeyFile(newKey(cluster, (count) => new Uint8Array(count).fill(7))));
@@ -162,8 +160,7 @@ describe("the key file", () => {
 // ---------------------------------------------------------------------------------------------
 // What `raft up` does when sudo stands before it: root's home is not the user's.
 
-const folder = mkdtempSync(join(tmpdir(), "raft-sudo-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder("sudo", afterAll);
 
 const machine = linuxMachine({
   environment: { SUDO_USER: "ana", RAFT_LOOPBACK: "1" },

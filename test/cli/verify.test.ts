@@ -1,16 +1,14 @@
 /** `raft verify` on directories of this machine. */
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { nodesUnder, renderReport } from "../../src/cli/verify.ts";
 import type { FileReport } from "../../src/storage/inspect.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";
 import { makeNode } from "./context.ts";
+import { temporaryFolder } from "../folder.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "raft-verify-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder("verify", afterAll);
 
 describe("verify", () => {
   it("finds the node in a directory, and those below that of a cluster or of all", () => {
