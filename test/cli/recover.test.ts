@@ -12,7 +12,7 @@ import { type Identity, LOG_LIMITS } from "../../src/storage/types.ts";
 import { systemClock } from "../../src/transport/clock.ts";
 import type { NodeReport } from "../../src/transport/requests.ts";
 import { REPORT } from "../fuzz/frames.ts";
-import { appendText, create, FOUNDING, open, written } from "../storage/fixture.ts";
+import { appendText, create, FOUNDING, MEMBER, open, written } from "../storage/fixture.ts";
 import { commandContext, endOf, hints, linuxMachine, makeNode } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
 
@@ -49,8 +49,7 @@ async function recover(
   await written(log, 1, ["two"]);
   log.close();
   hardStates.close();
-  const founded = { founding: FOUNDING, foundedMs: 0, member: true, children };
-  makeNode(directory, { ...founded, cluster: "raft", id: 1 });
+  makeNode(directory, { ...MEMBER, children });
   const lock = runsElsewhere ? lockOn(directory, systemClock) : null;
   const others = runsElsewhere ? [{ id: 1, dataDir: directory, lastIndex: 2 }] : reports;
   const clusterId = clusterIdOf({ ...FOUNDING, cluster: "raft" });

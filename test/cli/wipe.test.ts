@@ -4,15 +4,14 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { chooseNodes, wipeCommand } from "../../src/cli/wipe.ts";
-import { FOUNDING } from "../storage/fixture.ts";
+import { FOUNDED } from "../storage/fixture.ts";
 import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
 
 /** A machine with the data of node 7 of cluster g4, a member; `answer` null: nobody to ask. */
 async function wipe(answer: string | null) {
   const folder = temporaryFolder("wipe");
-  const founded = { founding: FOUNDING, foundedMs: 0, member: true };
-  const node = { cluster: "g4", id: 7, ...founded };
+  const node = { cluster: "g4", id: 7, ...FOUNDED };
   const directory = makeNode(join(folder, "raft", "g4", "7"), node);
   const said: string[] = [];
   const machine = linuxMachine({ environment: { XDG_STATE_HOME: folder } });

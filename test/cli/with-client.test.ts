@@ -8,11 +8,9 @@ import { nobodyAnswersJson } from "../../src/client/json.ts";
 import type { HeardCluster, NobodyAnswers } from "../../src/client/types.ts";
 import { Hints } from "../../src/explain/hints.ts";
 import type { Identity } from "../../src/storage/types.ts";
-import { FOUNDING } from "../storage/fixture.ts";
+import { FOUNDED } from "../storage/fixture.ts";
 import { commandContext, hints, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
-
-const FOUNDED = { founding: FOUNDING, foundedMs: 1, member: true };
 
 /** A home with data of cluster g4. */
 function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[]): string {

@@ -4,16 +4,14 @@
 import * as fc from "fast-check";
 import { expect } from "vitest";
 import { endOfBytes } from "../../src/storage/bytes.ts";
-import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { readIdentity } from "../../src/storage/identity.ts";
 import { inspectDisk, verifyDisk } from "../../src/storage/inspect.ts";
 import { encodeMembers } from "../../src/storage/record.ts";
 import { BATCH_HEAD_BYTES } from "../../src/storage/segment-head.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
 import {
-  begun,
+  begunAsMember,
   contentsOf,
-  FOUNDING,
-  FRESH_IDENTITY,
   nextRecord,
   texts,
   tryOpen,
@@ -28,9 +26,7 @@ const TERM = 90;
 /** A directory at rest with several segments, terms and configurations, and the chain behind each
  *  acknowledged entry. */
 async function directory() {
-  const { disk, log, hardStates } = begun();
-  const cluster = { cluster: "raft", id: 1, founding: FOUNDING, member: true };
-  writeIdentity(disk, { ...FRESH_IDENTITY, ...cluster });
+  const { disk, log, hardStates } = begunAsMember();
   hardStates.write({ term: TERM, votedFor: null }, () => {});
   const chains = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };

@@ -11,19 +11,18 @@ import {
   RECORD_KIND,
   StorageDamage,
 } from "../../src/storage/types.ts";
-import { writeIdentity } from "../../src/storage/identity.ts";
 import { verifyDisk } from "../../src/storage/inspect.ts";
 import { readSegmentHead, segmentNames } from "../../src/storage/segment-file.ts";
 import {
   appendText,
   begun,
+  begunAsMember,
   contentsOf,
   create,
   flipInside,
   flushed,
   found,
   FOUNDING,
-  FRESH_IDENTITY,
   leftOpen,
   nextRecord,
   SMALL,
@@ -271,7 +270,7 @@ describe("damage in a backup", () => {
 describe("a stopped node's log", () => {
   /** With its identity, in several segments. */
   async function stopped(): Promise<{ disk: MemoryDisk; all: readonly string[]; old: Uint8Array }> {
-    const { disk, log, hardStates } = begun();
+    const { disk, log, hardStates } = begunAsMember();
     let old: Uint8Array = new Uint8Array(0);
     for (let at = 1; at <= 60; at++) {
       const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);
@@ -281,8 +280,6 @@ describe("a stopped node's log", () => {
     const all = texts(log);
     log.close();
     hardStates.close();
-    const founded = { founding: FOUNDING, member: true };
-    writeIdentity(disk, { ...FRESH_IDENTITY, cluster: "raft", id: 1, ...founded });
     return { disk, all, old };
   }
 

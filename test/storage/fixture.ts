@@ -3,7 +3,7 @@
 
 import { readU64 } from "../../src/storage/bytes.ts";
 import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
-import { clusterIdOf } from "../../src/storage/identity.ts";
+import { clusterIdOf, writeIdentity } from "../../src/storage/identity.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -55,6 +55,12 @@ export const FRESH_IDENTITY = {
   port: null,
   lastUsedMs: 0,
 };
+
+/** What a founding adds to an identity. */
+export const FOUNDED = { founding: FOUNDING, foundedMs: 1, member: true };
+
+/** The identity of node 1 of that cluster. */
+export const MEMBER = { ...FRESH_IDENTITY, ...FOUNDED, cluster: "raft", id: 1 };
 
 export const SMALL: LogLimits = {
   segmentBytesMin: 16_384,
@@ -147,6 +153,13 @@ export function begun(limits = SMALL, more?: More): OpenStore & { readonly disk:
   const disk = new MemoryDisk();
   create(disk, limits);
   return { ...open(disk, limits, more), disk };
+}
+
+/** The same, on a disk that has the identity `MEMBER`. */
+export function begunAsMember(): ReturnType<typeof begun> {
+  const store = begun();
+  writeIdentity(store.disk, MEMBER);
+  return store;
 }
 
 /** Appends, and waits until that is durable. */

@@ -20,11 +20,12 @@ import { createStore, openStore, type StoreOptions } from "../../src/storage/rec
 import { finish } from "../../src/storage/segment-scan.ts";
 import {
   appendText,
+  begunAsMember,
   create,
   flushed,
   found,
   FOUNDING,
-  FRESH_IDENTITY,
+  MEMBER,
   nextRecord,
   open,
   options,
@@ -37,21 +38,10 @@ import { MemoryDisk } from "./memory-disk.ts";
 const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
-const PARENT: Identity = {
-  ...FRESH_IDENTITY,
-  cluster: "raft",
-  id: 1,
-  founding: FOUNDING,
-  foundedMs: 1,
-  member: true,
-};
 
 /** A stopped member with 31 entries, of which its cluster had let 9 go, and was to keep little. */
 async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] }> {
-  const disk = new MemoryDisk();
-  create(disk);
-  writeIdentity(disk, PARENT);
-  const { log, hardStates } = open(disk);
+  const { disk, log, hardStates } = begunAsMember();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
@@ -125,7 +115,7 @@ describe.each([
     "recovered",
     async () => {
       const { disk, entries } = await parent();
-      return { disk, entries, identity: recovered(disk, PARENT) };
+      return { disk, entries, identity: recovered(disk, MEMBER) };
     },
   ],
 ] as const)("a %s log", (_how, make) => {
@@ -191,7 +181,7 @@ describe("a log that is restored", () => {
   it("needs an entry: a founded node that never got one has no log to go on with", () => {
     const disk = new MemoryDisk();
     create(disk);
-    writeIdentity(disk, PARENT);
+    writeIdentity(disk, MEMBER);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
@@ -227,7 +217,7 @@ describe("a log that is restored", () => {
 describe("a log that is recovered", () => {
   it("is the parent's as before until one file has another content", async () => {
     const { disk, entries } = await parent();
-    recovered(disk, PARENT);
+    recovered(disk, MEMBER);
     const { log } = open(disk);
     expect([log.lastIndex, texts(log)]).toEqual([31, entries]);
     log.close();
@@ -238,7 +228,7 @@ describe("a log that is recovered", () => {
     for (const path of disk.list()) {
       const copy = disk.copy();
       copy.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
-      expect(() => recovered(copy, PARENT)).toThrow("EIO");
+      expect(() => recovered(copy, MEMBER)).toThrow("EIO");
       expect(readIdentity(copy)).toMatchObject({ identity: { founding: FOUNDING } });
     }
   });
@@ -246,7 +236,7 @@ describe("a log that is recovered", () => {
   it("is backed up behind the parent's, unless that had more", async () => {
     const { copied } = await backup();
     const { disk } = await parent();
-    const identity = recovered(disk, PARENT);
+    const identity = recovered(disk, MEMBER);
     const log = opened(optionsOf(disk, identity));
     const next = found(log, 32);
     for (const problem of [null, "index 32 where 1000000001 belongs"]) {
@@ -259,7 +249,7 @@ describe("a log that is recovered", () => {
 
   it("is none where entries are missing that were durable", async () => {
     const { disk } = await parent();
-    const identity = recovered(disk, PARENT);
+    const identity = recovered(disk, MEMBER);
     const founding = foundingOf(identity);
     const longer = { ...founding, parent: { ...founding.parent!, index: 32, chain: 1 } };
     expect(openStore({ ...optionsOf(disk, identity), founding: longer })).toMatchObject({
@@ -270,7 +260,7 @@ describe("a log that is recovered", () => {
 
   it("can be recovered again, also when nothing was added, and its entries are counted", async () => {
     const { disk, entries } = await parent();
-    const first = recovered(disk, PARENT);
+    const first = recovered(disk, MEMBER);
     const second = recovered(disk, first, "8");
     expect(foundingOf(second).parent).toMatchObject({ index: 31, earlier: [] });
     const log = opened(optionsOf(disk, second));

@@ -1,20 +1,17 @@
 /** `raft verify` of a node that runs: all but the newest segment, and what goes away meanwhile. */
 
 import { describe, expect, it } from "vitest";
-import { IDENTITY_FILE, openIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { IDENTITY_FILE, writeIdentity } from "../../src/storage/identity.ts";
 import { type DirectoryReport, verifyDisk } from "../../src/storage/inspect.ts";
-import { MemoryDisk } from "./memory-disk.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 import type { Disk, LogStore } from "../../src/storage/types.ts";
 import {
   altered,
   appendText,
+  begunAsMember,
   contentsOf,
-  create,
   flipInside,
   flushed,
-  FOUNDING,
-  INCARNATION,
-  open,
   settled,
   SMALL,
   written,
@@ -32,13 +29,7 @@ interface Running {
 
 /** A node that runs on three full segments and the beginning of a fourth. */
 async function running(): Promise<Running> {
-  const disk = new MemoryDisk();
-  const wanted = { cluster: "raft", id: 1, nowMs: 5, freshIncarnation: INCARNATION };
-  const born = openIdentity(disk, wanted);
-  if (!born.ok) throw new Error("born");
-  writeIdentity(disk, { ...born.identity, founding: FOUNDING, foundedMs: 7, member: true });
-  create(disk);
-  const { log } = open(disk);
+  const { disk, log } = begunAsMember();
   const records: Uint8Array[] = [];
   while (headed(disk).length < 4) {
     records.push(appendText(log, 1, [`entry ${log.lastIndex} `.padEnd(1_000, ".")]).slice());
