@@ -24,6 +24,8 @@ import {
 } from "./fixture.ts";
 import type { MemoryDisk } from "./memory-disk.ts";
 
+const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
+
 describe("a stopped log", () => {
   it("that lost any of its files is refused", async () => {
     const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
@@ -41,10 +43,8 @@ describe("a stopped log", () => {
 });
 
 describe("damage", () => {
-  const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
-
   it("that is not repaired does not keep a node from following, nor from restarting", async () => {
-    const disk = await sealedLog(entries);
+    const disk = await sealedLog(ENTRIES);
     const last = segmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
     for (let start = 0; start < 3; start += 1) {
@@ -94,18 +94,13 @@ it.each([
 ])("damage at the end of the %s heals when a torn batch follows", async (_, before, restarts) => {
   const { disk, ...made } = begun();
   let { log } = made;
-  const append = async (text: string): Promise<Uint8Array> => {
-    const records = appendText(log, 1, [text]).slice();
-    await flushed(log);
-    return records;
-  };
-  for (const text of before) await append(text);
+  for (const text of before) await written(log, 1, [text]);
   if (restarts) {
     disk.crash();
     ({ log } = open(disk));
   }
-  const rotten = await append("rotten".repeat(300));
-  const torn = await append("torn".repeat(300));
+  const rotten = await written(log, 1, ["rotten".repeat(300)]);
+  const torn = await written(log, 1, ["torn".repeat(300)]);
   disk.crash();
   flipInside(disk, rotten);
   flipInside(disk, torn);
@@ -114,7 +109,7 @@ it.each([
   ({ log } = store);
   const index = before.length + 1;
   expect([log.lastIndex, store.voteFromCommitIndex]).toEqual([index, index]);
-  await append("acknowledged");
+  await written(log, 1, ["acknowledged"]);
   disk.crash();
   ({ log } = open(disk));
   expect(log.lastIndex).toBe(index + 1);
@@ -127,7 +122,6 @@ it.each([
 // ---------------------------------------------------------------------------------------------
 // A block that the disk refuses to read, until its file is another one.
 
-const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
 const OLD = "0000000001.log";
 
 /** The same disk, with such a block in the old segment. */

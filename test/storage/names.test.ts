@@ -104,11 +104,7 @@ it.each<[string, string, object | undefined]>([
 function longClaim(kind: NameKind, at: number, index: number): Claim {
   const name = `${kind} ${at} `.padEnd(64, "x");
   const userHost = "somebody@a-machine-with-a-long-name.local".slice(0, 40);
-  return claim(
-    kind,
-    { ...ANA, userHost },
-    { name, periodMs: 600_000, after: index, position: null },
-  );
+  return claim(kind, { ...ANA, userHost }, { name, periodMs: 600_000, after: index });
 }
 
 /** 1,024 readers, as many jobs that run, and 10,000 that are done. */

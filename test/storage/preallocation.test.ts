@@ -18,9 +18,7 @@ async function prepared(usedShare = 0) {
   };
   const disk = new MemoryDisk({ schedule });
   let ready = 0;
-  const fatal = ({ message }: DiskError): void => {
-    throw new Error(message);
-  };
+  const fatal = ({ message }: DiskError): void => expect.unreachable(message);
   const events = { mayTake: () => true, changed: () => ready++, fatal };
   const preallocator = new Preallocator(disk, 1, null, events);
   const filled = async (): Promise<number> => {
