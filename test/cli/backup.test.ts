@@ -2,18 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { pagesOf } from "../../src/cli/backup.ts";
-import type { RaftClient } from "../../src/client/client.ts";
-import { connected, type FakeCluster } from "../client/fake-world.ts";
+import { connectedWithMany, refusal } from "../client/fake-world.ts";
 
 const { signal } = new AbortController();
 
 /** Of 31 entries, node 1 being their leader. */
-async function filled(): Promise<{ cluster: FakeCluster; client: RaftClient }> {
-  const { cluster, client } = await connected();
-  for (let at = 0; at < 30; at++) await cluster.time.settled(client.send(`e${at}`));
-  cluster.requests.length = 0;
-  return { cluster, client };
-}
+const filled = () => connectedWithMany(30);
 
 describe("what a backup reads", () => {
   it("comes from the next node where one falls silent, without a gap, and not from the leader", async () => {
@@ -52,9 +46,8 @@ describe("what a backup reads", () => {
   it("comes from a single node, too, that has failed once", async () => {
     const { cluster, client } = await filled();
     let failures = 1;
-    const refusal = { type: "refused", code: "outdated", text: "", leader: null } as const;
     for (const node of cluster.nodes.values())
-      node.script = () => (failures-- > 0 ? { ...refusal, number: null } : undefined);
+      node.script = () => (failures-- > 0 ? refusal("outdated") : undefined);
     const page = await cluster.time.settled(pagesOf(client, [undefined], 1, signal).next());
     expect(page.value).toMatchObject({ firstIndex: 1 });
   });

@@ -14,7 +14,6 @@ import { AppendQueue } from "../../src/node/append-queue.ts";
 import type { Member } from "../../src/raft/types.ts";
 import { encodePayloads, encodeRecord, payloadsOf } from "../../src/storage/record.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
 import {
   type AppendRequest,
@@ -29,6 +28,7 @@ import {
   type Response,
 } from "../../src/transport/requests.ts";
 import type { Connection, Frame, NodeHello } from "../../src/transport/types.ts";
+import { beaconOf } from "../discovery/discovery-world.ts";
 import { REPORT } from "../fuzz/frames.ts";
 import { FakeLeader } from "../node/fake-leader.ts";
 import { helloOf as helloOfNode } from "../transport/harness.ts";
@@ -454,6 +454,14 @@ export async function connectedWith(entry: string): ReturnType<typeof connected>
   return { cluster, client };
 }
 
+/** The same with the entries e0, e1, ... from 2 on, whose requests are not remembered. */
+export async function connectedWithMany(count: number): ReturnType<typeof connected> {
+  const { cluster, client } = await connected();
+  for (let at = 0; at < count; at++) await cluster.time.settled(client.send(`e${at}`));
+  cluster.requests.length = 0;
+  return { cluster, client };
+}
+
 export function connect({ world }: FakeCluster): Promise<RaftClient> {
   return RaftClient.connect({ key: KEY, userHost: "ana@lab-07" }, world);
 }
@@ -537,20 +545,8 @@ function helloOf(node: FakeNode): NodeHello {
 }
 
 export function hintOf(id: number, fields: Partial<Beacon> = {}): Hint {
-  const beacon = {
-    cluster: "raft",
-    auth: "open",
-    keyTag: keyTagOf(KEY),
-    clusterId: null,
-    wireVersion: WIRE_VERSION,
-    id,
-    bootId: incarnationOf(id),
-    userHost: `ana@lab-0${id}`,
-    port: addressOf(id).port,
-    state: { type: "member", term: 1, leader: null },
-    bye: false,
-    ...fields,
-  } as const;
+  const state = { type: "member", term: 1, leader: null } as const;
+  const beacon = beaconOf(id, { keyTag: keyTagOf(KEY), state, ...fields });
   return { beacon, address: addressOf(id), heardMs: 0 };
 }
 

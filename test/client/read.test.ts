@@ -5,15 +5,13 @@ import { Cursor, type Records } from "../../src/client/reader.ts";
 import type { FollowOptions, LogEntry, LogOptions } from "../../src/client/types.ts";
 import { encodePayloads, encodeRecord } from "../../src/storage/record.ts";
 import { RECORD_KIND } from "../../src/storage/types.ts";
-import { connect, connected, FakeCluster, refusal } from "./fake-world.ts";
+import { connect, connectedWithMany, FakeCluster, refusal } from "./fake-world.ts";
 
 const text = ({ index, bytes }: LogEntry): string => `${index} ${new TextDecoder().decode(bytes)}`;
 
 /** A log that holds e0, e1, ... from 2 on. */
 async function filled(count: number) {
-  const { cluster, client } = await connected();
-  for (let at = 0; at < count; at++) await cluster.time.settled(client.send(`e${at}`));
-  cluster.requests.length = 0;
+  const { cluster, client } = await connectedWithMany(count);
   const collect = async (entries: AsyncIterable<LogEntry>, seen: string[]): Promise<string[]> => {
     for await (const entry of entries) seen.push(text(entry));
     return seen;
