@@ -5,19 +5,30 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { RaftError } from "../../src/client/types.ts";
 import type { JoiningFact } from "../../src/explain/facts.ts";
 import type { Member } from "../../src/raft/types.ts";
-import type { Request, Response } from "../../src/transport/requests.ts";
-import { connected, failure, memberOf, refusal } from "./fake-world.ts";
+import type { NodeReport, Request, Response } from "../../src/transport/requests.ts";
+import { connected, failure, type FakeCluster, memberOf, refusal } from "./fake-world.ts";
 
 const TAKES_OVER: Response = { type: "done", text: "node 2 takes over", configuration: null };
 
-async function setUp(size = 3) {
-  const { cluster, client } = await connected(size);
+async function setUp() {
+  const { cluster, client } = await connected();
   return {
     cluster,
     done: <T>(ask: (client: RaftClient) => Promise<T>) => cluster.time.settled(ask(client)),
     fails: (ask: (client: RaftClient) => Promise<unknown>): Promise<RaftError> =>
       failure(cluster, ask(client)),
   };
+}
+
+type Change = (report: NodeReport) => Partial<NodeReport>;
+
+/** Node `id` reports with these changes from now on; 0: all do, and as node 1. */
+function alterReport(cluster: FakeCluster, id: number, change: Change): void {
+  const altered = (): Response => {
+    const report = cluster.report(cluster.node(id === 0 ? 1 : id));
+    return { type: "status", report: { ...report, ...change(report) } };
+  };
+  cluster.answer("status", altered, id);
 }
 
 describe("an operator", () => {
@@ -117,14 +128,13 @@ describe("an operator", () => {
 
   it("recognises a change whose answer was lost in the newer configuration", async () => {
     const { cluster, done } = await setUp();
-    const report = cluster.report(cluster.node(1));
-    const { members = [] } = report.configuration ?? {};
+    const members = [1, 2, 3].map((id) => memberOf(id));
     let index = 0;
     const asked: number[] = [];
-    cluster.answer("status", () => {
-      const configuration = { index, members: index === 0 ? members : members.slice(0, 2) };
-      return { type: "status", report: { ...report, configuration, commitIndex: index } };
-    });
+    alterReport(cluster, 0, () => ({
+      configuration: { index, members: index === 0 ? members : members.slice(0, 2) },
+      commitIndex: index,
+    }));
     cluster.answer("members", ({ configurationIndex }) => {
       asked.push(configurationIndex);
       if (configurationIndex !== index)
@@ -139,13 +149,10 @@ describe("an operator", () => {
 
   it("calls no change done that is in force and not committed: it may be taken back", async () => {
     const { cluster, fails } = await setUp();
-    const report = cluster.report(cluster.node(1));
-    const { members = [] } = report.configuration ?? {};
+    const members = [1, 2, 3].map((id) => memberOf(id));
     const changed = { index: 7, members: members.slice(0, 2) };
     let configuration = { index: 0, members };
-    cluster.answer("status", () => {
-      return { type: "status", report: { ...report, configuration, commitIndex: 6 } };
-    });
+    alterReport(cluster, 0, () => ({ configuration, commitIndex: 6 }));
     cluster.answer("members", () => {
       if (configuration === changed)
         return refusal("configuration changed", "the change at index 7 is not committed yet");
@@ -206,16 +213,10 @@ describe("an operator who lets a member in", () => {
       text: "",
       configuration: configuration(),
     }));
-    cluster.answer(
-      "status",
-      () => {
-        const report = cluster.report(cluster.node(1));
-        const peers = report.peers.map((peer) => ({ ...peer, matchIndex: told.entries }));
-        const now = { commitIndex: 100, configuration: configuration(), peers };
-        return { type: "status", report: { ...report, ...now } };
-      },
-      1,
-    );
+    alterReport(cluster, 1, (report) => {
+      const peers = report.peers.map((peer) => ({ ...peer, matchIndex: told.entries }));
+      return { commitIndex: 100, configuration: configuration(), peers };
+    });
     return { cluster, client, told };
   }
 
@@ -264,11 +265,9 @@ describe("an operator who lets a member in", () => {
   it("is told to replace a member under whose id another one waits", async () => {
     const { cluster, fails } = await setUp();
     cluster.answer("members", () => refusal("bad request", "node 3 is already a member"));
-    cluster.answer("status", () => {
-      const report = cluster.report(cluster.node(1));
-      const others = report.peers.map((peer) => ({ ...peer, member: false }));
-      return { type: "status", report: { ...report, peers: [...report.peers, ...others] } };
-    });
+    alterReport(cluster, 0, ({ peers }) => ({
+      peers: [...peers, ...peers.map((peer) => ({ ...peer, member: false }))],
+    }));
     const { exitCode, message } = await fails((client) => client.addMember(3));
     expect(exitCode).toBe(8);
     expect(message).toContain("raft members replace 3");
@@ -301,8 +300,7 @@ describe("leader and status", () => {
 
   it("count no voter whose disk is full among those that the cluster can lose", async () => {
     const { cluster, done } = await setUp();
-    const report = { ...cluster.report(cluster.node(3)), acceptsEntries: false };
-    cluster.answer("status", () => ({ type: "status", report }), 3);
+    alterReport(cluster, 3, () => ({ acceptsEntries: false }));
     const status = await done((client) => client.status());
     expect(status).toMatchObject({ reachableVoters: 3, healthy: false, canLose: 0 });
   });
@@ -311,9 +309,7 @@ describe("leader and status", () => {
     const { cluster, client } = await connected(2);
     const two = cluster.node(2);
     const members = [memberOf(1)];
-    const alone = { configuration: { index: 0, members }, peers: [] };
-    const report = { ...cluster.report(cluster.node(1)), ...alone };
-    cluster.answer("status", () => ({ type: "status", report }), 1);
+    alterReport(cluster, 1, () => ({ configuration: { index: 0, members }, peers: [] }));
     Object.assign(two, { clusterId: "77".repeat(16), hearsClient: false });
     const status = failure(cluster, client.status());
     cluster.time.after(500, () => (two.hearsClient = true));
