@@ -5,12 +5,12 @@ import { Progress, Tenure } from "../../src/cli/tenure.ts";
 
 const T = 5_000;
 
-/** What a command is told at which part of T, looked at every hundredth of it. `confirmed`: when
- *  questions were asked, and when their answers came. */
-function orders(confirmed: readonly (readonly [asked: number, answered: number])[], until = 3) {
+/** What a command is told at which part of T, looked at every hundredth of it up to 3T.
+ *  `confirmed`: when questions were asked, and when their answers came. */
+function orders(...confirmed: readonly (readonly [asked: number, answered: number])[]) {
   const tenure = new Tenure(T);
   const told: [at: number, order: string][] = [];
-  for (let part = 0; part <= until * 100; part++) {
+  for (let part = 0; part <= 300; part++) {
     const nowMs = (part * T) / 100;
     for (const [asked, answered] of confirmed)
       if (Math.round(answered * 100) === part) tenure.confirmed(asked * T);
@@ -23,11 +23,11 @@ function orders(confirmed: readonly (readonly [asked: number, answered: number])
 describe("a command under a lock", () => {
   it("runs as long as a majority confirms its lock", () => {
     const steady = Array.from({ length: 30 }, (_, at) => [at / 10, at / 10 + 0.01] as const);
-    expect(orders(steady)).toEqual([[0.01, "start"]]);
+    expect(orders(...steady)).toEqual([[0.01, "start"]]);
   });
 
   it("gets SIGTERM half a T after its last confirmed question was sent, and SIGKILL at 4T/5", () => {
-    expect(orders([[0, 0.3]])).toEqual([
+    expect(orders([0, 0.3])).toEqual([
       [0.3, "start"],
       [0.5, "SIGTERM"],
       [0.8, "SIGKILL"],
@@ -35,23 +35,13 @@ describe("a command under a lock", () => {
   });
 
   it("does not begin by an answer that comes late (schedule 3)", () => {
-    expect(orders([[0, 0.5]])).toEqual([]);
-    expect(orders([[0, 1]])).toEqual([]);
-    expect(
-      orders([
-        [0, 1],
-        [1.2, 1.3],
-      ])[0],
-    ).toEqual([1.3, "start"]);
+    expect(orders([0, 0.5])).toEqual([]);
+    expect(orders([0, 1])).toEqual([]);
+    expect(orders([0, 1], [1.2, 1.3])[0]).toEqual([1.3, "start"]);
   });
 
   it("gets no more time when the lock is confirmed after its SIGTERM", () => {
-    expect(
-      orders([
-        [0, 0.01],
-        [0.45, 0.55],
-      ]),
-    ).toEqual([
+    expect(orders([0, 0.01], [0.45, 0.55])).toEqual([
       [0.01, "start"],
       [0.5, "SIGTERM"],
       [0.8, "SIGKILL"],

@@ -6,44 +6,30 @@ import { DoctoredMember } from "./doctored.ts";
 
 const leads = { role: "leader" } as const;
 
-it.each<
-  [broken: string, sights: readonly (readonly [id: number, looks: Partial<DoctoredMember>])[]]
->([
-  [
-    "Election Safety: nodes 1 and 2 both lead in term 1",
-    [
-      [1, leads],
-      [2, leads],
-    ],
-  ],
+it.each<[broken: string, node1: Partial<DoctoredMember>, node2: Partial<DoctoredMember>]>([
+  ["Election Safety: nodes 1 and 2 both lead in term 1", leads, leads],
   [
     "Log Matching: two logs differ up to entry 2 of term 1",
-    [
-      [1, { chains: [11, 12] }],
-      [2, { chains: [11, 22] }],
-    ],
+    { chains: [11, 12] },
+    { chains: [11, 22] },
   ],
   [
     "Leader Completeness: leader 2 misses committed entry 2",
-    [
-      [1, { ...leads, chains: [11, 12], commitIndex: 2 }],
-      [2, { ...leads, chains: [11], term: 2 }],
-    ],
+    { ...leads, chains: [11, 12], commitIndex: 2 },
+    { ...leads, chains: [11], term: 2 },
   ],
   [
     "State Machine Safety: node 2 committed another entry 2",
-    [
-      [1, { chains: [11, 12], commitIndex: 2 }],
-      [2, { chains: [11, 22, 23], commitIndex: 2 }],
-    ],
+    { chains: [11, 12], commitIndex: 2 },
+    { chains: [11, 22, 23], commitIndex: 2 },
   ],
-])("%s", (broken, sights) => {
+])("%s", (broken, node1, node2) => {
   const found: string[] = [];
   const properties = new Properties((sentence) => found.push(sentence));
-  for (const [id, looks] of sights) {
-    expect(found).toEqual([]);
-    properties.look(id, new DoctoredMember(looks).asMember);
-  }
+  expect(found).toEqual([]);
+  properties.look(1, new DoctoredMember(node1).asMember);
+  expect(found).toEqual([]);
+  properties.look(2, new DoctoredMember(node2).asMember);
   expect(found).toEqual([broken]);
 });
 
