@@ -1,21 +1,16 @@
 /** Discovery with real sockets on this machine's loopback, on a port of its own. */
 
-import { createSocket, Socket } from "node:dgram";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { Socket } from "node:dgram";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import { REJOIN_MS, SCAN_MS, broadcastOf } from "../../src/discovery/multicast-socket.ts";
 import { boundSocket, freePort } from "../sockets.ts";
 import { type Voice, beaconOf, bootId, openVoice } from "./discovery-world.ts";
 
-const open: Voice[] = [];
-afterEach(async () => {
-  await Promise.all(open.splice(0).map(({ discovery }) => discovery.close()));
-});
-
 async function voice(...how: Parameters<typeof openVoice>): Promise<Voice> {
   const opened = await openVoice(...how);
-  open.push(opened);
+  onTestFinished(() => opened.discovery.close());
   return opened;
 }
 
@@ -49,23 +44,19 @@ describe("on one machine", () => {
 
 describe("without multicast", () => {
   it("a typed address is asked at its data port, and at its host's discovery port", async () => {
-    const asked: number[] = [];
-    const opening = [await freePort(), await freePort()].map(async (port) => {
-      const socket = createSocket("udp4");
+    const asked = new Set<Socket>();
+    const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
+    for (const socket of sockets)
       socket.on("message", (datagram) => {
         const decoded = decodeDiscovery(datagram);
         if (typeof decoded === "string" || decoded.type !== "query") return;
-        if (decoded.query.way === "unicast") asked.push(port);
+        if (decoded.query.way === "unicast") asked.add(socket);
       });
-      await new Promise<void>((bound) => socket.bind(port, "127.0.0.1", bound));
-      return { socket, port };
-    });
-    const sockets = await Promise.all(opening);
-    const [data, discovery] = sockets;
-    const elsewhere = await voice(discovery!.port, null, { peers: [`2=127.0.0.1:${data!.port}`] });
-    await asking(elsewhere, () => new Set(asked).size === 2);
+    const [dataPort, discoveryPort] = sockets.map((socket) => socket.address().port);
+    const elsewhere = await voice(discoveryPort!, null, { peers: [`2=127.0.0.1:${dataPort}`] });
+    await asking(elsewhere, () => asked.size === 2);
     expect(elsewhere.discovery.report().ways).toEqual(["multicast", "peers"]);
-    for (const { socket } of sockets) socket.close();
+    for (const socket of sockets) socket.close();
   });
 
   it("a question at a data socket is answered from there, and the asker becomes a hint", async () => {
