@@ -88,6 +88,8 @@ interface Attempt {
   /** The same cookie leads to the same keys, however often it comes. */
   season: Season | null;
   triesLeft: number;
+  /** So many cookies from other addresses lead to a question there. */
+  othersLeft: number;
   retryMs: number;
   nextMs: MonotonicMs;
   /** One for each cookie that came, the latest last. Whichever is accepted is the connection: the
@@ -132,6 +134,7 @@ export class Handshake {
     nowMs: MonotonicMs,
     triesMax = TRIES_MAX,
     inUse: Session | null = null,
+    othersMax = triesMax,
   ): void {
     const attempts = [...this.#attempts.values()];
     const known = attempts.find((attempt) => sameAddress(attempt.address, address));
@@ -139,6 +142,7 @@ export class Handshake {
     const attempt = known ?? this.#begin(address, attempts);
     if (attempt.opened.length > 0) return;
     attempt.triesLeft = Math.max(attempt.triesLeft, triesMax);
+    attempt.othersLeft = Math.max(attempt.othersLeft, othersMax);
     attempt.inUse = inUse;
     if (isAsked) return;
     Object.assign(attempt, { retryMs: RETRY_MIN_MS, askedMs: nowMs });
@@ -242,7 +246,8 @@ export class Handshake {
     const key = this.#keys.find(({ client }) => isShortSealed(client, datagram));
     if (key === undefined) return drop("other cluster or key");
     // It has several addresses, or somebody hands on what others said.
-    if (!sameAddress(from, attempt.address)) return this.ask(from, nowMs, 1);
+    if (!sameAddress(from, attempt.address))
+      return attempt.othersLeft-- > 0 ? this.ask(from, nowMs, 1, null, 0) : drop("replayed");
     const isFirst = attempt.opened.length === 0;
     if (!isFirst && attempt.triesLeft <= 0) return;
     const season = (attempt.season ??= this.#season(nowMs));
@@ -350,7 +355,7 @@ export class Handshake {
       this.#attempts.delete((attempts.find(isLast) ?? attempts[0]!).connection);
     }
     const connection = numberIn(this.#options.entropy(4));
-    const retries = { triesLeft: 0, retryMs: RETRY_MIN_MS, askedMs: 0, nextMs: 0 };
+    const retries = { triesLeft: 0, othersLeft: 0, retryMs: RETRY_MIN_MS, askedMs: 0, nextMs: 0 };
     const none = { inUse: null, season: null, opened: [] };
     const attempt: Attempt = { connection, address, ...retries, ...none };
     this.#attempts.set(connection, attempt);

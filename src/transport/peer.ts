@@ -296,7 +296,9 @@ export class Peer implements Connection {
   maybeMove(session: Session, nowMs: MonotonicMs): void {
     session.peer = this;
     if (!session.start.opened) return;
-    const isWanted = this.#isSought && nowMs >= this.#anotherSessionMs;
+    // Anybody can tell when a session is renewed, and have a relay's ready for that moment.
+    const isWorse = this.#isNamed(this.current) && !this.#isNamed(session);
+    const isWanted = this.#isSought && nowMs >= (isWorse ? this.#silentMs : this.#anotherSessionMs);
     const isBetter = this.#isNamed(session) && !this.#isNamed(this.current);
     if (!isWanted && !isBetter) {
       this.#spare = session;

@@ -38,6 +38,40 @@ describe("a relay without a key", () => {
     expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
   });
 
+  it("who answers first when a connection is renewed does not get it", () => {
+    const { network, a, b } = metPair();
+    relay(network, a, b, ELSEWHERE);
+    // He is asked at the same moment, and the direct question is lost.
+    network.filter = (datagram, from, to) => {
+      if (datagram[3] !== kinds.ask || to === ELSEWHERE) return true;
+      (from === a.address ? a : b).endpoint.dial(ELSEWHERE, network.nowMs, 1);
+      return false;
+    };
+    for (let round = 0; round < 500; round++) {
+      sendTo(a, 2);
+      sendTo(b, 1);
+      network.run(250);
+      expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
+    }
+  });
+
+  it("gets one more question for the copies of a COOKIE, and none for those of the next", () => {
+    const { network, a, b } = twoNodes();
+    relay(network, a, b, ELSEWHERE);
+    let port = 0;
+    network.filter = (datagram, from) => {
+      if (datagram[3] !== kinds.cookie || from !== b.address || port > 20) return true;
+      for (const at of [1, 2].map(() => ({ ...ELSEWHERE, port: ++port }))) {
+        relay(network, a, b, at);
+        network.inject(datagram, at, a.address);
+      }
+      return false;
+    };
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    network.run(20);
+    expect(port).toBe(4);
+  });
+
   it("of small datagrams only: who met through him is past him within half a minute", () => {
     const { network, a, b } = twoNodes();
     relay(network, a, b, ELSEWHERE, 200);
