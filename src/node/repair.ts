@@ -128,8 +128,9 @@ export class ChainCheck {
 
 // ---------------------------------------------------------------------------------------------
 // Looks for rot: reads all old entries from the disk, slowly, and again every day. What has
-// changed there, or cannot be read, is damage from then on, and repaired as any is. The first round
-// is of what the start found: what was written since would come from the kernel's cache.
+// changed there, or cannot be read, is damage from then on, and repaired like all other damage. The
+// first round is of what the start found: what was written since would come from the kernel's
+// cache.
 
 const ROUND_MS = 86_400_000;
 /** A start is work enough for a machine. */

@@ -190,7 +190,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     return log;
   }
 
-  /** Gives a log what another one answers to its questions, as long as it has any. */
+  /** Gives a log what another one answers to its questions, until its damage is gone. */
   async function ask(log: LogStore, other: LogStore): Promise<void> {
     for (let turn = 1; turn < 50 && log.damage.length > 0; turn++) {
       const from = log.damage[0]?.from ?? 0;

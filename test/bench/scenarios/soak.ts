@@ -33,7 +33,7 @@ export const soak: Scenario = {
       highest = Math.max(highest, figures[0]!.value);
     }
     // The rest of its time is its warming up.
-    const measured = Math.max(10 * seconds - 1, (20 * seconds) / 3);
+    const measured = Number(Math.max(10 * seconds - 1, (20 * seconds) / 3).toFixed(1));
     const load = { rate: Math.round(highest / 2), size: 100, seconds: measured };
     const loads: RunResult[] = [];
     const uses: Use[] = [];
