@@ -337,13 +337,13 @@ describe("looking who holds a directory", () => {
   it("does not keep a node from starting", async () => {
     const directory = temporaryFolder("identity");
     held(directory).release();
-    const looker = elsewhere(directory, looking(3_000));
-    let taken = 0;
-    for (; !looker.over; taken++) {
+    const looker = elsewhere(directory, `console.log("looking"); for (;;) lockHolder(directory);`);
+    await expect.poll(() => looker.said, PATIENCE).toContain("looking");
+    for (let start = 0; start < 50; start++) {
       held(directory).release();
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    expect(taken).toBeGreaterThan(10);
+    expect(looker.over).toBe(false);
   });
 });
 
