@@ -2,6 +2,7 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../base/assert.ts";
+import type { NameRow } from "../base/names.ts";
 import { FOUNDINGS_MAX } from "../base/schema.ts";
 import type {
   ClusterId,
@@ -236,12 +237,15 @@ export class BackupWriter {
   }
 
   /** Adds whole records, at least one. A string is the reason why they do not follow what is there;
-   *  then nothing was added. Throws DiskError. */
-  add({ bytes, firstIndex, prevChain }: LogRead): string | null {
+   *  then nothing was added. `names`: the cluster's of late, for a backup that begins behind the
+   *  entries that made them. Throws DiskError. */
+  add({ bytes, firstIndex, prevChain }: LogRead, names: readonly NameRow[] = []): string | null {
     const held = this.#held;
     // The log that is copied begins here: it may have let its oldest entries go.
-    if (held.newest === null && this.#begun === null)
+    if (held.newest === null && this.#begun === null) {
       Object.assign(held, { firstIndex, lastIndex: firstIndex - 1, lastChain: prevChain });
+      if (firstIndex > 1) held.derived.names.presume(names, firstIndex);
+    }
     const verified = verifyRecords(bytes, held.lastChain, held.lastIndex + 1);
     if ("reason" in verified) return verified.reason;
     let offset = 0;

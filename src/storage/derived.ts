@@ -508,6 +508,16 @@ export class NameTable {
     };
   }
 
+  /** For a log of which only the records from `index` on are known, and the rows as they were some
+   *  time later: those records then lead to these rows. What is claimed in them they tell
+   *  themselves, but for a reader's position. */
+  presume(later: readonly NameRow[], index: LogIndex): void {
+    for (const row of later) {
+      if (row.token < index) this.put({ ...row, live: null });
+      else if (row.kind === "reader") this.put({ ...row, holder: null, live: null });
+    }
+  }
+
   /** Takes in the record at `index`. */
   apply(change: NameChange, index: LogIndex, timeMs: WallMs): void {
     const { name } = change;

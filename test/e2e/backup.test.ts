@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import type { NameKind } from "../../src/base/names.ts";
 import { cluster, equalLogs, Flow, parseLog, refused, until } from "./harness.ts";
 
 const LARGE = "x".repeat(300_000);
@@ -88,4 +89,30 @@ it("founds a new cluster that goes on far behind the old one, and lets others in
   for (const words of [[], ["--node", "3"]])
     expect(await made.must(["log", "--raw", ...words])).toBe("one\ntwo\nthree\n");
   expect(await made.must(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
+});
+
+it("begun after entries have gone knows where readers are, and who has a lock", async () => {
+  const made = await cluster(1);
+  const client = await made.client();
+  const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
+  const claim = async (name: string, kind: NameKind = "reader") =>
+    (await client.claim(name, kind, wish)).row.token;
+  const [runs, rests, back] = [await claim("runs"), await claim("rests"), await claim("back")];
+  await claim("vip", "lock");
+  await client.release("rests", rests);
+  await client.release("back", back);
+  const { index } = await client.send("stays");
+  await made.must(["keep", "--from", String(index), "--yes"]);
+  await client.setPosition("runs", runs, index);
+  // Its claim is in the backup, and does not say how far behind it is.
+  await claim("back");
+  const known = async (by: typeof client) =>
+    new Set((await by.names()).map((row) => ({ ...row, live: null })));
+  const before = await known(client);
+  const directory = join(made.directory, "backup");
+  expect(await made.must(["backup", directory])).toMatch(`entries ${index} to `);
+  await made.node(1).stop();
+  await made.must(["restore", directory, "--id", "2"]);
+  await made.up(2).ready();
+  expect(await known(await made.client())).toEqual(before);
 });
