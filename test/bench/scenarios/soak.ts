@@ -39,7 +39,8 @@ export const soak: Scenario = {
     const uses: Use[] = [];
     const underWay: Promise<unknown>[] = [];
     const failed = Promise.withResolvers<never>();
-    const [, away = 0] = await cluster.roles();
+    const [leader, away = 0] = await cluster.roles();
+    const leaders = [cluster.node(leader).pid];
     for (let at = 0; at < LOADS; at++) {
       signal.throwIfAborted();
       underWay.push(drive(cluster, load).then((done) => loads.push(done), failed.reject));
@@ -58,13 +59,14 @@ export const soak: Scenario = {
     }
     await Promise.race([Promise.all(underWay), failed.promise]);
     await cluster.healthy();
+    leaders.push(cluster.node((await cluster.leader()).id).pid);
     const of = (name: string) =>
       loads.map(({ figures }) => figures.find((one) => one.name === name)!.value);
     const figures = [
       figure("highest", highest, "/s"),
       figure("mean", of("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
       figure("slowest entry", Math.max(...of("max")), "ms"),
-      ...flat(uses),
+      ...flat(uses, leaders),
     ];
     return { figures, verified: loads.reduce((sum, { verified }) => sum + verified, 0) };
   },
@@ -89,17 +91,18 @@ function useOf(cluster: Cluster, id: number) {
   return { pid, memory, descriptors, disk: Math.round(bytes / 1e6) };
 }
 
-/** Throws where something has grown. A leak shows in a process that ran all the time. */
-function flat(uses: readonly Use[]): readonly Measured[] {
-  const steady = [...Map.groupBy(uses, ({ pid }) => pid).values()].find(
-    (own) => own.length === LOADS,
-  );
+/** Throws where something has grown. A leak shows in a process that ran all the time. A leader
+ *  holds more than a follower: if it leads at the end, it is compared with who led at first. */
+function flat(uses: readonly Use[], [led = 0, leads]: readonly number[]): readonly Measured[] {
+  const byProcess = Map.groupBy(uses, ({ pid }) => pid);
+  const [its, steady] = [...byProcess].find(([, own]) => own.length === LOADS) ?? [];
   if (steady === undefined) throw new Error("no node has run all the time");
+  const early = (its === leads ? byProcess.get(led)! : steady).slice(0, LOADS / 6);
   const disk = Math.max(...uses.map((use) => use.disk));
   if (disk > GROWTH_MAX * KEPT_MB) throw new Error(`a node had ${disk} MB on its disk`);
   const compared = (["memory", "descriptors"] as const).flatMap((what) => {
     const most = (some: readonly Use[]) => Math.max(...some.map((use) => use[what]));
-    const [first, last] = [most(steady.slice(0, LOADS / 6)), most(steady.slice(-LOADS / 6))];
+    const [first, last] = [most(early), most(steady.slice(-LOADS / 6))];
     if (last > GROWTH_MAX * first) throw new Error(`${what} grew from ${first} to ${last}`);
     const values = Object.entries({ "at first": first, "at last": last, "of any": most(uses) });
     return values.map(([when, value]) =>
