@@ -13,7 +13,7 @@ import type {
   Term,
   WallMs,
 } from "../base/types.ts";
-import { createHardState, DAMAGE_FILE, HARD_STATE_FILE } from "./hard-state.ts";
+import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
 import { Derived } from "./derived.ts";
 import {
   type Disk,
@@ -58,6 +58,8 @@ import { finish, gapText } from "./segment-scan.ts";
 // changed.
 //
 // A backup is a data directory without an identity: closed segments, which any tool may copy.
+
+const MISSING = "entries are missing that it had";
 
 /** What the checksums of a log's batches are seeded with. */
 export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
@@ -112,6 +114,8 @@ export class OfflineLog {
     const lost: StorageDamage[] = [];
     const note = (damage: StorageDamage): void => void lost.push(damage);
     const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
+    if ((readNote(disk) ?? Infinity) > scan.lastIndex)
+      note(new StorageDamage(MISSING, DAMAGE_FILE, 0));
     const list = new SegmentList(segments);
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
     return log.lastIndex < log.firstIndex && log.damage === null ? null : log;
@@ -427,7 +431,7 @@ export function recover(
   assert(log !== null, "a log that was opened is there");
   if (log.damage !== null) throw log.damage;
   if (store.voteFromCommitIndex > 0) {
-    const reason = ["entries are missing that it had", ...store.notes].join("; ");
+    const reason = [MISSING, ...store.notes].join("; ");
     throw new StorageDamage(reason, DAMAGE_FILE, 0);
   }
   const { earlier, index } = founding.parent ?? { earlier: [], index: 0 };

@@ -252,7 +252,7 @@ export class DamageNote {
 }
 
 /** The index; 0: there is no note; null: it cannot be read. */
-function readNote(disk: Disk): LogIndex | null {
+export function readNote(disk: Disk): LogIndex | null {
   if (!disk.exists(DAMAGE_FILE)) return 0;
   const file = disk.open(DAMAGE_FILE, false);
   const text = new TextDecoder().decode(file.readSync(0, file.size()));

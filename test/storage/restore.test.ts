@@ -13,6 +13,7 @@ import {
   RECORD_KIND,
   StorageDamage,
 } from "../../src/storage/types.ts";
+import { DamageNote } from "../../src/storage/hard-state.ts";
 import { logIdOf, openIdentity, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { inspectDisk } from "../../src/storage/inspect.ts";
 import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
@@ -201,6 +202,14 @@ describe("a log that is restored", () => {
     const child = opened(optionsOf(target, finish(restore(offline(disk), target, CHILD))));
     expect([child.firstEntry, child.names.get("list")?.position]).toEqual([34, 20]);
     expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
+  });
+
+  it("is none of a node that had more before damage was found, as a recovered one is", async () => {
+    const { disk } = await parent();
+    DamageNote.begin(disk, true, 40);
+    const missing = "entries are missing that it had";
+    expect(() => finish(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
+    expect(() => recovered(disk, MEMBER)).toThrow(missing);
   });
 
   it("and was cut off anywhere leaves a new node", async () => {
