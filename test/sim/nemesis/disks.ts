@@ -12,7 +12,7 @@ import type { MemoryDisk } from "../../storage/memory-disk.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
 import { budgetOf } from "./budget.ts";
-import { later, type Nemesis } from "./nemesis.ts";
+import { atOneMachine, later, type Nemesis } from "./nemesis.ts";
 import { bringBack, command, isFounded } from "./operator.ts";
 
 /** A read, a write or a sync that is refused once. What a failed sync was to make durable is gone:
@@ -20,13 +20,12 @@ import { bringBack, command, isFounded } from "./operator.ts";
 export const diskError: Nemesis = {
   name: "disk error",
   everyElections: 15,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     const operation = pick(random, ["read", "write", "sync", "sync", "syncDirectory"] as const);
     const path = operation === "syncDirectory" ? "" : pick(random, ["", ".log", "hardstate"]);
     machine.disk.faults.push({ operation, path, code: "EIO", after: between(random, 0, 20) });
     cluster.count(`disk error: ${operation}`, `a ${operation} of node ${machine.id} will fail`);
-  },
+  }),
   relent(cluster) {
     for (const { disk } of cluster.machines.values()) disk.faults.length = 0;
   },
@@ -36,8 +35,7 @@ export const diskError: Nemesis = {
 export const killThenPower: Nemesis = {
   name: "kill, then power",
   everyElections: 20,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running) return;
     if (random() < 0.5) {
       machine.disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
@@ -50,21 +48,20 @@ export const killThenPower: Nemesis = {
       machine.cutPower(random, keep);
       machine.start();
     });
-  },
+  }),
 };
 
 /** No space for a while. */
 export const fullDisk: Nemesis = {
   name: "full disk",
   everyElections: 25,
-  strike(cluster, random) {
-    const { id, disk } = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, { id, disk }) => {
     disk.capacityBytes = disk.usedBytes() + between(random, 0, 40_000);
     cluster.count("full disk", `node ${id}'s disk is nearly full`);
     later(cluster, cluster.electionMs * (1 + random() * 15), () => {
       disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     });
-  },
+  }),
   relent(cluster) {
     for (const { disk } of cluster.machines.values()) disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   },
@@ -74,8 +71,7 @@ export const fullDisk: Nemesis = {
 export const slowDisk: Nemesis = {
   name: "slow disk",
   everyElections: 20,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     const { electionMs } = cluster;
     const hangs = random() < 0.3;
     const syncMaxMs = hangs ? electionMs * 30 : electionMs * (0.1 + random() * 1.5);
@@ -85,7 +81,7 @@ export const slowDisk: Nemesis = {
     later(cluster, electionMs * (1 + random() * 10), () => {
       machine.diskQuality = cluster.plan.disk;
     });
-  },
+  }),
   relent(cluster) {
     for (const machine of cluster.machines.values()) machine.diskQuality = cluster.plan.disk;
   },
@@ -147,8 +143,7 @@ function isHardStateAtRest(disk: MemoryDisk): boolean {
 export const bitRot: Nemesis = {
   name: "bit rot",
   everyElections: 25,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running || !isFounded(cluster)) return;
     if (!budgetOf(cluster).take(machine.id, ROT)) return;
     if (random() < 0.5) machine.cutPower(random, pick(random, [0, 0.5, 1]));
@@ -157,15 +152,14 @@ export const bitRot: Nemesis = {
     if (place === undefined) budgetOf(cluster).release(machine.id);
     else spoil(cluster, random, machine, place);
     later(cluster, cluster.electionMs * random() * 3, () => machine.start());
-  },
+  }),
 };
 
 /** One of the two slots of term and vote. */
 export const slotRot: Nemesis = {
   name: "slot rot",
   everyElections: 25,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.cutPower(random, pick(random, [0, 0.5, 1]));
     if (isHardStateAtRest(machine.disk)) {
@@ -175,15 +169,14 @@ export const slotRot: Nemesis = {
     }
     // Before anything else may fail: both slots are rewritten at the start.
     machine.start();
-  },
+  }),
 };
 
 /** A head of a segment, or the identity: the node cannot start, and is let in again empty. */
 export const headRot: Nemesis = {
   name: "head rot",
   everyElections: 60,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     const { id } = machine;
     if (id > cluster.plan.nodes || !isFounded(cluster)) return;
     if (!budgetOf(cluster).take(id, "head rot")) return;
@@ -201,7 +194,7 @@ export const headRot: Nemesis = {
       machine.start();
       bringBack(cluster, random, id);
     });
-  },
+  }),
 };
 
 function spoil(cluster: Cluster, random: Random, machine: Machine, place: LogPlace): void {
@@ -271,8 +264,7 @@ function provenOrNone(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] 
 export const wipe: Nemesis = {
   name: "wiped disk",
   everyElections: 40,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     const { id } = machine;
     if (id > cluster.plan.nodes || !isFounded(cluster)) return;
     if (!budgetOf(cluster).take(id, "wiped")) return;
@@ -286,5 +278,5 @@ export const wipe: Nemesis = {
     later(cluster, downMs, () => machine.start());
     const toldMs = nowMs + downMs + electionMs * random() * 10;
     schedule.at(toldMs, () => bringBack(cluster, random, id));
-  },
+  }),
 };

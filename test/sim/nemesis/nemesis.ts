@@ -2,7 +2,9 @@
  *  are qualities of links and disks. */
 
 import type { Random } from "../../../src/base/random.ts";
+import { pick } from "../../../src/sim/chance.ts";
 import type { Cluster } from "../cluster.ts";
+import type { Machine } from "../machine.ts";
 
 export interface Nemesis {
   /** "partition", "power cut": also the name of its stream of chance. */
@@ -22,4 +24,11 @@ export function later(cluster: Cluster, delayMs: number, run: () => void): void 
   cluster.schedule.at(cluster.nowMs + delayMs, () => {
     if (cluster.nowMs < cluster.plan.faultsMs) run();
   });
+}
+
+/** A strike at one machine, which is drawn before anything else is. */
+export function atOneMachine(
+  strike: (cluster: Cluster, random: Random, machine: Machine) => void,
+): Nemesis["strike"] {
+  return (cluster, random) => strike(cluster, random, pick(random, [...cluster.machines.values()]));
 }

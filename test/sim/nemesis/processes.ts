@@ -1,20 +1,19 @@
 /** Processes that end at any instant, and machines that lose their power. */
 
 import { between, pick } from "../../../src/sim/chance.ts";
-import { later, type Nemesis } from "./nemesis.ts";
+import { atOneMachine, later, type Nemesis } from "./nemesis.ts";
 
 /** A kill between two events of the loop: the page cache stays. */
 export const crash: Nemesis = {
   name: "crash",
   everyElections: 12,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.kill();
     cluster.count("kill", `node ${machine.id} is killed`);
     const downMs = cluster.electionMs * random() * 4;
     later(cluster, downMs, () => machine.start());
-  },
+  }),
 };
 
 /** The same, with the power: some part of what was not synced is gone. */
@@ -39,8 +38,7 @@ export const powerCut: Nemesis = {
 export const crashInTurn: Nemesis = {
   name: "crash in turn",
   everyElections: 15,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running) return;
     const power = random() < 0.5;
     const keep = pick(random, [0, 0.5, 1]);
@@ -56,7 +54,7 @@ export const crashInTurn: Nemesis = {
       machine.kill();
       machine.start(between(random, 1, 40));
     }
-  },
+  }),
 };
 
 // ---------------------------------------------------------------------------------------------
@@ -87,28 +85,26 @@ export const pause: Nemesis = {
 export const orderlyStop: Nemesis = {
   name: "orderly stop",
   everyElections: 20,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     if (!machine.running) return;
     machine.stop();
     cluster.count("stop", `node ${machine.id} is told to stop`);
     later(cluster, cluster.electionMs * random() * 6, () => machine.start());
-  },
+  }),
 };
 
 /** A clock that runs at half to double speed, for this process and those after it. */
 export const clockRate: Nemesis = {
   name: "clock rate",
   everyElections: 20,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     machine.clockRate = pick(random, [0.5, 0.5 + random() * 1.5, 1, 2]);
     machine.life?.setRate(machine.clockRate);
     cluster.count(
       "clock rate",
       `node ${machine.id}'s clock runs at ${machine.clockRate.toFixed(2)}`,
     );
-  },
+  }),
   relent(cluster) {
     for (const machine of cluster.machines.values()) {
       machine.clockRate = 1;
@@ -121,11 +117,10 @@ export const clockRate: Nemesis = {
 export const wallJump: Nemesis = {
   name: "wall jump",
   everyElections: 20,
-  strike(cluster, random) {
-    const machine = pick(random, [...cluster.machines.values()]);
+  strike: atOneMachine((cluster, random, machine) => {
     const byMs = (random() * 2 - 1) * pick(random, [1_000, 86_400_000]);
     machine.wallAheadMs += byMs;
     machine.life?.jumpWall(byMs);
     cluster.count("wall jump", `node ${machine.id}'s wall clock is set by ${byMs.toFixed(0)} ms`);
-  },
+  }),
 };
