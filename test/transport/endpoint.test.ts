@@ -110,10 +110,7 @@ describe("a frame larger than a datagram", () => {
   it("said again while it is under way is not sent twice", () => {
     const { network, a, b, toB } = metPair({ delayMs: [5, 6] });
     const before = a.endpoint.counters.bytesOut;
-    for (let i = 0; i < 5; i++) {
-      a.endpoint.send(toB, append(1, pattern(500_000, 1)));
-      network.run(2);
-    }
+    network.repeat(5, 2, () => a.endpoint.send(toB, append(1, pattern(500_000, 1))));
     network.runUntil("the append", () => b.frames.length === 1);
     network.run(200);
     expect(b.frames.length).toBe(1);

@@ -198,6 +198,14 @@ export class Network {
     while (this.step(untilMs));
   }
 
+  /** So many rounds: something is done, and `everyMs` pass. */
+  repeat(rounds: number, everyMs: number, act: (round: number) => void): void {
+    for (let round = 0; round < rounds; round++) {
+      act(round);
+      this.run(everyMs);
+    }
+  }
+
   /** Runs until the condition holds; throws with `what` after `withinMs` of virtual time. */
   runUntil(what: string, condition: () => boolean, withinMs = 10_000): void {
     const untilMs = this.nowMs + withinMs;
@@ -341,13 +349,7 @@ export function twoNodes(options: NetworkOptions = {}): { network: Network; a: P
 }
 
 /** Two nodes of one cluster that have met. */
-export function metPair(options: NetworkOptions = {}): {
-  network: Network;
-  a: Party;
-  b: Party;
-  toB: Connection;
-  toA: Connection;
-} {
+export function metPair(options: NetworkOptions = {}) {
   const { network, a, b } = twoNodes(options);
   network.meet(a, b);
   network.run(200);

@@ -53,16 +53,13 @@ describe("hellos", () => {
   });
 });
 
+const OTHER_MACHINE = { host: "10.0.0.3", port: 7402 };
+
 describe("two processes with one id", () => {
   it("both hear of each other, and nothing else passes between them", () => {
     const network = new Network();
     const first = network.node({ id: 2, boot: 2, incarnation: 2 });
-    const second = network.node({
-      id: 2,
-      boot: 22,
-      incarnation: 2,
-      address: { host: "10.0.0.3", port: 7402 },
-    });
+    const second = network.node({ id: 2, boot: 22, incarnation: 2, address: OTHER_MACHINE });
     second.endpoint.dial(first.address, network.nowMs);
     network.runUntil("both know", () => first.doubles.length > 0 && second.doubles.length > 0);
     network.run(3_000);
@@ -77,12 +74,7 @@ describe("two processes with one id", () => {
 describe("another directory under a node's id", () => {
   it("does not take a live connection over, only a silent one", () => {
     const { network, a, b, toB } = metPair();
-    const other = network.node({
-      id: 2,
-      boot: 33,
-      incarnation: 99,
-      address: { host: "10.0.0.3", port: 7402 },
-    });
+    const other = network.node({ id: 2, boot: 33, incarnation: 99, address: OTHER_MACHINE });
     other.endpoint.dial(a.address, network.nowMs);
     for (let i = 0; i < 40; i++) {
       sendTo(b, 1);
@@ -97,10 +89,7 @@ describe("another directory under a node's id", () => {
     expect(toOther?.remote.address).toEqual(other.address);
     expect(a.endpoint.nodeConnection(2, ({ incarnation }) => incarnation === "")).toBeUndefined();
     network.stop(b);
-    for (let i = 0; i < 50; i++) {
-      sendTo(other, 1);
-      network.run(100);
-    }
+    network.repeat(50, 100, () => sendTo(other, 1));
     expect(a.endpoint.nodeConnection(2)?.remote).toMatchObject({
       identity: { bootId: other.bootId },
     });

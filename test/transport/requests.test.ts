@@ -10,7 +10,13 @@ import {
   encodeResponse,
   packedPage,
 } from "../../src/transport/requests.ts";
-import { REPORT, responses } from "../fuzz/frames.ts";
+import { REPORT, requests, responses } from "../fuzz/frames.ts";
+
+/** What is read of an answer to `status` with that in the place of its report. */
+function readReport(report: object): ReturnType<typeof decodeResponse> {
+  const json = new TextEncoder().encode(JSON.stringify(report));
+  return decodeResponse(Uint8Array.from(pack([3, json])));
+}
 
 describe("requests and responses as bytes", () => {
   const hostile: readonly (readonly [string, Parameters<typeof pack>[0]])[] = [
@@ -25,15 +31,7 @@ describe("requests and responses as bytes", () => {
   });
 
   it("byte strings alias the input", () => {
-    const encoded = encodeRequest({
-      type: "append",
-      clientId: "0".repeat(32),
-      firstSequence: 1,
-      count: 1,
-      bornAt: 1,
-      ifLast: null,
-      payloads: Uint8Array.of(1, 2, 3),
-    });
+    const encoded = encodeRequest(requests[0]!);
     const decoded = decodeRequest(encoded);
     if (typeof decoded === "string" || decoded.type !== "append") throw new Error("not an append");
     expect(decoded.payloads.buffer).toBe(encoded.buffer);
@@ -47,11 +45,8 @@ describe("requests and responses as bytes", () => {
       );
       const missing = isLater ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
-        const broken = new TextEncoder().encode(JSON.stringify({ ...REPORT, [name]: wrong }));
-        expect(
-          typeof decodeResponse(Uint8Array.from(pack([3, broken]))),
-          `${name} ${typeof wrong}`,
-        ).toBe("string");
+        const read = readReport({ ...REPORT, [name]: wrong });
+        expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
       }
     }
   });
@@ -71,16 +66,11 @@ describe("requests and responses as bytes", () => {
   });
 
   it("a report of an older node names no troubles", () => {
-    const older = new TextEncoder().encode(JSON.stringify({ ...REPORT, troubles: undefined }));
     const read = { type: "status", report: { ...REPORT, troubles: [] } };
-    expect(decodeResponse(Uint8Array.from(pack([3, older])))).toEqual(read);
+    expect(readReport({ ...REPORT, troubles: undefined })).toEqual(read);
   });
 
   it("fields that this version does not know are left out of a report", () => {
-    const newer = new TextEncoder().encode(JSON.stringify({ ...REPORT, invented: 1 }));
-    expect(decodeResponse(Uint8Array.from(pack([3, newer])))).toEqual({
-      type: "status",
-      report: REPORT,
-    });
+    expect(readReport({ ...REPORT, invented: 1 })).toEqual({ type: "status", report: REPORT });
   });
 });

@@ -140,10 +140,7 @@ describe("rule 4: a copy of an OPEN", () => {
   it("makes no connection, also when the one that it made has ended", () => {
     const { network, a, b, open } = recorded();
     b.endpoint.drop(b.endpoint.nodeConnection(1)!);
-    for (let i = 0; i < 12; i++) {
-      network.inject(open, a.address, b.address);
-      network.run(1_000);
-    }
+    network.repeat(12, 1_000, () => network.inject(open, a.address, b.address));
     expect(b.endpoint.connections()).toEqual([]);
     expect(b.hellos.length).toBe(1);
   });
@@ -203,10 +200,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
     const pairs = (to: Address) =>
       sentTo(network, to, kinds.open).map((open) => hexOf(readOpening(open).subarray(4)));
     a.endpoint.dial(b.address, network.nowMs);
-    for (let round = 0; round < 20; round++) {
-      a.endpoint.dial(address, network.nowMs);
-      network.run(2_000);
-    }
+    network.repeat(20, 2_000, () => a.endpoint.dial(address, network.nowMs));
     network.node({ id: 3, boot: 3, address });
     a.endpoint.dial(address, network.nowMs);
     network.runUntil("the late one", () => a.hellos.length === 2);
@@ -241,10 +235,7 @@ describe("rule 6: a counter", () => {
     for (const datagram of [...copies, ahead]) network.inject(datagram, a.address, b.address);
     network.run(100);
     expect(b.endpoint.counters.dropped).toEqual({ replayed: copies.length, seal: 1 });
-    for (let round = 20; round < 140; round++) {
-      sendTo(a, 2, round);
-      network.run(1);
-    }
+    network.repeat(120, 1, (round) => sendTo(a, 2, 20 + round));
     const rounds = b.frames.map(({ frame }) => (frame.type === "raft" ? frame.message.round : -1));
     expect(rounds).toEqual(Array.from({ length: 140 }, (_, round) => round));
   });
@@ -258,10 +249,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
     network.run(300);
     expect([a.hellos.length, b.hellos.length]).toEqual([1, 1]);
     const before = network.seen.length;
-    for (let round = 0; round < 5; round++) {
-      sendTo(a, 2, round);
-      network.run(100);
-    }
+    network.repeat(5, 100, (round) => sendTo(a, 2, round));
     const used = network.seen
       .slice(before)
       .map(({ datagram, to }) => `${to.port} ${Buffer.from(datagram).readUInt32BE(4)}`);
@@ -436,10 +424,7 @@ describe("rule 9: silence", () => {
     b.endpoint.drop(b.endpoint.nodeConnection(1)!);
     network.filter = (datagram, from) => from !== b.address || kindOf(datagram) !== kinds.data;
     const before = sentTo(network, b.address, kinds.open).length;
-    for (let second = 0; second < 50; second++) {
-      sendTo(a, 2);
-      network.run(1_000);
-    }
+    network.repeat(50, 1_000, () => sendTo(a, 2));
     const opened = sentTo(network, b.address, kinds.open).length - before;
     expect(opened).toBeGreaterThan(10);
     expect(opened).toBeLessThan(17);
@@ -455,10 +440,7 @@ describe("rule 9: silence", () => {
       spans.set(connection, Object.assign(span, { toMs: network.nowMs }));
       return true;
     };
-    for (let second = 0; second < 600; second++) {
-      sendTo(a, 2);
-      network.run(1_000);
-    }
+    network.repeat(600, 1_000, () => sendTo(a, 2));
     expect(spans.size).toBeGreaterThan(4);
     for (const { fromMs, toMs } of spans.values()) expect(toMs - fromMs).toBeLessThan(121_000);
   });
