@@ -10,8 +10,7 @@ import { identityOf, TIMINGS } from "./test-node.ts";
 /** A leader of three in term 1 to which node 2 acknowledged entry 1 and perhaps entry 2. */
 function leaderWith(matchIndex: LogIndex): Solo {
   const solo = new Solo({ voters: [1, 2, 3] }).lead();
-  solo.core.propose(1, 100);
-  solo.settle();
+  solo.propose();
   solo.sendAll();
   solo.ack(2, matchIndex);
   return solo;

@@ -92,14 +92,6 @@ describe("changes of a configuration", () => {
 });
 
 describe("a joining member gets its vote from the leader (thesis §4.2.1)", () => {
-  /** Time passes, and these answer every heartbeat. */
-  function pass(solo: Solo, durationMs: number, answering: readonly number[]): void {
-    for (let ms = 0; ms < durationMs; ms += TIMINGS.heartbeatMs) {
-      solo.pass(TIMINGS.heartbeatMs);
-      for (const id of answering) solo.answerHeartbeat(id);
-    }
-  }
-
   it("when it has caught up, once the leader has committed an entry of its term", () => {
     const solo = new Solo({ voters: [1, 2, 3, 5], joining: [4] }).lead([2, 3]);
     for (const id of [2, 3]) solo.answerHeartbeat(id);
@@ -112,7 +104,7 @@ describe("a joining member gets its vote from the leader (thesis §4.2.1)", () =
   it("when a round of copying took less than an election timeout", () => {
     const solo = new Solo({ joining: [4] }).lead();
     solo.ack(2, 1);
-    pass(solo, TIMINGS.electionMinMs, [2, 3]);
+    solo.passAnswered(TIMINGS.electionMinMs, [2, 3]);
     solo.core.propose(1, 100);
     solo.ack(4, 1);
     expect(voterIds(solo.core)).toEqual([1, 2, 3]);
@@ -123,7 +115,7 @@ describe("a joining member gets its vote from the leader (thesis §4.2.1)", () =
   it("and not when it has fallen silent, however much it holds", () => {
     const solo = new Solo({ joining: [4] }).lead();
     for (const id of [2, 4]) solo.ack(id, 1);
-    pass(solo, TIMINGS.electionMaxMs, [2]);
+    solo.passAnswered(TIMINGS.electionMaxMs, [2]);
     solo.ack(3, 1);
     expect(voterIds(solo.core)).toEqual([1, 2, 3]);
     solo.ack(4, 1);

@@ -16,8 +16,7 @@ describe("§5.3 the follower", () => {
 describe("§5.3 the leader", () => {
   it("probes a new follower with one message, then sends without waiting", () => {
     const solo = new Solo({ log: [1] }).lead();
-    for (let i = 0; i < 5; i++) solo.core.propose(1, 100);
-    solo.settle();
+    solo.propose(5);
     expect(solo.sends.filter((send) => send.to === 3)).toMatchObject([{ fromIndex: 2 }]);
     solo.sendAllTo(2);
     expect(solo.sends).toEqual([]);
@@ -55,12 +54,9 @@ describe("§5.3 the leader", () => {
   });
 
   it("keeps the bytes in flight within the bound and within the peer's window", () => {
-    const solo = new Solo().lead();
-    solo.sendAll();
-    solo.ack(2, 1);
+    const solo = leading();
     solo.core.setPeerWindow(2, 500, 1_000);
-    for (let i = 0; i < 30; i++) solo.core.propose(1, 100);
-    solo.settle();
+    solo.propose(30);
     let sent = 0;
     for (; solo.sends.some((send) => send.to === 2); sent++) solo.sendAll(100);
     expect(sent).toBe(5);
@@ -92,11 +88,7 @@ describe("§5.3 the leader", () => {
   });
 
   it("an order of which nothing could be read is given again after a while, not at once", () => {
-    const solo = new Solo().lead();
-    solo.sendAll();
-    solo.ack(2, 1);
-    solo.core.propose(1, 100);
-    solo.settle();
+    const solo = leading(1);
     const order = solo.sends.pop();
     expect(order).toMatchObject({ to: 2, fromIndex: 2 });
     solo.sends = [];

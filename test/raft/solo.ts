@@ -106,6 +106,12 @@ export class Solo {
     return out.map((outgoing) => outgoing.message);
   }
 
+  /** Proposes so many entries of 100 bytes, each by itself, and takes what is ready then. */
+  propose(entries = 1): void {
+    for (let i = 0; i < entries; i++) this.core.propose(1, 100);
+    this.settle();
+  }
+
   finishHardWrite(): readonly RaftMessage[] {
     const write = this.hardWrites.shift();
     if (write === undefined) throw new Error("no hard state write is under way");
@@ -134,17 +140,10 @@ export class Solo {
   sendAll(bytes = 100): readonly SendOrder[] {
     const orders = this.sends;
     this.sends = [];
-    for (const order of orders) {
-      const isEmpty = order.fromIndex > this.core.lastIndex;
-      const lastIndex = isEmpty ? order.fromIndex - 1 : order.fromIndex;
-      this.core.sent(
-        order.to,
-        order.term,
-        order.fromIndex - 1,
-        lastIndex,
-        isEmpty ? 0 : bytes,
-        this.nowMs,
-      );
+    for (const { to, term, fromIndex } of orders) {
+      const isEmpty = fromIndex > this.core.lastIndex;
+      const lastIndex = isEmpty ? fromIndex - 1 : fromIndex;
+      this.core.sent(to, term, fromIndex - 1, lastIndex, isEmpty ? 0 : bytes, this.nowMs);
     }
     this.settle();
     return orders;
@@ -155,6 +154,14 @@ export class Solo {
   answerHeartbeat(id: NodeId, round = this.lastRound()): readonly RaftMessage[] {
     const { term } = this.core;
     return this.step(id, { type: "heartbeatReply", term, round, durableIndex: 1, commitIndex: 1 });
+  }
+
+  /** Time passes, and these answer every heartbeat. */
+  passAnswered(durationMs: number, answering: readonly NodeId[]): void {
+    for (let ms = 0; ms < durationMs; ms += TIMINGS.heartbeatMs) {
+      this.pass(TIMINGS.heartbeatMs);
+      for (const id of answering) this.answerHeartbeat(id);
+    }
   }
 
   /** So many times `id` alone answers a heartbeat, and 50 ms pass. */
@@ -251,8 +258,7 @@ export function leading(entries = 0): Solo {
   const solo = new Solo().lead();
   solo.sendAll();
   solo.ack(2, 1);
-  for (let i = 0; i < entries; i++) solo.core.propose(1, 100);
-  solo.settle();
+  solo.propose(entries);
   return solo;
 }
 

@@ -30,8 +30,7 @@ describe("thesis §3.10 leadership transfer", () => {
 
   it("without a wish it takes the voter with the longest log", () => {
     const solo = new Solo({ learners: [4] }).lead();
-    solo.core.propose(1, 100);
-    solo.settle();
+    solo.propose();
     solo.ack(2, 1);
     solo.ack(3, 2);
     solo.ack(4, 2);
@@ -44,11 +43,7 @@ describe("thesis §3.10 leadership transfer", () => {
       solo.ack(2, 1);
       solo.ack(3, 1);
       const { to } = solo.core.transferLeadership(null, solo.nowMs);
-      for (let ms = 0; ms < TIMINGS.electionMaxMs; ms += 50) {
-        solo.pass(50);
-        solo.answerHeartbeat(2);
-        solo.answerHeartbeat(3);
-      }
+      solo.passAnswered(TIMINGS.electionMaxMs, [2, 3]);
       return to;
     });
     expect(orders).toEqual([2, 3, 2, 3]);
@@ -57,10 +52,7 @@ describe("thesis §3.10 leadership transfer", () => {
   it("takes nobody who is silent, wanted or not", () => {
     const solo = new Solo().lead();
     for (const id of [2, 3]) solo.ack(id, 1);
-    for (let ms = 0; ms < TIMINGS.electionMinMs; ms += 50) {
-      solo.pass(50);
-      solo.answerHeartbeat(3);
-    }
+    solo.passAnswered(TIMINGS.electionMinMs, [3]);
     expect(solo.core.transferLeadership(2, solo.nowMs).ok).toBe(false);
     expect(solo.core.transferLeadership(null, solo.nowMs).to).toBe(3);
   });
