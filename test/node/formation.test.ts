@@ -245,14 +245,7 @@ describe("an id claimed twice", () => {
   const fresh = helloOf({ id: 2, bootId: "x", incarnation: "2x", uptimeMs: 60_000 });
   const late = helloOf({ id: 2, bootId: "y", incarnation: "2y", uptimeMs: 10_000 });
   const signed = helloOf({ id: 2, bootId: "z", incarnation: "2a", uptimeMs: 1, founding: R });
-  const member = helloOf({
-    id: 2,
-    bootId: "m",
-    incarnation: "2m",
-    uptimeMs: 1,
-    founding: R,
-    member: true,
-  });
+  const member = { ...signed, bootId: "m", incarnation: "2m", member: true };
   const founderOf2 = { ...member, bootId: "f", incarnation: "2a", uptimeMs: 90_000 };
   const elsewhere = { ...founderOf2, founding: recordOf("1b", "2a", "3b") };
   const twin = helloOf({ id: 2, bootId: "t", incarnation: "2x", uptimeMs: 70_000 });

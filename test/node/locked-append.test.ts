@@ -8,21 +8,18 @@ import { A, QueueStage } from "./queue-stage.ts";
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
-/** Ana has the lock by token 1, which is committed. */
-class LockStage extends QueueStage {
+/** Ana has the lock by token 1, which is committed; her release is in the log, and is not. */
+class ReleasedLock extends QueueStage {
   constructor() {
     super();
     this.claim(ANA);
     this.commit();
+    this.#change({ type: "release", name: "vip", token: 1, forgets: false });
   }
 
   claim(holder: typeof ANA): void {
     const rest = { periodMs: 5_000, position: null, after: this.leader.lastIndex };
     this.#change({ type: "claim", name: "vip", kind: "lock", holder, ...rest });
-  }
-
-  release(): void {
-    this.#change({ type: "release", name: "vip", token: 1, forgets: false });
   }
 
   /** Puts a record into the log. */
@@ -36,18 +33,14 @@ const lock = { name: "vip", token: 1 };
 
 describe("an entry under a lock", () => {
   it("12: is not added behind a release that is in the log and not committed", () => {
-    const stage = new LockStage();
-    const { leader, offer, answers } = stage;
-    stage.release();
+    const { leader, offer, answers } = new ReleasedLock();
     offer(A, 1, { lock });
     leader.answerRounds();
     expect([leader.lastIndex, answers()]).toEqual([2, []]);
   });
 
   it("13: is not refused for such a release: that may be lost, and then the entry is added", () => {
-    const stage = new LockStage();
-    const { leader, queue, offer, commit, answers } = stage;
-    stage.release();
+    const { leader, queue, offer, commit, answers } = new ReleasedLock();
     offer(A, 1, { lock });
     leader.answerRounds();
     queue.tick(200);
@@ -60,9 +53,8 @@ describe("an entry under a lock", () => {
   });
 
   it("is refused once the release is committed, with who has the lock now", () => {
-    const stage = new LockStage();
+    const stage = new ReleasedLock();
     const { leader, told, offer, commit } = stage;
-    stage.release();
     stage.claim(BEN);
     offer(A, 1, { lock });
     leader.answerRounds();
@@ -73,9 +65,7 @@ describe("an entry under a lock", () => {
   });
 
   it("keeps its place among those of its client while it waits", () => {
-    const stage = new LockStage();
-    const { leader, offer, commit, answers } = stage;
-    stage.release();
+    const { leader, offer, commit, answers } = new ReleasedLock();
     offer(A, 1, { lock });
     offer(A, 2, { lock });
     leader.truncate(2);

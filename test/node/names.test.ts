@@ -100,6 +100,14 @@ function claimed(): { leader: Leader; token: number } {
   return { leader, token };
 }
 
+/** Ana has the lock until just before that moment, and then nobody has. */
+function expectLostAt(leader: Leader, atMs: number): void {
+  leader.pass(atMs - 1);
+  expect(leader.holder).toBe("ana@lab-07");
+  leader.pass(atMs);
+  expect(leader.holder).toBeUndefined();
+}
+
 describe("a lock is given to another", () => {
   it.each([
     ["T after its claim, if nobody asks for it", 400, T],
@@ -120,10 +128,7 @@ describe("a lock is given to another", () => {
     const leader = new Leader();
     leader.pass(HOUR_MS);
     leader.claim(ANA);
-    leader.pass(HOUR_MS + T - 1);
-    expect(leader.holder).toBe("ana@lab-07");
-    leader.pass(HOUR_MS + T);
-    expect(leader.holder).toBeUndefined();
+    expectLostAt(leader, HOUR_MS + T);
   });
 
   it("T after the last question of its holder came, whenever that is answered", () => {
@@ -132,10 +137,7 @@ describe("a lock is given to another", () => {
     leader.names.offer(look(token), () => {}, leader.nowMs);
     leader.pass(1.5 * T);
     leader.answerRounds();
-    leader.pass(1.9 * T - 1);
-    expect(leader.holder).toBe("ana@lab-07");
-    leader.pass(1.9 * T);
-    expect(leader.holder).toBeUndefined();
+    expectLostAt(leader, 1.9 * T);
   });
 
   it("T after the leader's election, whatever the one before it knew", () => {
@@ -145,10 +147,7 @@ describe("a lock is given to another", () => {
     leader.names.leads(null);
     leader.pass(0.8 * T);
     leader.names.leads(leader.nowMs);
-    leader.pass(1.8 * T - 1);
-    expect(leader.holder).toBe("ana@lab-07");
-    leader.pass(1.8 * T);
-    expect(leader.holder).toBeUndefined();
+    expectLostAt(leader, 1.8 * T);
   });
 
   it("15: though those who wait for it ask all the time", () => {

@@ -17,6 +17,7 @@ import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Sent } from "../fuzz/member-world.ts";
+import { append as appendMessage, snapshot as snapshotMessage } from "../raft/solo.ts";
 import { begun } from "../storage/fixture.ts";
 
 const PEER = { id: 2, incarnation: "22".repeat(16), bootId: "bb".repeat(16) };
@@ -84,16 +85,7 @@ function append(
   records: readonly Uint8Array[],
 ): Extract<Frame, { type: "raft" }> {
   const bytes = new Uint8Array(records.flatMap((one) => [...one]));
-  const message: RaftMessage = {
-    type: "append",
-    term: 2,
-    round: 1,
-    prevIndex,
-    prevTerm,
-    commitIndex: 0,
-    records: [],
-  };
-  return { type: "raft", message, prevChain, bytes };
+  return { type: "raft", message: appendMessage(2, prevIndex, prevTerm, []), prevChain, bytes };
 }
 
 function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<typeof append>) {
@@ -104,8 +96,10 @@ function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<type
 
 const first = record(1, 1, "one", SEED);
 const second = record(2, 1, "two", chainOf(first));
+const otherSecond = record(2, 1, "other", chainOf(first));
 const third = record(3, 2, "three", chainOf(second));
 const KEEP_ALL: AppendOrder = { truncateFrom: null, appendFrom: 1, install: false };
+const TRUNCATES: AppendOrder = { truncateFrom: 2, appendFrom: 2, install: false };
 
 describe("a follower's append", () => {
   it("hands the core the outline of the records, and a configuration's members", () => {
@@ -122,18 +116,13 @@ describe("a follower's append", () => {
   });
 
   it("truncates before it appends, and appends from where the core says only", () => {
-    const world = follower([first, record(2, 1, "other", chainOf(first))], [1, 1], {
-      truncateFrom: 2,
-      appendFrom: 3,
-      install: false,
-    });
+    const world = follower([first, otherSecond], [1, 1], { ...TRUNCATES, appendFrom: 3 });
     take(world, append(0, 0, SEED, [first, second, third]));
     expect(world.done).toEqual([`truncate 2 behind ${chainOf(first)}`, `append ${third.length}`]);
   });
 
   it("truncates at the message's first record behind the chain that the message names", () => {
-    const order = { truncateFrom: 2, appendFrom: 2, install: false };
-    const world = follower([first, record(2, 1, "other", chainOf(first))], [1, 1], order);
+    const world = follower([first, otherSecond], [1, 1], TRUNCATES);
     take(world, append(1, 1, chainOf(first), [second]));
     expect(world.done).toEqual([`truncate 2 behind ${chainOf(first)}`, `append ${second.length}`]);
   });
@@ -162,8 +151,6 @@ describe("a follower's append", () => {
 describe("a node that remembers wrong terms", () => {
   const WRONG =
     /entry \d is of term \d by its own record, and this node took it for one of term \d/;
-  const TRUNCATES: AppendOrder = { truncateFrom: 2, appendFrom: 2, install: false };
-
   it("ends before it truncates: the record is the leader's own, only the memory differs", () => {
     const world = follower([first, second, third], [1, 1, 1], TRUNCATES);
     expect(() => take(world, append(1, 1, chainOf(first), [second, third]))).toThrow(WRONG);
@@ -188,13 +175,8 @@ describe("a node that remembers wrong terms", () => {
     const wrong = (terms: readonly number[], fromIndex: number) => () => {
       const { core, log } = follower(held, terms, null);
       const leads = Object.assign(core, { role: "leader", term: 2, sent: () => {} });
-      const reads = (index: number) => ({
-        bytes: held[index - 1],
-        firstIndex: index,
-        lastIndex: index,
-      });
       const order = { to: 2, term: 2, round: 7, fromIndex, bytesMax: 1_024, commitIndex: 1 };
-      const parts = { core: leads, log: Object.assign(log, { read: reads }) };
+      const parts = { core: leads, log };
       new Replication(parts as unknown as MemberParts).fulfilSendOrder(order, undefined, 5);
     };
     expect(wrong([1, 1, 2], 3)).not.toThrow();
@@ -277,12 +259,8 @@ describe("the comparison of committed chains", () => {
   it("sees a difference only where both know the index committed", () => {
     const { core, log } = follower([first, second], [1, 1], null);
     const check = new ChainCheck(core, log);
-    const at = (index: number, chain: number): Extract<Frame, { type: "check" }> => ({
-      type: "check",
-      index,
-      term: 1,
-      chain,
-    });
+    const at = (index: number, chain: number) =>
+      ({ type: "check", index, term: 1, chain }) as const;
     expect(check.differs(at(2, chainOf(second)))).toBe(false);
     expect(check.differs(at(2, chainOf(second) ^ 1))).toBe(true);
     expect(check.differs(at(3, 1))).toBe(false);
@@ -368,14 +346,7 @@ const whole = log.snapshotHead();
 const configuration = { index: 0, members: [] };
 
 function snapshot(bytes: Uint8Array, lastIndex = 0, lastTerm = 0): string | null {
-  const message: RaftMessage = {
-    type: "installSnapshot",
-    term: 1,
-    round: 1,
-    lastIndex,
-    lastTerm,
-    configuration,
-  };
+  const message = snapshotMessage(1, lastIndex, lastTerm, configuration);
   return raftProblem({ type: "raft", message, bytes }, log);
 }
 
