@@ -310,10 +310,11 @@ describe("raft each", () => {
   }));
   const reader = row({ kind: "reader", name: "mailer", position: 4_800 });
   const claim: Client["claim"] = async () => ({ isYours: true, row: reader });
+  const reading = (answers: Partial<Client> = {}) => stage({ claim, ...answers }, entries);
   const each = (holder: Holder) => codeOf(runEach(holder, "mailer", { periodMs: T, from: null }));
 
   it("gives each entry to the command, in order, and one that failed again", async () => {
-    const { time, runs, said, holder } = stage({ claim }, entries);
+    const { time, runs, said, holder } = reading();
     void each(holder);
     await time.run(10);
     runs[0]?.end();
@@ -337,10 +338,9 @@ describe("raft each", () => {
 
   it("tells every command when the lock was confirmed last: it may be long ago (schedule 4)", async () => {
     let answers = true;
-    const { time, runs, holder } = stage(
-      { claim, holds: () => (answers ? Promise.resolve(true) : Promise.reject(refused(4))) },
-      entries,
-    );
+    const { time, runs, holder } = reading({
+      holds: () => (answers ? Promise.resolve(true) : Promise.reject(refused(4))),
+    });
     void each(holder);
     await time.run(600);
     answers = false;
@@ -351,7 +351,7 @@ describe("raft each", () => {
   });
 
   it("does not count an entry as done when its command ends politely by a signal (schedule 23), and writes the position before it gives the lock back (schedule 24)", async () => {
-    const { time, runs, calls, holder, signal } = stage({ claim }, entries);
+    const { time, runs, calls, holder, signal } = reading();
     const code = each(holder);
     await time.run(10);
     runs[0]?.end();
@@ -366,10 +366,7 @@ describe("raft each", () => {
   });
 
   it("begins nothing while positions cannot be written", async () => {
-    const { time, runs, holder } = stage(
-      { claim, setPosition: () => Promise.reject(refused(4)) },
-      entries,
-    );
+    const { time, runs, holder } = reading({ setPosition: () => Promise.reject(refused(4)) });
     void each(holder);
     await time.run(10);
     runs[0]?.end();
@@ -381,7 +378,7 @@ describe("raft each", () => {
 
   it("goes on behind an entry that somebody leaves out", async () => {
     const moved = { ...reader, position: 4_801 };
-    const { time, runs, holder } = stage({ claim, names: async () => [moved] }, entries);
+    const { time, runs, holder } = reading({ names: async () => [moved] });
     void each(holder);
     await time.run(10);
     runs[0]?.end({ exit: 1 });

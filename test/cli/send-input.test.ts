@@ -166,11 +166,6 @@ describe("an input that fails in the middle", () => {
     throw new Error("it did not fail as a command does", { cause: ended });
   }
 
-  async function failure(error: RaftError, failing = 2, requestId?: string): Promise<CommandError> {
-    const { session } = fakeLog(failing, error);
-    return failureOf(session, requestId);
-  }
-
   const silent = new RaftError("unknown: node 2 took the entry and fell silent (5.0 s)", 5);
   const forgotten = new RaftError("not added now: the cluster has forgotten this request id", 8);
 
@@ -180,13 +175,15 @@ describe("an input that fails in the middle", () => {
       'To add what is missing, with the same input:\n./raft send - --request-id "a b"';
     const busy = new RaftError("not added by this call: busy", 4, { requestId: "a b/1" });
     for (const error of [silent, busy]) {
-      expect(await failure(error, 1, "a b")).toMatchObject({
+      expect(await failureOf(fakeLog(1, error).session, "a b")).toMatchObject({
         exitCode: error.exitCode,
         message: `${error.message}\n${again}`,
       });
     }
     // It would be refused again.
-    expect((await failure(forgotten, 1, "a b")).message).toMatch(/in it: \.\/raft log -n 20$/);
+    expect((await failureOf(fakeLog(1, forgotten).session, "a b")).message).toMatch(
+      /in it: \.\/raft log -n 20$/,
+    );
   });
 
   it("passes over lines that were added under its id before, wherever they are now", async () => {
@@ -198,7 +195,7 @@ describe("an input that fails in the middle", () => {
   });
 
   it("says what is in the log, and that nobody knows of the rest", async () => {
-    const error = await failure(silent);
+    const error = await failureOf(fakeLog(2, silent).session);
     expect(error.exitCode).toBe(5);
     expect(error.message).toContain("In the log: the first entry of the input, at 1.");
     expect(error.message).toMatch(/Line 2 and those after it may be in it: \.\/raft log --from 2$/);

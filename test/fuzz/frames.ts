@@ -111,18 +111,19 @@ export const frames: readonly WireFrame[] = [
 ];
 
 const change = { configurationIndex: 3 } as const;
+const append = {
+  type: "append",
+  clientId: hex16(0xc1),
+  firstSequence: index,
+  count: 300,
+  bornAt: 5,
+  ifLast: 4,
+  payloads: bytes,
+} as const;
 export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
 const row = { name: "vip", holder, periodMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
 export const requests: readonly Request[] = [
-  {
-    type: "append",
-    clientId: hex16(0xc1),
-    firstSequence: index,
-    count: 300,
-    bornAt: 5,
-    ifLast: 4,
-    payloads: bytes,
-  },
+  append,
   { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
   { type: "readIndex" },
   { type: "status", of: null },
@@ -158,16 +159,7 @@ export const requests: readonly Request[] = [
   { type: "names", ask: { type: "release", name: "vip", token: index, forgets: true } },
   { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
   { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
-  {
-    type: "lockedAppend",
-    clientId: hex16(0xc1),
-    firstSequence: index,
-    count: 300,
-    bornAt: 5,
-    ifLast: 4,
-    payloads: bytes,
-    lock: { name: "vip", token: 6 },
-  },
+  { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
 ];
 
 export const responses: readonly Response[] = [

@@ -73,7 +73,9 @@ describe("a record", () => {
   });
 
   it("with one bit flipped anywhere does not verify; nor does a run with a gap", () => {
-    const first = encodeRecord({ ...FIELDS, firstIndex: 1 }, encodePayloads([text("one")]), 1);
+    const record = (firstIndex: number, entry: string, chain: number): Uint8Array =>
+      encodeRecord({ ...FIELDS, firstIndex }, encodePayloads([text(entry)]), chain);
+    const first = record(1, "one", 1);
     for (let bit = 0; bit < first.length * 8; bit += 1) {
       const bad = first.slice();
       bad[bit >> 3] = (bad[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -81,11 +83,7 @@ describe("a record", () => {
     }
     const head = readHead(first, 0);
     const chain = typeof head === "string" ? 0 : head.chain;
-    const third = encodeRecord(
-      { ...FIELDS, firstIndex: 3 },
-      encodePayloads([text("three")]),
-      chain,
-    );
+    const third = record(3, "three", chain);
     expect(verifyRecords(Buffer.concat([first, third]), 1, 1)).toMatchObject({
       offset: first.length,
     });
