@@ -79,10 +79,11 @@ async function copyLog(
   const startedMs = clock.monotonicMs();
   const { lastIndex } = copy;
   const isNew = lastIndex < copy.firstIndex;
-  const names = isNew ? await client.names() : [];
   let bytes = 0;
   try {
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
+      // Not before it is known where the copy begins: they must not be older than that.
+      const names = isNew && bytes === 0 ? await client.names() : [];
       const problem = copy.add(page, names);
       if (problem !== null && isNeed(problem))
         throw new CommandError(`the cluster's log cannot be copied: ${problem}`, 8);

@@ -25,7 +25,6 @@ export const restoreCommand: RaftCommand = {
   notes: [
     "This node is its only member; others are wiped, started and let in with `raft members add`: `raft help running`. New entries are numbered from the next thousand million on, so nothing that the cluster of the backup said means something else in it. But another cluster that was recovered or restored from that one, also after the backup was made, has the same numbers for other entries.",
     "All that the backup has is there. What `raft keep` had ordered in the old cluster ends.",
-    "A backup that was begun after entries had gone has all readers and locks, but not the jobs of `raft once` that were begun before its first entry and are done: their keys would run again.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { id: FLAGS.id, "data-dir": FLAGS["data-dir"], ...CLIENT_FLAGS },

@@ -114,8 +114,10 @@ export class OfflineLog {
     const lost: StorageDamage[] = [];
     const note = (damage: StorageDamage): void => void lost.push(damage);
     const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
-    if ((readNote(disk) ?? Infinity) > scan.lastIndex)
-      note(new StorageDamage(MISSING, DAMAGE_FILE, 0));
+    if (owner.incarnation !== BACKUP_INCARNATION && (readNote(disk) ?? 0) > scan.lastIndex) {
+      const reason = `${MISSING} (a copy without this file can be restored as it is)`;
+      note(new StorageDamage(reason, DAMAGE_FILE, 0));
+    }
     const list = new SegmentList(segments);
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
     return log.lastIndex < log.firstIndex && log.damage === null ? null : log;
@@ -150,7 +152,12 @@ export class OfflineLog {
       advance(derived, bytes);
       next = lastIndex + 1;
     }
-    return derived.headAt(firstIndex, firstIndex);
+    const { names, ...head } = derived.headAt(firstIndex, firstIndex);
+    // A backup that was cut short may know later positions, and a child has those indexes again.
+    const rows = names.rows.map((row) =>
+      (row.position ?? 0) > this.lastIndex ? { ...row, position: this.lastIndex } : row,
+    );
+    return { ...head, names: { ...names, rows } };
   }
 
   close(): void {
@@ -429,7 +436,7 @@ export function recover(
   store.hardStates.close();
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "a log that was opened is there");
-  if (log.damage !== null) throw log.damage;
+  if (log.damage !== null && log.damage.file !== DAMAGE_FILE) throw log.damage;
   if (store.voteFromCommitIndex > 0) {
     const reason = [MISSING, ...store.notes].join("; ");
     throw new StorageDamage(reason, DAMAGE_FILE, 0);

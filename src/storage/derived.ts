@@ -510,11 +510,13 @@ export class NameTable {
 
   /** For a log of which only the records from `index` on are known, and the rows as they were some
    *  time later: those records then lead to these rows. What is claimed in them they tell
-   *  themselves, but for a reader's position. */
+   *  themselves, but for a reader's position. Readers take their room from the beginning: where the
+   *  table was nearly full, a claim may find none. */
   presume(later: readonly NameRow[], index: LogIndex): void {
     for (const row of later) {
       if (row.token < index) this.put({ ...row, live: null });
-      else if (row.kind === "reader") this.put({ ...row, holder: null, live: null });
+      else if (row.kind === "reader")
+        this.put({ ...row, token: index - 1, holder: null, live: null });
     }
   }
 

@@ -91,7 +91,7 @@ it("founds a new cluster that goes on far behind the old one, and lets others in
   expect(await made.must(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
 });
 
-it("begun after entries have gone knows where readers are, and who has a lock", async () => {
+it("begun after entries have gone knows where readers are, who has a lock, and what is done", async () => {
   const made = await cluster(1);
   const client = await made.client();
   const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
@@ -99,6 +99,7 @@ it("begun after entries have gone knows where readers are, and who has a lock", 
     (await client.claim(name, kind, wish)).row.token;
   const [runs, rests, back] = [await claim("runs"), await claim("rests"), await claim("back")];
   await claim("vip", "lock");
+  await client.done("job", await claim("job", "once"), { exit: 0, tookMs: 1 });
   await client.release("rests", rests);
   await client.release("back", back);
   const { index } = await client.send("stays");

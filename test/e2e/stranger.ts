@@ -13,7 +13,7 @@ import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./world.ts";
 
 const FLOOD_PER_MS = 20;
-/** A sender that was held up does not make up for all of it. */
+/** A sender that was held up makes up for it by so many at a time. */
 const FLOOD_AT_ONCE = 1_000;
 
 /** A socket of his. */

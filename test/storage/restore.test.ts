@@ -204,6 +204,18 @@ describe("a log that is restored", () => {
     expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
+  it("of a backup that was cut short has no reader and no token beyond its end", async () => {
+    const source = offline((await parent()).disk);
+    const [copied, target] = [new MemoryDisk(), new MemoryDisk()];
+    const copy = BackupWriter.open(copied, FOUNDING) as BackupWriter;
+    const reader = { name: "list", kind: "reader", periodMs: 5_000, sinceMs: 0 } as const;
+    const far = { token: GAP_END + 5, position: GAP_END + 500 };
+    copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
+    copy.close();
+    const child = opened(optionsOf(target, finish(restore(offline(copied), target, CHILD))));
+    expect(child.names.get("list")).toMatchObject({ token: 19, position: copy.lastIndex });
+  });
+
   it("is none of a node that had more before damage was found, as a recovered one is", async () => {
     const { disk } = await parent();
     DamageNote.begin(disk, true, 40);

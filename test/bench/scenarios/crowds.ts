@@ -43,7 +43,7 @@ const flooded: Scenario = {
       drive(cluster, { outstanding: 64, size: 100, seconds }),
     ]);
     const elections = figure("elections", (await cluster.leader()).term - term, "");
-    const rate = figure("flood", datagrams / (seconds + 1), "/s");
+    const rate = figure("offered", datagrams / (seconds + 1), "/s");
     return { figures: [elections, rate, ...figures], verified };
   },
 };

@@ -13,9 +13,11 @@ const LOADS = 180;
 /** At which load: of an hour minutes 10 to 20, and minute 35. */
 const [AWAY, BACK, REPLACED] = [30, 60, 105];
 const KEPT_MB = 2_000;
-/** Flat: a process ends with no more than this of what it had in the first sixth, and a disk never
- *  holds more than this of what is kept. */
+/** Flat: a process ends with no more than this of what it began with, and a disk never holds more
+ *  than this of what is kept. */
 const GROWTH_MAX = 1.25;
+/** So many loads are a beginning, or an end. */
+const SIXTH = LOADS / 6;
 
 type Use = ReturnType<typeof useOf>;
 
@@ -36,11 +38,10 @@ export const soak: Scenario = {
     const measured = Number(Math.max(10 * seconds - 1, (20 * seconds) / 3).toFixed(1));
     const load = { rate: Math.round(highest / 2), size: 100, seconds: measured };
     const loads: RunResult[] = [];
-    const uses: Use[] = [];
+    const uses: (readonly Use[])[] = [];
     const underWay: Promise<unknown>[] = [];
     const failed = Promise.withResolvers<never>();
-    const [leader, away = 0] = await cluster.roles();
-    const leaders = [cluster.node(leader).pid];
+    const [, away = 0] = await cluster.roles();
     for (let at = 0; at < LOADS; at++) {
       signal.throwIfAborted();
       underWay.push(drive(cluster, load).then((done) => loads.push(done), failed.reject));
@@ -51,7 +52,7 @@ export const soak: Scenario = {
       const now = cluster.ids
         .filter((id) => cluster.node(id).isRunning)
         .map((id) => useOf(cluster, id));
-      uses.push(...now);
+      uses.push(now);
       const told = now.map(
         (use) => `${use.memory} MB, ${use.descriptors} open, disk ${use.disk} MB`,
       );
@@ -59,14 +60,13 @@ export const soak: Scenario = {
     }
     await Promise.race([Promise.all(underWay), failed.promise]);
     await cluster.healthy();
-    leaders.push(cluster.node((await cluster.leader()).id).pid);
     const of = (name: string) =>
       loads.map(({ figures }) => figures.find((one) => one.name === name)!.value);
     const figures = [
       figure("highest", highest, "/s"),
       figure("mean", of("entries").reduce((sum, rate) => sum + rate) / LOADS, "/s"),
       figure("slowest entry", Math.max(...of("max")), "ms"),
-      ...flat(uses, leaders),
+      ...flat(uses),
     ];
     return { figures, verified: loads.reduce((sum, { verified }) => sum + verified, 0) };
   },
@@ -91,22 +91,23 @@ function useOf(cluster: Cluster, id: number) {
   return { pid, memory, descriptors, disk: Math.round(bytes / 1e6) };
 }
 
-/** Throws where something has grown. A leak shows in a process that ran all the time. A leader
- *  holds more than a follower: if it leads at the end, it is compared with who led at first. */
-function flat(uses: readonly Use[], [led = 0, leads]: readonly number[]): readonly Measured[] {
-  const byProcess = Map.groupBy(uses, ({ pid }) => pid);
-  const [its, steady] = [...byProcess].find(([, own]) => own.length === LOADS) ?? [];
-  if (steady === undefined) throw new Error("no node has run all the time");
-  const early = (its === leads ? byProcess.get(led)! : steady).slice(0, LOADS / 6);
-  const disk = Math.max(...uses.map((use) => use.disk));
+/** `uses`: after each load. Throws where something has grown. A leader holds more than a follower,
+ *  so each process is compared with itself up to the change of leader, and again from there on. */
+function flat(uses: readonly (readonly Use[])[]): readonly Measured[] {
+  const disk = Math.max(...uses.flat().map((use) => use.disk));
   if (disk > GROWTH_MAX * KEPT_MB) throw new Error(`a node had ${disk} MB on its disk`);
   const compared = (["memory", "descriptors"] as const).flatMap((what) => {
-    const most = (some: readonly Use[]) => Math.max(...some.map((use) => use[what]));
-    const [first, last] = [most(early), most(steady.slice(-LOADS / 6))];
-    if (last > GROWTH_MAX * first) throw new Error(`${what} grew from ${first} to ${last}`);
-    const values = Object.entries({ "at first": first, "at last": last, "of any": most(uses) });
-    return values.map(([when, value]) =>
-      figure(`${what} ${when}`, value, what === "memory" ? "MB" : ""),
+    const most = (some: typeof uses, pid?: number) =>
+      Math.max(...some.flat().map((use) => (use.pid === (pid ?? use.pid) ? use[what] : 0)));
+    for (const part of [uses.slice(0, REPLACED), uses.slice(REPLACED)]) {
+      for (const { pid } of part[SIXTH - 1]!) {
+        const [first, last] = [most(part.slice(0, SIXTH), pid), most(part.slice(-SIXTH), pid)];
+        if (last > GROWTH_MAX * first) throw new Error(`${what} grew from ${first} to ${last}`);
+      }
+    }
+    const spans = { "at first": uses.slice(0, SIXTH), "at last": uses.slice(-SIXTH), ever: uses };
+    return Object.entries(spans).map(([when, some]) =>
+      figure(`${what} ${when}`, most(some), what === "memory" ? "MB" : ""),
     );
   });
   return [...compared, figure("disk at most", disk, "MB")];
