@@ -7,7 +7,7 @@ import { createNarrator } from "../../src/cli/narrate.ts";
 import type { Machine } from "../../src/cli/places.ts";
 import { SettingsReader, type Typed } from "../../src/cli/settings.ts";
 import { emptyRow } from "../../src/client/status.ts";
-import type { ClusterStatus, StatusRow } from "../../src/client/types.ts";
+import type { ClusterStatus, Receipt, StatusRow } from "../../src/client/types.ts";
 import type { PeerName } from "../../src/explain/wording.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { writeIdentity } from "../../src/storage/identity.ts";
@@ -124,6 +124,17 @@ export function told(
     .filter((text) => text !== null)
     .join("\n");
 }
+
+/** Of one entry that two of three hold. */
+export const receipt: Receipt = {
+  index: 42,
+  count: 1,
+  term: 2,
+  timeMs: 1_700_000_000_000,
+  duplicate: false,
+  holders: [1, 3],
+  tookMs: 1.42,
+};
 
 /** A voter of three that is well. */
 export function row(id: number, changes: Partial<StatusRow>): StatusRow {

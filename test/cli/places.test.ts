@@ -108,13 +108,11 @@ describe("the key file", () => {
     chmodSync(path, 0o600);
   }
 
-  function failure(path: string | null): CommandError {
-    try {
-      findKey(path, machine);
-    } catch (error) {
-      if (error instanceof CommandError) return error;
-    }
-    throw new Error("it was taken");
+  function expectRefused(sentence?: RegExp): void {
+    const find = () => findKey(null, machine);
+    expect(find).toThrow(CommandError);
+    expect(find).toThrow(expect.objectContaining({ exitCode: 8 }));
+    expect(find).toThrow(sentence);
   }
 
   it("is looked for beside the executable, then in the configuration folder", () => {
@@ -139,12 +137,7 @@ describe("the key file", () => {
       expect(findKey(null, machine)?.key.cluster).toBe("evil");
       // From now on others may lay files there.
       chmodSync(join(folder, "beside"), 0o1777);
-      expect(failure(null)).toMatchObject({
-        message: expect.stringMatching(
-          /raft\.key belongs to user 60001, .* --key-file \S+raft\.key/,
-        ),
-        exitCode: 8,
-      });
+      expectRefused(/raft\.key belongs to user 60001, .* --key-file \S+raft\.key/);
       expect(findKey(beside, machine)?.key.cluster).toBe("evil");
       expect(() => openAppend(beside)).toThrow("it belongs to user 60001");
       chownSync(join(folder, "beside"), STRANGER, STRANGER);
@@ -152,7 +145,7 @@ describe("the key file", () => {
       rmSync(beside);
       symlinkSync(own, beside);
       lchownSync(beside, STRANGER + 1, STRANGER + 1);
-      expect(failure(null).exitCode).toBe(8);
+      expectRefused();
     },
   );
 });

@@ -3,17 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { entryLine, receiptText, summaryLine } from "../../src/cli/receipts.ts";
 import { entryJson } from "../../src/client/json.ts";
-import type { LogEntry, Receipt } from "../../src/client/types.ts";
-
-const receipt: Receipt = {
-  index: 42,
-  count: 1,
-  term: 2,
-  timeMs: 1_700_000_000_000,
-  duplicate: false,
-  holders: [1, 3],
-  tookMs: 1.42,
-};
+import type { LogEntry } from "../../src/client/types.ts";
+import { receipt } from "./context.ts";
 
 function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): LogEntry {
   const payload = typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes;

@@ -6,8 +6,8 @@ import type { CommandContext } from "../../src/cli/command.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { InputSending, type InputSession } from "../../src/cli/send-input.ts";
 import { SettingsReader } from "../../src/cli/settings.ts";
-import { RaftError, type Receipt } from "../../src/client/types.ts";
-import { commandContext, hints, linuxMachine } from "./context.ts";
+import { RaftError } from "../../src/client/types.ts";
+import { commandContext, hints, linuxMachine, receipt } from "./context.ts";
 
 const sendInput = (...given: ConstructorParameters<typeof InputSending>): Promise<number> =>
   new InputSending(...given).run();
@@ -46,23 +46,14 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
         await sleep(2);
         underWay -= 1;
         if (number === failing && failure !== null) throw failure;
-        const receipt: Receipt = {
-          index: first,
-          count: list.length,
-          term: 1,
-          timeMs: 5,
-          duplicate: false,
-          holders: [1, 2],
-          tookMs: 2,
-        };
-        return receipt;
+        return { ...receipt, index: first, count: list.length };
       },
     },
   };
   return { session, sent, log, underWayMax: () => underWayMax };
 }
 
-function contextOf(input: readonly string[], signal = new AbortController().signal) {
+function contextOf(input: Iterable<string>, signal = new AbortController().signal) {
   const out: string[] = [];
   const said: string[] = [];
   async function* chunks() {
@@ -127,8 +118,8 @@ describe("an input that is interrupted", () => {
     const { context, said } = contextOf([numbers.join("")], controller.signal);
     const send: InputSession["client"]["send"] = async (entries, options) => {
       if (sent.length + 1 === at) controller.abort();
-      const receipt = await session.client.send(entries, options);
-      return sent.length >= silent ? new Promise(() => undefined) : receipt;
+      const answer = await session.client.send(entries, options);
+      return sent.length >= silent ? new Promise(() => undefined) : answer;
     };
     const code = await sendInput({ ...session, client: { send } }, QUIET, context, requestId);
     expect(code).toBe(130);
@@ -253,13 +244,11 @@ describe("an input that fails in the middle", () => {
 
   it("says that the input cannot be read on, and what of it is in the log", async () => {
     const { session, log } = fakeLog();
-    const { context } = contextOf([]);
-    async function* failing(): AsyncGenerator<Uint8Array> {
-      yield Buffer.from("a\nb\nhal");
+    function* failing() {
+      yield "a\nb\nhal";
       throw Object.assign(new Error("EIO: i/o error, read"), { code: "EIO" });
     }
-    const terminal = { ...context.terminal, input: failing() };
-    const running = sendInput(session, QUIET, { ...context, terminal }, undefined);
+    const running = sendInput(session, QUIET, contextOf(failing()).context, undefined);
     await expect(running).rejects.toMatchObject({
       exitCode: 2,
       message:

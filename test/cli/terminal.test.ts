@@ -106,6 +106,7 @@ it.skipIf(process.platform !== "linux")(
 // A reader that sleeps while a node talks, and a disk that is full.
 
 const LINES = 20_000;
+const BOUNDED = { encoding: "utf8", timeout: 30_000 } as const;
 const source = fileURLToPath(new URL("../../src/cli/terminal.ts", import.meta.url));
 
 it("what a full disk refuses is counted, and said as soon as there is room", () => {
@@ -127,8 +128,7 @@ it("what a full disk refuses is counted, and said as soon as there is room", () 
     process.exit(0);`;
   const stdout = openSync(awake, "w");
   const { stderr } = spawnSync(process.execPath, ["-e", program], {
-    encoding: "utf8",
-    timeout: 30_000,
+    ...BOUNDED,
     stdio: ["ignore", stdout, "pipe"],
   });
   closeSync(stdout);
@@ -150,14 +150,8 @@ it.skipIf(process.platform === "win32")(
       await Bun.write(${JSON.stringify(awake)}, "");
       process.exit(0);`;
     const reader = `{ until [ -e '${awake}' ]; do sleep 0.02; done; cat; }`;
-    const { stdout } = spawnSync(
-      "bash",
-      ["-c", `"$0" -e "$1" 2>&1 | ${reader}`, process.execPath, program],
-      {
-        encoding: "utf8",
-        timeout: 30_000,
-      },
-    );
+    const words = ["-c", `"$0" -e "$1" 2>&1 | ${reader}`, process.execPath, program];
+    const { stdout } = spawnSync("bash", words, BOUNDED);
     const leftOut = countLeftOut(stdout);
     expect(leftOut).toBeGreaterThan(0);
     expect(stdout.match(/^a line/gm)?.length).toBe(LINES - leftOut);

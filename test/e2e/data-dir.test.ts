@@ -4,7 +4,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { golden, goldenLines } from "./golden.ts";
-import { refused, until, type World, world } from "./harness.ts";
+import { refused, type World, world } from "./harness.ts";
 
 /** Nodes 1 to 3, their data in d1 to d3 of the working directory, and an entry. */
 async function founded(made: World, ...flags: string[]): Promise<void> {
@@ -34,10 +34,7 @@ describe("a node whose data is not in the usual place", () => {
       expect(golden((await said)[0], made)).toMatch(
         new RegExp(`: on HOST .* \\./raft up --id ${id} --data-dir HERE/d${id} ${timings}$`),
       );
-      const shown = await until("status shows it", async () => {
-        const { stdout } = await made.run(["status"]);
-        return stdout.includes("degraded:") && stdout;
-      });
+      const shown = await made.runUntil(["status"], /degraded:/);
       expect(shown).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
       expect(golden(shown.trimEnd().split("\n").at(-1) ?? "", made)).toBe(
         `node ${id} ${since} HH:MM:SS: on HOST (A.B.C.D) ./raft up --id ${id} --data-dir HERE/d${id} ${timings}`,

@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/lock.ts";
-import { refused, runName, until, world } from "./harness.ts";
+import { mustRun, refused, runName, until, world } from "./harness.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");
@@ -25,8 +25,7 @@ function onSmallDisk(mebibytes: number, option = "nr_inodes=0") {
   const disk = join(made.directory, "small");
   mkdirSync(disk);
   const options = ["-t", "tmpfs", "-o", `size=${mebibytes}m,${option}`];
-  const mounted = spawnSync("mount", [...options, "raft-test", disk], { encoding: "utf8" });
-  if (mounted.status !== 0) throw new Error(mounted.stderr);
+  mustRun("mount", [...options, "raft-test", disk]);
   onTestFinished(() => void spawnSync("umount", ["-l", disk]));
   return { made, disk, place: ["--data-dir", join(disk, "1")] };
 }

@@ -63,9 +63,7 @@ describe("raft up --local", () => {
     await up.ready();
     await made.must(["send", "before"]);
     await up.kill();
-    await until("nobody answers", async () => {
-      return (await made.run(["status", "--timeout", "500ms"])).code === 3;
-    });
+    await made.runUntil(["status", "--timeout", "500ms"], 3);
     await made.start(["up", "--local", "4"]).ready();
     await made.must(["send", "after"]);
     expect(await made.must(["log", "--raw"])).toBe("before\nafter\n");

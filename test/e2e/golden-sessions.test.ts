@@ -16,12 +16,8 @@ async function expectLines(
     const said = () => goldenLines(running.lines, made);
     const isIt = (line: string) =>
       typeof wanted === "string" ? line === wanted : wanted.test(line);
-    const find = () => {
-      const at = said().findIndex((line, place) => place >= from && isIt(line));
-      if (at >= 0) from = at + 1;
-      return at >= 0;
-    };
-    await until(() => `${String(wanted)}, in this order, in:\n${said().join("\n")}`, find);
+    const next = () => said().findIndex((line, at) => at >= from && isIt(line)) + 1 || null;
+    from = await until(() => `${String(wanted)}, in this order, in:\n${said().join("\n")}`, next);
   }
 }
 
@@ -29,10 +25,7 @@ const HEADER = "ID ROLE TERM LAST COMMIT LAG CONTACT RTT FSYNC ADDRESS HOST";
 
 /** `raft status`, golden, once `verdict` stands in it; no line is wider than a terminal. */
 async function statusOf(made: World, verdict: RegExp): Promise<string[]> {
-  const text = await until(`status says ${verdict}`, async () => {
-    const { stdout } = await made.run(["status"]);
-    return verdict.test(stdout) && stdout;
-  });
+  const text = await made.runUntil(["status"], verdict);
   const lines = text.trimEnd().split("\n");
   for (const line of lines.slice(0, lines.indexOf("")))
     expect(line.length).toBeLessThanOrEqual(100);

@@ -6,9 +6,9 @@ import { fileURLToPath } from "node:url";
 import { expect, onTestFinished } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
 import { temporaryFolder } from "../folder.ts";
-import { executable, type RunOptions, until, World, type WorldOptions } from "./world.ts";
+import { executable, type RunOptions, World, type WorldOptions } from "./world.ts";
 
-export { executable, Running, runName, sleep, until, World } from "./world.ts";
+export { executable, mustRun, Running, runName, sleep, until, World } from "./world.ts";
 export type { RunOptions } from "./world.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -61,14 +61,8 @@ export function parseLog(text: string): LoggedEntry[] {
 /** All nodes hold the same log up to `index`, no-ops and configurations too: that log. */
 export async function equalLogs(made: World, index: number): Promise<LoggedEntry[]> {
   const command = ["log", "--stale", "--all", "--json", "--to", String(index), "--node"];
-  const texts = await Promise.all(
-    made.ids.map((id) =>
-      until(`node ${id} has entry ${index}`, async () => {
-        const { stdout } = await made.run([...command, String(id)]);
-        return stdout.includes(`{"index":${index},`) && stdout;
-      }),
-    ),
-  );
+  const last = new RegExp(`\\{"index":${index},`);
+  const texts = await Promise.all(made.ids.map((id) => made.runUntil([...command, `${id}`], last)));
   expect(new Set(texts).size, "different logs").toBe(1);
   const log = parseLog(texts[0] ?? "");
   expect(log.map((entry) => entry.index)).toEqual(log.map((_, at) => at + 1));

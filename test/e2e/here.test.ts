@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/lock.ts";
 import { boundSocket } from "../sockets.ts";
-import { cluster, type Running, type RunOptions, type World, world } from "./harness.ts";
+import { cluster, refused, type Running, type RunOptions, type World, world } from "./harness.ts";
 
 /** A founded cluster of one node. */
 async function alone(made: World, name: string, ...flags: string[]): Promise<Running> {
@@ -41,9 +41,12 @@ describe("clusters on one machine", () => {
         expect.objectContaining({ cluster, auth: "open", nodes }),
       ),
     });
-    const asked = await made.run(["leader"]);
-    expect(asked).toMatchObject({ code: 2, stdout: "" });
-    expect(asked.stderr).toMatch(/which one is meant\? {2}--cluster one {2}or {2}--cluster two/);
+    await refused(
+      made,
+      ["leader"],
+      2,
+      /which one is meant\? {2}--cluster one {2}or {2}--cluster two/,
+    );
   });
 
   it("are none for a program that hears none", async () => {
@@ -62,9 +65,8 @@ describe("the nodes of this machine", () => {
     await alone(made, "other");
     const nodes = made.start(["up", "--local", "3"]);
     await nodes.ready();
-    const refused = await made.run(["wipe", "all", "--yes"]);
     const advice = /^nodes 1, 2 and 3 already run here\. Stop them: \S+ stop all --cluster \S+\n$/;
-    expect(refused).toMatchObject({ code: 8, stderr: expect.stringMatching(advice) });
+    await refused(made, ["wipe", "all", "--yes"], 8, advice);
     const stopped = await made.run(["stop", "all"]);
     expect(stopped.stderr).toMatch(/^nodes 1, 2 and 3 have stopped\nthat takes the majority away/);
     // The next start finds the directory free.
@@ -129,9 +131,7 @@ describe("a node in the background", () => {
     const before = log();
     expect(before).toContain('stop it ("/my lab/raft" key new');
     expect(before).toMatch(/ stop 1\b[^)]* stops this node\)$/m);
-    const refused = await made.run(["up", ...alone, "-d"]);
-    expect(refused).toMatchObject({ code: 8, stdout: "" });
-    expect(refused.stderr).toContain(`already runs here: pid ${pid}`);
+    await refused(made, ["up", ...alone, "-d"], 8, `already runs here: pid ${pid}`);
     // No terminal of its own is there to hang up.
     process.kill(pid, "SIGHUP");
     await made.must(["send", "after"]);
@@ -162,9 +162,7 @@ describe("a node in the background", () => {
     for (const flags of [
       ["--port", String(taken.address().port)],
       ["--data-dir", directory],
-    ]) {
-      const failed = await made.run(["up", "--id", "2", "-d", ...flags]);
-      expect(failed).toMatchObject({ code: 8, stdout: "", stderr: expect.stringMatching(ended) });
-    }
+    ])
+      await refused(made, ["up", "--id", "2", "-d", ...flags], 8, ended);
   });
 });

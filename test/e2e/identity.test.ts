@@ -5,7 +5,7 @@ import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "n
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { golden, goldenLines } from "./golden.ts";
-import { cluster, refused, until, type World } from "./harness.ts";
+import { cluster, refused, type World } from "./harness.ts";
 
 /** What an operator types for a member whose data is not the one that the cluster knows. */
 async function replace(made: World, id: number): Promise<void> {
@@ -84,10 +84,7 @@ describe("a disk", () => {
     await back.waitForLine(/this disk lost entr.*, which this node had acknowledged/);
     const mute = new RegExp(`node ${id} does not vote: its disk lost entries`);
     await made.node(leader).waitForLine(mute);
-    const shown = await until("status shows it", async () => {
-      const text = golden((await made.run(["status"])).stdout, made);
-      return text.includes("does not vote") && text;
-    });
+    const shown = golden(await made.runUntil(["status"], /does not vote/), made);
     expect(shown).toMatch(/degraded: .*2 of 3 voters.*can lose none/);
     const advice = `wipe ${id}, then .*up --id ${id}\\n.*members replace ${id}`;
     expect(shown).toMatch(
@@ -150,7 +147,7 @@ it("a cluster whose majority is lost goes on with what one node holds, and tells
   renameSync(made.dataOf(2), old);
   await made.node(3).kill();
   rmSync(made.dataOf(3), { recursive: true });
-  await until("no leader", async () => (await made.run(["status", "--check"])).code === 4);
+  await made.runUntil(["status", "--check"], 4);
   const recovered =
     /^cluster \S+ is (\w{8}) now, .* numbered from 1000000001 on\. Next: .*--id 1\b/;
   const [, child = ""] = recovered.exec(await made.must(["recover", "--yes"])) ?? [];

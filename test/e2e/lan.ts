@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { atTheEnd, leaderIn, runName, World } from "./world.ts";
+import { atTheEnd, leaderIn, mustRun, runName, World } from "./world.ts";
 
 const STATEFUL = `table inet stateful {
   chain input {
@@ -237,7 +237,7 @@ export async function found(
 }
 
 function add(namespace: string): void {
-  must("ip", ["netns", "add", namespace]);
+  mustRun("ip", ["netns", "add", namespace]);
   namespaces.add(namespace);
 }
 
@@ -264,15 +264,10 @@ function cable(bridge: string, namespace: string, number: 0 | 1, address: string
 }
 
 function setRules(namespace: string, rules: string): void {
-  must("ip", ["netns", "exec", namespace, "nft", "-f", "-"], rules);
+  mustRun("ip", ["netns", "exec", namespace, "nft", "-f", "-"], rules);
 }
 
 /** A command of iproute2 in that namespace. */
 function ip(namespace: string, command: string): void {
-  must("ip", ["-n", namespace, ...command.split(" ")]);
-}
-
-function must(command: string, words: readonly string[], input = ""): void {
-  const ran = spawnSync(command, words, { encoding: "utf8", input });
-  if (ran.status !== 0) throw new Error(`${command} ${words.join(" ")}: ${ran.stderr}`);
+  mustRun("ip", ["-n", namespace, ...command.split(" ")]);
 }

@@ -64,8 +64,7 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
     const node = cut.node(cut.id);
     await node.waitForLine(/this node no longer leads: nothing heard from .*: 1 of 3 voters left/);
     expectNoBlindStart((await node.waitForLine(/node \d silent since .* up --id \d.*/))[0]);
-    const isMissed = async () => (await other.run(["status", "--check"])).code === 6;
-    await until("the others miss it", isMissed);
+    await other.runUntil(["status", "--check"], 6);
     expectNoBlindStart(await other.must(["status"]));
     for (const command of [["status"], ["send", "nowhere"], ["log"], ["members", "remove", "3"]]) {
       const answer = await cut.run([...command, "--timeout", "1s"]);
@@ -73,10 +72,7 @@ describe.skipIf(noLanReason !== null)("machines on one network", () => {
       if (command[0] === "send") expect([3, 4]).toContain(answer.code);
     }
     cut.plug(true);
-    await until("the old leader follows", async () => {
-      const log = await cut.run(["log", "--node", String(cut.id), "--raw"]);
-      return log.stdout === "before\nmeanwhile\n";
-    });
+    await cut.runUntil(["log", "--node", String(cut.id), "--raw"], /^before\nmeanwhile\n$/);
     await other.healthy();
   });
 });

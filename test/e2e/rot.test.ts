@@ -44,12 +44,8 @@ async function expectVerified(made: World, id: number, code: number, says: RegEx
 }
 
 /** Everything, read at that node. */
-async function readAt(made: World, id: number): Promise<string> {
-  const args = ["log", "--node", String(id), "--raw", "--timeout", "10s"];
-  return until(`node ${id} has its whole log`, async () => {
-    const { code, stdout } = await made.run(args);
-    return code === 0 && stdout;
-  });
+function readAt(made: World, id: number): Promise<string> {
+  return made.runUntil(["log", "--node", String(id), "--raw", "--timeout", "10s"], 0);
 }
 
 describe("one old record that rots", () => {

@@ -30,8 +30,7 @@ it("a leader that the others have left in order has no quorum, and who stops the
     votersNeeded: 2,
     takesMajority: false,
   });
-  const isMissed = async () => (await made.run(["status", "--check"])).code === 6;
-  await until("it is missed", isMissed);
+  await made.runUntil(["status", "--check"], 6);
   const taken = await made.run(["stop", String(second)]);
   expect(taken.code).toBe(0);
   expect(taken.stderr).toMatch(

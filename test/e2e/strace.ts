@@ -8,15 +8,10 @@ export const canTrace = process.getuid?.() === 0 && Bun.which("strace") !== null
 
 const DETACH_MS_MAX = 5_000;
 
-export interface Injection {
-  /** Takes the fault away; the node goes on. */
-  readonly end: () => Promise<void>;
-}
-
 /** Attaches to every thread of a node. `calls`: the calls that are traced; `fault`: what happens to
  *  them, as strace writes it (`error=EIO:when=3`, `delay_enter=2000000`). It lasts until it is
- *  ended, or the node is. */
-export async function attach(node: Running, calls: string, fault: string): Promise<Injection> {
+ *  ended, or the node is. What comes back takes the fault away; the node goes on. */
+export async function attach(node: Running, calls: string, fault: string) {
   const tracer = spawn(
     "strace",
     [
@@ -39,7 +34,7 @@ export async function attach(node: Running, calls: string, fault: string): Promi
     await end();
     throw error;
   }
-  return { end };
+  return end;
 }
 
 /** True once every thread is followed. */

@@ -5,7 +5,7 @@
  *  Every `World` has a temporary directory that is HOME, state directory and working directory, and
  *  a cluster name and a network of its own, so that tests neither meet each other nor a person's
  *  real cluster. Whatever a world started is ended by its process id when the world ends. */
-import { spawn, type ChildProcess } from "node:child_process";
+import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -315,6 +315,10 @@ export class World {
     return [...new Set(this.starts.map(({ id }) => id))].toSorted((a, b) => a - b);
   }
 
+  idsBut(spared: NodeId): readonly NodeId[] {
+    return this.ids.filter((id) => id !== spared);
+  }
+
   get nodes(): readonly Running[] {
     return this.ids.map((id) => this.node(id));
   }
@@ -340,13 +344,12 @@ export class World {
   /** The leader, then all others. */
   async roles(): Promise<[leader: NodeId, ...followers: NodeId[]]> {
     const { id } = await this.leader();
-    return [id, ...this.ids.filter((other) => other !== id)];
+    return [id, ...this.idsBut(id)];
   }
 
   /** Until `raft status` finds nothing wrong. */
   async healthy(): Promise<void> {
-    const isHealthy = async () => (await this.run(["status", "--check"])).code === 0;
-    await until("all is well", isHealthy, readyTimeoutMs);
+    await this.runUntil(["status", "--check"], 0, readyTimeoutMs);
   }
 
   /** A client of the cluster in this process; it ends with the world. */
@@ -381,6 +384,15 @@ export class World {
     if (result.code === 0) return result.stdout;
     const ended = result.timedOut ? "ran out of time" : `ended with ${result.code}`;
     throw new Error(`raft ${args.join(" ")} ${ended}:\n${result.stdout}${result.stderr}`);
+  }
+
+  /** Runs a command until it ends with that code, or its stdout matches. Returns that stdout. */
+  runUntil(args: readonly string[], wanted: number | RegExp, timeoutMs?: number): Promise<string> {
+    const ask = async () => {
+      const { code, stdout } = await this.run(args);
+      return (typeof wanted === "number" ? code === wanted : wanted.test(stdout)) && stdout;
+    };
+    return until(`raft ${args.join(" ")} gives ${wanted}`, ask, timeoutMs);
   }
 
   /** What all nodes printed, process by process in the order of their starts. */
@@ -423,13 +435,11 @@ export class World {
 
 /** Whoever took over last, as the nodes of these machines say; null: nobody yet. It may be gone. */
 export function lastLeader(machines: readonly World[]): Leader | null {
-  const nodes = machines.flatMap((machine) =>
-    machine.ids.map((id) => ({ id, node: machine.node(id) })),
-  );
-  const claims = nodes.flatMap(({ id, node }) => {
+  const nodes = machines.flatMap((machine) => machine.nodes);
+  const claims = nodes.flatMap((node) => {
     const said = node.lines.findLast((line) => LEADS.test(line)) ?? "";
-    const [, other, term] = LEADS.exec(said) ?? [];
-    return term === undefined ? [] : [{ id: Number(other ?? id), term: Number(term) }];
+    const [, id, term] = LEADS.exec(said) ?? [];
+    return term === undefined ? [] : [{ id: Number(id), term: Number(term) }];
   });
   return claims.toSorted((a, b) => b.term - a.term)[0] ?? null;
 }
@@ -470,6 +480,12 @@ export async function until<T>(
 /** Resolves after so many milliseconds. To wait for something there is `until`. */
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => void setTimeout(resolve, ms));
+}
+
+/** Runs a tool of this machine to its end. Throws with what it said unless that went well. */
+export function mustRun(command: string, words: readonly string[], input = ""): void {
+  const { status, stderr, error } = spawnSync(command, words, { encoding: "utf8", input });
+  if (status !== 0) throw new Error(`${command} ${words.join(" ")}: ${error?.message ?? stderr}`);
 }
 
 const clearings = new Set<() => void>();

@@ -20,17 +20,15 @@ export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "
   reads = 0;
   /** Thrown by the next call. */
   failure: Error | null = null;
-  #grown: () => void = () => {};
-  #growth = new Promise<void>((resolve) => (this.#grown = resolve));
+  #growth = Promise.withResolvers<void>();
 
   add(kind: LogEntry["kind"], ...texts: readonly (string | Uint8Array)[]): void {
     for (const text of texts) {
       const bytes = typeof text === "string" ? new TextEncoder().encode(text) : text;
       this.entries.push({ index: this.entries.length + 1, term: 1, timeMs: 5, kind, bytes });
     }
-    const grown = this.#grown;
-    this.#growth = new Promise((resolve) => (this.#grown = resolve));
-    grown();
+    this.#growth.resolve();
+    this.#growth = Promise.withResolvers();
   }
 
   async send(given: Entry | readonly Entry[], options?: SendOptions) {
@@ -57,7 +55,7 @@ export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "
       if (page.length > 0) yield pageOf(page.filter(isWanted));
       else {
         const gone = new Promise((resolve) => options.signal?.addEventListener("abort", resolve));
-        await Promise.race([this.#growth, gone]);
+        await Promise.race([this.#growth.promise, gone]);
       }
     }
   }

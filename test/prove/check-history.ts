@@ -22,7 +22,6 @@ interface Line {
   index: number;
   from: number;
   count: number;
-  term: number | null;
   payloads: string[];
   payload: string | null;
   digest: string;

@@ -59,10 +59,10 @@ export const measure = campaign({
           : `error=${kind}:when=${between(random, 1, CALL_MAX)}+`;
       const beganNs = nowNs();
       const node = nodes.node(id);
-      const fault = await attach(node, calls, how);
+      const endFault = await attach(node, calls, how);
       for (const endMs = performance.now() + ms; node.isRunning && performance.now() < endMs;)
         await sleep(10);
-      await fault.end();
+      await endFault();
       tally[kind] += 1;
       if (!node.isRunning) tally.stopped += 1;
       if (ends !== null && ends === node.isRunning)

@@ -39,12 +39,7 @@ export const measure = campaign({
         await kill(...nodes.ids);
         kills = nodes.ids.length;
       } else if (roll < 0.25) {
-        await kill(
-          pick(
-            random,
-            nodes.ids.filter((id) => id !== leader.id),
-          ),
-        );
+        await kill(pick(random, nodes.idsBut(leader.id)));
       } else {
         await kill(leader.id);
         if (roll >= 0.85) {

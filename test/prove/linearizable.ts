@@ -61,17 +61,13 @@ const FAULTS: readonly Fault[] = [
   ...Array<Fault>(2).fill(crashAndFreeze),
   (troubled) => crash(troubled, troubled.nodes.ids),
   (troubled) => freeze(troubled, troubled.nodes.ids),
-  (troubled) => crash(troubled, allBut(troubled, victim(troubled))),
+  (troubled) => crash(troubled, troubled.nodes.idsBut(victim(troubled))),
 ];
 
 /** The leader every other time, else anybody. */
 function victim({ nodes, random }: Troubled): number {
   const leader = lastLeader([nodes]);
   return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
-}
-
-function allBut({ nodes }: Troubled, spared: number): readonly number[] {
-  return nodes.ids.filter((id) => id !== spared);
 }
 
 /** SIGKILL, or SIGTERM, to all of `ids` at once; they come back one by one. */
@@ -100,7 +96,7 @@ async function crashAndFreeze(troubled: Troubled): Promise<void> {
   const frozen = victim(troubled);
   await nodes.node(frozen).pause();
   await sleep(random() * AWAY_MS_MAX);
-  await crash(troubled, [pick(random, allBut(troubled, frozen))]);
+  await crash(troubled, [pick(random, nodes.idsBut(frozen))]);
   await sleep(random() * PAUSE_MS_MAX);
   nodes.node(frozen).resume();
 }

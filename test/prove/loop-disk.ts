@@ -23,7 +23,7 @@ import {
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Random } from "../../src/base/random.ts";
-import { atTheEnd, until } from "../e2e/world.ts";
+import { atTheEnd, mustRun, until } from "../e2e/world.ts";
 
 /** `_IOR('X', 125, u32)`. */
 const EXT4_IOC_SHUTDOWN = 0x8004_587dn;
@@ -85,8 +85,8 @@ export class LoopDisk {
     mkdirSync(disk.path, { recursive: true });
     writeFileSync(disk.#image, "");
     truncateSync(disk.#image, mebibytes * 1_048_576);
-    must("mkfs.ext4", ["-q", "-F", "-m", "0", disk.#image]);
-    must("mount", disk.#mountArguments());
+    mustRun("mkfs.ext4", ["-q", "-F", "-m", "0", disk.#image]);
+    mustRun("mount", disk.#mountArguments());
     disk.#mounted();
     return disk;
   }
@@ -192,11 +192,6 @@ export function keepSomeSectors(
     closeSync(descriptor);
   }
   return { lost, kept };
-}
-
-function must(command: string, args: readonly string[]): void {
-  const ran = spawnSync(command, args, { encoding: "utf8" });
-  if (ran.status !== 0) throw new Error(`${command}: ${ran.stderr.trim() || ran.error?.message}`);
 }
 
 /** Null when it went well, else what it said. */

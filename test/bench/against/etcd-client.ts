@@ -48,7 +48,6 @@ interface Waiting {
 }
 
 export class EtcdClient extends Wire<void> implements Readable {
-  readonly #port: number;
   #first = "";
   readonly #waiting: Waiting[] = [];
   #nextStream = 1;
@@ -62,7 +61,6 @@ export class EtcdClient extends Wire<void> implements Readable {
 
   constructor(port: number) {
     super(port);
-    this.#port = port;
     this.write(PREFACE);
     this.#frame(frames.settings, 0, 0, settingsPayload());
     const more = Buffer.alloc(4);
@@ -83,7 +81,7 @@ export class EtcdClient extends Wire<void> implements Readable {
   }
 
   log() {
-    return readEtcd(this.#port, this.#first);
+    return readEtcd(this.port, this.#first);
   }
 
   #frame(type: number, flags: number, stream: number, payload: Uint8Array): void {
@@ -103,7 +101,7 @@ export class EtcdClient extends Wire<void> implements Readable {
         if (this.#window <= 0 || this.#open >= this.#streamsMax) return;
         put.window = this.#streamWindow;
         this.#open += 1;
-        const headers = stream === 1 ? firstHeaders(`127.0.0.1:${this.#port}`) : LATER_HEADERS;
+        const headers = stream === 1 ? firstHeaders(`127.0.0.1:${this.port}`) : LATER_HEADERS;
         this.#frame(frames.headers, END_HEADERS, stream, headers);
       }
       while (put.at < message.length) {

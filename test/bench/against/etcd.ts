@@ -1,11 +1,10 @@
 /** Three members of etcd on loopback, with the defaults of Debian's package. It syncs its log
  *  before it acknowledges, as we do; it seals nothing. */
-import { execFileSync } from "node:child_process";
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { installed, type Servers, type Side, startServers } from "./side.ts";
+import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /** Entries read back at once, and bytes of them: an answer comes as one piece of JSON. */
@@ -17,12 +16,8 @@ const DIGITS = 10;
 export const etcd: Side = {
   name: "etcd",
   about: "defaults: fdatasync before each acknowledgement; nothing sealed",
-  unavailable: () =>
-    installed("etcd") === null ? "etcd is not installed: apt-get install etcd-server" : null,
-  version: () => {
-    const said = execFileSync(installed("etcd") ?? "etcd", ["--version"], { encoding: "utf8" });
-    return /etcd Version: (\S+)/.exec(said)?.[1] ?? "unknown";
-  },
+  unavailable: () => whyMissing("etcd", "etcd-server"),
+  version: () => versionOf("etcd", /etcd Version: (\S+)/),
   start: (directory) => startEtcd(directory, false),
 };
 

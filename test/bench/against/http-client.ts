@@ -9,7 +9,6 @@ import { type Place, Wire } from "./wire.ts";
 
 export class HttpClient extends Wire<string> implements Readable {
   readonly #to: "raft" | "etcd";
-  readonly #port: number;
   /** Those of the next request, which has that number. */
   #waiting: string[] = [];
   #request = 1;
@@ -20,7 +19,6 @@ export class HttpClient extends Wire<string> implements Readable {
   constructor(to: "raft" | "etcd", port: number) {
     super(port);
     this.#to = to;
-    this.#port = port;
   }
 
   async send(entry: Uint8Array): Promise<Place> {
@@ -35,7 +33,7 @@ export class HttpClient extends Wire<string> implements Readable {
   }
 
   log({ from }: { readonly from: LogIndex }) {
-    return this.#to === "raft" ? readOurs(this.#port, from) : readEtcd(this.#port, this.#first);
+    return this.#to === "raft" ? readOurs(this.port, from) : readEtcd(this.port, this.#first);
   }
 
   protected override fill(): void {

@@ -2,12 +2,11 @@
  *  default it does not sync: what it acknowledged is in the memory of a majority of the servers,
  *  and on their disks some minutes later. */
 
-import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../../e2e/world.ts";
 import { freePorts } from "../free-ports.ts";
-import { installed, type Servers, type Side, startServers } from "./side.ts";
+import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 import { NatsClient } from "./nats-client.ts";
 
 const READY_TIMEOUT_MS = 30_000;
@@ -18,17 +17,18 @@ export const nats: Side = {
   name: "nats",
   about:
     "JetStream, a stream of 3 replicas in files, defaults: NOT synced before an acknowledgement",
-  unavailable,
-  version,
+  unavailable: () => whyMissing("nats-server", "nats-server"),
+  version: () => versionOf("nats-server", /v([\d.]+)/),
   start: (directory) => startNats(directory, []),
 };
 
 /** `sync_interval: always`: it promises what we do. */
 export const natsSynced: Side = {
+  ...nats,
   name: "nats-sync",
   about: "the same with sync_interval: always, synced before an acknowledgement",
-  unavailable: () => unavailable() ?? (isAtLeast(version(), SYNCS_SINCE) ? null : TOO_OLD),
-  version,
+  unavailable: () =>
+    nats.unavailable() ?? (isAtLeast(nats.version(), SYNCS_SINCE) ? null : TOO_OLD),
   start: (directory) => startNats(directory, ["sync_interval: always"]),
 };
 
@@ -38,18 +38,6 @@ const TOO_OLD = `nats-sync needs nats-server ${SYNCS_SINCE} or newer; for this o
 
 function isAtLeast(version: string, least: string): boolean {
   return version.localeCompare(least, "en", { numeric: true }) >= 0;
-}
-
-function unavailable(): string | null {
-  return installed("nats-server") === null
-    ? "nats-server is not installed: apt-get install nats-server"
-    : null;
-}
-
-function version(): string {
-  const command = installed("nats-server") ?? "nats-server";
-  const said = execFileSync(command, ["--version"], { encoding: "utf8" });
-  return /v([\d.]+)/.exec(said)?.[1] ?? "unknown";
 }
 
 async function startNats(directory: string, more: readonly string[]): Promise<Servers> {

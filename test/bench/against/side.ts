@@ -1,7 +1,7 @@
 /** The sides of a comparison: three servers of one kind on this machine, with their own defaults.
  *  `ours.ts`, `etcd.ts` and `nats.ts` are sides; what servers of other people need to start and end
  *  is here. */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { Running } from "../../e2e/world.ts";
@@ -59,9 +59,22 @@ export async function startServers(
   }
 }
 
+/** Why that command cannot run here, with the package of Debian that has it; null when it can. */
+export function whyMissing(command: string, debian: string): string | null {
+  return installed(command) === null
+    ? `${command} is not installed: apt-get install ${debian}`
+    : null;
+}
+
+/** The first group of `pattern` in what that command says to `--version`. */
+export function versionOf(command: string, pattern: RegExp): string {
+  const said = execFileSync(installed(command) ?? command, ["--version"], { encoding: "utf8" });
+  return pattern.exec(said)?.[1] ?? "unknown";
+}
+
 /** The path of an installed command: in the folders of PATH, and in the `sbin` beside each `bin`,
  *  which a person's PATH leaves out. */
-export function installed(command: string): string | null {
+function installed(command: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
   const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);
   return Bun.which(command, { PATH: all.join(delimiter) });

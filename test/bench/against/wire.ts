@@ -13,6 +13,7 @@ const OUTBOX_BYTES = 65_536;
 type Waiting<Answer> = Pick<PromiseWithResolvers<Answer>, "resolve" | "reject">;
 
 export abstract class Wire<Answer> {
+  protected readonly port: number;
   readonly #socket: Socket;
   /** Requests that were not answered, by their numbers. */
   readonly #asked = new Map<number, Waiting<Answer>>();
@@ -24,6 +25,7 @@ export abstract class Wire<Answer> {
   #leavesSoon = false;
 
   constructor(port: number) {
+    this.port = port;
     this.#socket = connect({ host: "127.0.0.1", port, noDelay: true });
     this.#socket.on("error", (error) => this.fail(error.message));
     this.#socket.on("data", (chunk: Buffer) => {
