@@ -227,6 +227,8 @@ const NONE = -1;
 interface SessionUndo {
   readonly clientId: string;
   readonly previous: SessionRow | null;
+  /** The slot behind which that row was linked. */
+  readonly older: number;
   readonly evicted: { readonly clientId: string; readonly row: SessionRow } | null;
 }
 
@@ -259,13 +261,14 @@ export class SessionTable {
     const slot = this.slots.get(clientId);
     if (slot !== undefined) {
       const previous = this.rowAt(slot);
+      const older = this.older[slot] ?? NONE;
       this.unlink(slot);
       this.put(slot, lastSequence, lastIndex, this.newest);
-      return { clientId, previous, evicted: null };
+      return { clientId, previous, older, evicted: null };
     }
     const evicted = this.slots.size >= this.capacityMax ? this.takeOldest() : null;
     this.put(this.takeSlot(clientId), lastSequence, lastIndex, this.newest);
-    return { clientId, previous: null, evicted };
+    return { clientId, previous: null, older: NONE, evicted };
   }
 
   /** Takes back the latest `touch` that has not been taken back yet. */
@@ -277,13 +280,7 @@ export class SessionTable {
       this.slots.delete(undo.clientId);
       this.names[slot] = "";
       this.free.push(slot);
-    } else {
-      const { lastSequence, lastIndex } = undo.previous;
-      let after = this.newest;
-      while (after !== NONE && this.rowAt(after).lastIndex > lastIndex)
-        after = this.older[after] ?? NONE;
-      this.put(slot, lastSequence, lastIndex, after);
-    }
+    } else this.put(slot, undo.previous.lastSequence, undo.previous.lastIndex, undo.older);
     if (undo.evicted === null) return;
     const { clientId, row } = undo.evicted;
     this.put(this.takeSlot(clientId), row.lastSequence, row.lastIndex, NONE);
