@@ -13,7 +13,7 @@ import { type Address, sameAddress } from "../base/hosts.ts";
 import { type Random, seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { readU32 } from "../storage/bytes.ts";
-import type { Clock } from "../transport/clock.ts";
+import { afterArrivals, type Clock } from "../transport/clock.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import { UNASKED_BYTES } from "../transport/flow-control.ts";
 import {
@@ -22,11 +22,17 @@ import {
   type ReadRequest,
   type Request,
 } from "../transport/requests.ts";
-import type { ClusterKey, Connection, Frame } from "../transport/types.ts";
+import {
+  type ClusterKey,
+  type Connection,
+  type Frame,
+  isNode,
+  type NodeConnection,
+} from "../transport/types.ts";
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { callFailure, type Circumstances } from "./failures.ts";
-import { Finder, isNode, type NodeConnection } from "./finder.ts";
+import { Finder } from "./finder.ts";
 import { RaftError } from "./types.ts";
 import type { ClientWire, ClientEnvironment } from "./wire.ts";
 
@@ -38,9 +44,12 @@ const MEET_LEADER_MS = 300;
 const UNANSWERED_MAX = 3;
 /** Nodes are asked who leads no more often than this. */
 const ASK_EVERY_MS = 10;
-/** Nodes are asked what they know, for the sake of error messages, this often while there is no
- *  leader. */
-const ASK_STATUS_MS = 500;
+/** Until a call is so old only copies follow it: no election is over sooner, and thousands of
+ *  clients that ask around at each late answer keep the nodes from ever catching up. */
+const PATIENT_MS = 200;
+/** Nodes are asked what they know, for the sake of error messages, this often, once a call is so
+ *  old or half of its time is over. */
+const ASK_STATUS_MS = 750;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
 /** While a large request is on its way, a node that was not heard for so long is taken for gone. */
@@ -108,11 +117,10 @@ export class Calls {
     return new Promise((resolve, reject) => {
       this.check();
       signal?.throwIfAborted();
-      const startedMs = this.clock.monotonicMs();
       const call: Question<R> = new Question(request, target, deadlineMs, (answer) => {
         signal?.removeEventListener("abort", abort);
         if (answer !== null) resolve(answer);
-        else reject(callFailure(call, this.around(startedMs)));
+        else reject(callFailure(call, this.around(call.startedMs)));
       });
       call.everyMs = everyMs ?? null;
       const abort = (): void => {
@@ -138,6 +146,7 @@ export class Calls {
   }
 
   start(call: Call): void {
+    call.startedMs = this.clock.monotonicMs();
     this.#calls.add(call);
     this.#wakeBy(call.deadlineMs);
     this.#attempt(call);
@@ -238,7 +247,7 @@ export class Calls {
     const next = REFUSALS[refusal.code];
     if (next === "elsewhere") finder.deniesLeading(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
-    if (refusal.code === "disk full") this.#askAround(nowMs);
+    if (refusal.code === "disk full") this.#askAround(nowMs, true);
     finder.heardLeader(refusal.leader, nowMs);
     if (call.done) return;
     if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
@@ -264,8 +273,7 @@ export class Calls {
     const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
     if (route === null || call.body === null) {
-      finder.look(nowMs);
-      this.#askAround(nowMs);
+      this.#search(call, nowMs);
       const attempt = Math.min(call.wayless++, WAYLESS_MAX);
       return this.#rest(call, nowMs, this.#retryTimes.restMs(attempt));
     }
@@ -290,12 +298,9 @@ export class Calls {
     this.#copies.set(requestId, { call, sentMs: nowMs, to, address: to.remote.address });
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
-    if (call.unanswered > 1) {
-      // It may have been started anew, and may lead no more.
-      finder.dial(to.remote.address);
-      finder.look(nowMs);
-      this.#askAround(nowMs);
-    }
+    // It may have been started anew, have another address, or lead no more.
+    const isLate = nowMs - call.startedMs >= PATIENT_MS || mayFail(call, nowMs);
+    if (call.unanswered > 1 && isLate) this.#search(call, nowMs);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to) + arrivedMs);
   }
@@ -348,8 +353,6 @@ export class Calls {
       call.unanswered < UNANSWERED_MAX ? this.#isSilent(direct) : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
-    // It may have another address.
-    finder.look(nowMs);
     const others = finder.nodes().filter(({ remote }) => remote.identity.id !== leader.id);
     // One that refused or is silent does not reach the leader either: the next one may.
     const turn = call.refusals + ((call.unanswered + 1) >> 1);
@@ -374,13 +377,21 @@ export class Calls {
     });
   }
 
-  /** Asks every met node who leads, and now and then what it knows. The finder learns it. */
-  #askAround(nowMs: MonotonicMs = this.clock.monotonicMs()): void {
+  /** Asks the nodes that are met, and the network where those are none or have not helped. */
+  #search(call: Call, nowMs: MonotonicMs): void {
+    const isLong = mayFail(call, nowMs);
+    if (isLong || this.finder.nodes().length === 0) this.finder.look(nowMs);
+    this.#askAround(nowMs, isLong);
+  }
+
+  /** Asks every met node who leads, and now and then what it knows if somebody may have to be told
+   *  why. The finder learns it. */
+  #askAround(nowMs: MonotonicMs = this.clock.monotonicMs(), asksWhy = false): void {
     const nodes = this.finder.nodes();
     if (nodes.length === 0 || nowMs - this.#askedMs < ASK_EVERY_MS) return;
     this.#askedMs = nowMs;
     const questions: Request[] = [{ type: "leader" }];
-    if (nowMs - this.#askedStatusMs >= ASK_STATUS_MS) {
+    if (asksWhy && nowMs - this.#askedStatusMs >= ASK_STATUS_MS) {
       this.#askedStatusMs = nowMs;
       questions.push({ type: "status", of: null });
     }
@@ -406,7 +417,10 @@ export class Calls {
     this.#cancelWake();
     this.#wakeMs = ms;
     const delayMs = Math.max(0, ms - this.clock.monotonicMs());
-    this.#cancelWake = this.clock.after(delayMs, () => this.#wake());
+    // A program that was busy must not take for lost what waits in its socket.
+    this.#cancelWake = afterArrivals(this.clock, delayMs, () =>
+      this.clock.soon(() => this.#wakeMs === ms && this.#wake()),
+    );
   }
 
   #wake(): void {
@@ -459,6 +473,11 @@ function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */
 function wentTo({ to, address }: Copy, met: NodeConnection): boolean {
   return to === met && sameAddress(address, met.remote.address);
+}
+
+/** Whether it has lasted so long that its caller may soon want to know why. */
+function mayFail({ startedMs, deadlineMs }: Call, nowMs: MonotonicMs): boolean {
+  return nowMs - startedMs >= Math.min(ASK_STATUS_MS, deadlineMs - nowMs);
 }
 
 function nothing(): void {}

@@ -18,7 +18,7 @@ import type { PeerName } from "../explain/wording.ts";
 import { newerOf } from "../storage/child.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { LeaderHint, Response } from "../transport/requests.ts";
-import type { ClusterKey, Connection } from "../transport/types.ts";
+import type { ClusterKey, Connection, NodeConnection } from "../transport/types.ts";
 import type { Heard } from "./status.ts";
 import { type HeardCluster, RaftError } from "./types.ts";
 import type { ClientWire } from "./wire.ts";
@@ -27,10 +27,6 @@ import type { ClientWire } from "./wire.ts";
 const QUERY_EVERY_MS = 1_000;
 /** A denial of leadership is believed this long: a leader of that term may still be finding out. */
 const DENIAL_MS = 200;
-
-export type NodeConnection = Connection & {
-  readonly remote: Extract<Connection["remote"], { kind: "node" }>;
-};
 
 export class Finder {
   readonly key: ClusterKey;
@@ -89,7 +85,7 @@ export class Finder {
 
   /** Also several under one id. */
   all(): readonly NodeConnection[] {
-    return this.#wire.connections().filter(isNode);
+    return this.#wire.nodes();
   }
 
   /** Met nodes: this machine's first, then the nearest. */
@@ -105,8 +101,8 @@ export class Finder {
    *  told so. One that waits for a new cluster counts only where there is no other. */
   connection(id: NodeId): NodeConnection | undefined {
     let latest: NodeConnection | undefined;
-    for (const node of this.#wire.connections()) {
-      if (!isNode(node) || node.remote.identity.id !== id) continue;
+    for (const node of this.all()) {
+      if (node.remote.identity.id !== id) continue;
       if (latest === undefined || isBefore(node, latest)) latest = node;
     }
     return latest;
@@ -246,10 +242,6 @@ function waits({ remote: { hello } }: NodeConnection): boolean {
 
 function nameOf({ remote: { hello, address } }: NodeConnection): PeerName {
   return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
-}
-
-export function isNode(connection: Connection): connection is NodeConnection {
-  return connection.remote.kind === "node";
 }
 
 // ---------------------------------------------------------------------------------------------

@@ -11,10 +11,10 @@ import {
   type Hint,
   systemDiscovery,
 } from "../discovery/discovery.ts";
-import { type Clock, type Entropy, systemClock } from "../transport/clock.ts";
+import { afterArrivals, type Clock, type Entropy, systemClock } from "../transport/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { datagramSizes } from "../transport/machine.ts";
-import type { Connection, Frame } from "../transport/types.ts";
+import type { Connection, Frame, NodeConnection } from "../transport/types.ts";
 import {
   type OpenUdpResult,
   openUdpSocket,
@@ -37,7 +37,7 @@ export interface WireListener {
 }
 
 export interface ClientWire {
-  connections(): readonly Connection[];
+  nodes(): readonly NodeConnection[];
   /** Tries to meet a node there; repeating it is harmless. */
   dial(address: Address, triesMax?: number): void;
   /** Leaves at the end of this turn, with everything else for the same node. */
@@ -134,7 +134,7 @@ async function openWire(
   };
   const discovery = await Discovery.open(lookAround, ground.discovery);
   return {
-    connections: () => endpoint.connections(),
+    nodes: () => endpoint.nodes(),
     dial(address, triesMax) {
       endpoint.dial(address, clock.monotonicMs(), triesMax);
       pump.soon();
@@ -200,9 +200,9 @@ class Pump {
     if (dueMs >= this.#dueMs) return;
     this.#cancel();
     this.#dueMs = dueMs;
-    this.#cancel = this.#clock.after(Math.max(0, dueMs - nowMs), () => {
+    this.#cancel = afterArrivals(this.#clock, Math.max(0, dueMs - nowMs), () => {
       this.#dueMs = Infinity;
-      this.soon();
+      this.later();
     });
   }
 }

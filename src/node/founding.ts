@@ -158,9 +158,8 @@ export class Founding {
   /** Those who wait outside hear of it: when one is committed, and again with each keep-alive,
    *  because that word may be lost. */
   showConfiguration(): void {
-    for (const connection of this.#parts.endpoint.connections()) {
-      if (connection.remote.kind === "node") this.showTo(connection, connection.remote.hello);
-    }
+    for (const connection of this.#parts.endpoint.nodes())
+      this.showTo(connection, connection.remote.hello);
   }
 
   /** What stands in the way now. */
@@ -224,8 +223,7 @@ export class Founding {
   proceed(): FoundingRecord | null {
     const { formation, endpoint, clock } = this.#parts;
     const before = formation.processes.length;
-    const met = endpoint.connections().map(({ remote }) => remote);
-    formation.look(met.flatMap((remote) => (remote.kind === "node" ? remote.hello : [])));
+    formation.look(endpoint.nodes().map(({ remote }) => remote.hello));
     const record = this.#makeDurable(null);
     if (record !== null) this.#sayFounded(record);
     if (formation.processes.length < before) endpoint.helloChanged(clock.monotonicMs());
@@ -323,9 +321,8 @@ class LeftBehind {
     const log = peers.membership?.log;
     const nowMs = clock.monotonicMs();
     if (log === undefined || nowMs < this.#askAtMs) return;
-    for (const connection of endpoint.connections()) {
-      const { remote } = connection;
-      const founding = remote.kind === "node" ? remote.hello.founding : null;
+    for (const connection of endpoint.nodes()) {
+      const { founding } = connection.remote.hello;
       if (founding === null || clusterIdOf(founding) !== clusterId) continue;
       const from = Math.min(log.lastIndex, founding.parent?.index ?? 0);
       const here = log.chainAt(from);

@@ -111,8 +111,7 @@ export class Peers {
 
   /** Keeps the memories as fresh as the connections. */
   refresh(): void {
-    for (const { remote, lastHeardMs } of this.#parts.endpoint.connections()) {
-      if (remote.kind !== "node") continue;
+    for (const { remote, lastHeardMs } of this.#parts.endpoint.nodes()) {
       const memory = this.memories.get(remote.identity.id);
       if (memory?.hello.bootId === remote.identity.bootId)
         memory.lastHeardMs = Math.max(memory.lastHeardMs, lastHeardMs);
@@ -122,8 +121,8 @@ export class Peers {
   /** Known addresses where nobody is met, each at most every few seconds, for ever. */
   toDial(nowMs: MonotonicMs): readonly Address[] {
     const met = this.#parts.endpoint
-      .connections()
-      .filter(({ remote, lastHeardMs }) => remote.kind === "node" && nowMs - lastHeardMs < MET_MS);
+      .nodes()
+      .filter(({ lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
     const isMet = (address: Address): boolean =>
       met.some(({ remote }) => sameAddress(remote.address, address));
     return this.#addressBook.due(isMet, nowMs);
@@ -153,8 +152,8 @@ export class Peers {
    *  else whoever has said something just now, for one that crashed may be followed at once. */
   livingIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
     const named = this.#memberIncarnation(id);
-    const living = this.#parts.endpoint.connections().flatMap(({ remote, lastHeardMs }) => {
-      if (remote.kind !== "node" || remote.identity.id !== id) return [];
+    const living = this.#parts.endpoint.nodes().flatMap(({ remote, lastHeardMs }) => {
+      if (remote.identity.id !== id) return [];
       const { incarnation } = remote.identity;
       const withinMs = incarnation === named ? LIVE_MS : ANSWERED_MS;
       const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
@@ -227,9 +226,7 @@ export class Peers {
     const members = this.membership?.core.configuration.members;
     const operators =
       members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
-      this.#parts.endpoint
-        .connections()
-        .filter(({ remote: other }) => other.kind === "node" && other.hello.member);
+      this.#parts.endpoint.nodes().filter(({ remote: other }) => other.hello.member);
     return operators.some((connection) => connection?.remote.address.host === host);
   }
 

@@ -19,7 +19,7 @@ import {
   TEXT_CHARACTERS_MAX,
   TROUBLES_MAX,
 } from "../transport/requests.ts";
-import type { Connection, NodeHello } from "../transport/types.ts";
+import type { NodeConnection, NodeHello } from "../transport/types.ts";
 import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
 
 export class SelfDescription {
@@ -216,20 +216,18 @@ export function peerReports(
         member: configured.includes(id),
       };
     });
-  return [...rows, ...impostors(members, endpoint.connections(), nowMs)].sort(
-    (a, b) => a.id - b.id,
-  );
+  return [...rows, ...impostors(members, endpoint.nodes(), nowMs)].sort((a, b) => a.id - b.id);
 }
 
 /** Processes under a member's id with other data: wiped, or another seat. */
 function impostors(
   members: readonly Member[],
-  connections: readonly Connection[],
+  connections: readonly NodeConnection[],
   nowMs: MonotonicMs,
 ): PeerReport[] {
   return connections.flatMap(({ remote, rttMs, lastHeardMs }) => {
     // Whoever has answered one hello and nothing else may have ended: its id was taken.
-    if (remote.kind !== "node" || rttMs === null) return [];
+    if (rttMs === null) return [];
     const { id, incarnation } = remote.identity;
     const named = members.find((member) => member.id === id);
     if (named === undefined || named.incarnation === incarnation) return [];

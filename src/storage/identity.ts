@@ -323,9 +323,14 @@ export function foundingText(record: FoundingRecord): string {
   return `raft founding 1\n${record.cluster}\n${lines}parent ${parent}\n`;
 }
 
+/** Each hello and each beacon says one. */
+const clusterIds = new WeakMap<FoundingRecord, ClusterId>();
+
 /** The first 16 bytes of SHA-256 over name and record, as hex. */
 export function clusterIdOf(record: FoundingRecord): ClusterId {
-  return createHash("sha256").update(foundingText(record)).digest("hex").slice(0, 32);
+  const hash = () => createHash("sha256").update(foundingText(record)).digest("hex").slice(0, 32);
+  if (!clusterIds.has(record)) clusterIds.set(record, hash());
+  return clusterIds.get(record)!;
 }
 
 /** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the

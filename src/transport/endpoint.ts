@@ -18,7 +18,15 @@ import {
 import { Handshake, type Outlet, type Session } from "./handshake.ts";
 import { FlowControl } from "./flow-control.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
-import type { Connection, EndpointOptions, Frame, NodeHello, WireCounters } from "./types.ts";
+import {
+  type Connection,
+  type EndpointOptions,
+  type Frame,
+  isNode,
+  type NodeConnection,
+  type NodeHello,
+  type WireCounters,
+} from "./types.ts";
 import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
 
 /** Who was silent for so long is forgotten and has to meet again. */
@@ -132,8 +140,14 @@ export class Endpoint {
     return this.#table.byNode(id, fits);
   }
 
+  /** All but those that claim this node's own id. */
   connections(): readonly Connection[] {
-    return this.#table.single();
+    return [...this.#table.peers.values()].filter((peer) => !peer.double);
+  }
+
+  /** Those to nodes: whoever looks for one is not held up by thousands of clients. */
+  nodes(): readonly NodeConnection[] {
+    return this.#table.ofNodes;
   }
 
   /** Queues a frame; it leaves with the next flush in as few datagrams as possible. `isBackground`:
@@ -403,14 +417,8 @@ export const LIVE_MS = 2_000;
 class ConnectionTable {
   readonly peers = new Map<BootId, Peer>();
   readonly #nodes = new Map<NodeId, Peer>();
-  /** Made when it is asked for, and kept until somebody comes or goes. */
-  #single: readonly Peer[] | null = null;
-
-  /** All but those that claim this node's own id. */
-  single(): readonly Peer[] {
-    this.#single ??= [...this.peers.values()].filter((peer) => !peer.double);
-    return this.#single;
-  }
+  /** All but clients, and those that claim this node's own id. */
+  ofNodes: readonly (Peer & NodeConnection)[] = [];
 
   /** Who was heard last at that address, of the processes that count for their node ids. */
   at(address: Address): Peer | undefined {
@@ -428,21 +436,18 @@ class ConnectionTable {
   ): Peer | undefined {
     const placed = this.#nodes.get(id);
     if (placed === undefined || fits === undefined) return placed;
-    const isIt = ({ remote, double }: Peer): boolean =>
-      remote.kind === "node" &&
-      remote.identity.id === id &&
-      !double &&
-      fits(remote.identity, remote.hello);
-    return isIt(placed) ? placed : [...this.peers.values()].find(isIt);
+    const isIt = ({ remote }: Peer): boolean =>
+      remote.kind === "node" && remote.identity.id === id && fits(remote.identity, remote.hello);
+    return isIt(placed) ? placed : this.ofNodes.find(isIt);
   }
 
   add(peer: Peer): void {
-    this.#single = null;
     this.peers.set(peer.bootId, peer);
+    if (isNode(peer) && !peer.double) this.ofNodes = [...this.ofNodes, peer];
   }
 
   remove(peer: Peer): void {
-    this.#single = null;
+    this.ofNodes = this.ofNodes.filter((other) => other !== peer);
     peer.closed = true;
     peer.receiver.forget(Infinity);
     this.peers.delete(peer.bootId);

@@ -89,3 +89,11 @@ export interface UdpSocket {
   send(datagram: Uint8Array, to: Address): void;
   close(): Promise<void>;
 }
+
+export type NodeConnection = Connection & {
+  readonly remote: Extract<Connection["remote"], { kind: "node" }>;
+};
+
+export function isNode(connection: Connection): connection is NodeConnection {
+  return connection.remote.kind === "node";
+}

@@ -27,7 +27,7 @@ import {
   type Request,
   type Response,
 } from "../../src/transport/requests.ts";
-import type { Connection, Frame, NodeHello } from "../../src/transport/types.ts";
+import { type Connection, type Frame, isNode, type NodeHello } from "../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
 import { REPORT } from "../fuzz/frames.ts";
 import { FakeLeader } from "../node/fake-leader.ts";
@@ -202,7 +202,7 @@ export class FakeCluster {
 
   #wire(): ClientWire {
     return {
-      connections: () => this.met,
+      nodes: () => this.met.filter(isNode),
       dial: (address) => {
         const node = [...this.nodes.values()].find(
           (one) => one.address.host === address.host && one.address.port === address.port,

@@ -25,6 +25,19 @@ async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<v
   expect(cluster.committed()).toEqual(["before", "after"]);
 }
 
+it.each([
+  [120, ["append"]],
+  [600, ["append", "leader"]],
+  [1_500, ["append", "leader", "status"]],
+])("a client whose answer is %i ms late has sent only %j", async (lateMs, types) => {
+  const { cluster, client } = await connectedWith("before");
+  const before = cluster.requests.length;
+  cluster.commitMs = lateMs;
+  await cluster.time.settled(client.send("late"));
+  const asked = cluster.requests.slice(before).map(({ request }) => request.type);
+  expect([...new Set(asked)]).toEqual(types);
+});
+
 describe("a client whose leader has died", () => {
   it("goes on at once when a node tells who leads now, unasked", async () => {
     const { cluster, client } = await connectedWith("before");

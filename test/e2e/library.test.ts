@@ -6,7 +6,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { temporaryFolder } from "../folder.ts";
-import { cluster, until, world } from "./harness.ts";
+import { boundSocket } from "../sockets.ts";
+import { cluster, sleep, until, world } from "./harness.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -84,4 +85,21 @@ it("RaftClient sends, reads, follows until it is told to stop, asks, and stops t
   expect(await client.status()).toMatchObject(healthy);
   expect((await client.stopLeader({ kill: true })).id).toBe(before.id);
   expect((await client.send("d")).term).toBeGreaterThan(before.term);
+});
+
+it("a program that was busy for longer than its timeout gets the receipt that has come meanwhile", async () => {
+  const made = await cluster(1);
+  const client = await made.client();
+  await client.send("first");
+  await made.node(1).pause();
+  const sent = client.send("second", { timeoutMs: 2_000 });
+  // Behind what a socket has brought the runtime looks at its timers first.
+  const socket = await boundSocket("127.0.0.1");
+  await sleep(50);
+  socket.send("work", socket.address().port, "127.0.0.1");
+  await new Promise((resolve) => socket.once("message", resolve));
+  socket.close();
+  made.node(1).resume();
+  Bun.sleepSync(3_000);
+  expect(await sent).toMatchObject({ count: 1 });
 });

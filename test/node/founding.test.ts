@@ -42,7 +42,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
       becomeMember: () => {},
     },
     endpoint: {
-      connections: () => met.map((hello) => ({ remote: { kind: "node", hello } })),
+      nodes: () => met.map((hello) => ({ remote: { kind: "node", hello } })),
       helloChanged: () => void done.push("hello"),
     },
     peers: {

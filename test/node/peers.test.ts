@@ -35,7 +35,7 @@ function setUp(
     options: { id: 1, founders: [1, 2, 3], key: { auth } },
     self: { id: 1 },
     clock: { monotonicMs: () => NOW_MS, wallMs: () => NOW_MS },
-    endpoint: { connections: () => connections, nodeConnection },
+    endpoint: { nodes: () => connections, nodeConnection },
     directory: {
       identity: { founding: null },
       rememberAddress: () => {},
