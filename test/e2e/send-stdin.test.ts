@@ -39,6 +39,8 @@ describe("raft send -", () => {
 it("raft send tells an unknown outcome from what was not added, and finishes it under an id without doubling", async () => {
   // The leader believes in itself until the commands have given up.
   const made = await cluster(3, "--election", "2s");
+  // No session begins before the leader's own first entry is committed, and a read waits for that.
+  await made.must(["log"]);
   const [, ...followers] = await made.roles();
   for (const id of followers) await made.node(id).pause();
   const lines = ["send", "-", "--timeout", "1s"];
@@ -49,7 +51,7 @@ it("raft send tells an unknown outcome from what was not added, and finishes it 
     made.run([...lines, "--request-id", "once"], { stdin }),
   ]);
   for (const id of followers) made.node(id).resume();
-  expect(asked.map(({ code }) => code)).toEqual([5, 5, 5]);
+  expect(asked).toMatchObject([{ code: 5 }, { code: 5 }, { code: 5 }]);
   const [word = "", bare, named] = asked.map(({ stderr }) => golden(stderr, made));
   const [what, repeat = ""] = word.split("\n");
   expect(what).toMatch(
