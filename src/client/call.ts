@@ -77,6 +77,7 @@ export abstract class Call<R extends Request = Request> {
   everyMs: number | null = null;
   /** Since the last answer of any kind. */
   unanswered = 0;
+  /** Its age says how much is asked around for it. */
   startedMs: MonotonicMs = 0;
   refusals = 0;
   /** Attempts in a row without a way to the target. */

@@ -436,6 +436,7 @@ export function recover(
   store.hardStates.close();
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "a log that was opened is there");
+  // What the note says is told below, with all that the start has found.
   if (log.damage !== null && log.damage.file !== DAMAGE_FILE) throw log.damage;
   if (store.voteFromCommitIndex > 0) {
     const reason = [MISSING, ...store.notes].join("; ");

@@ -90,6 +90,7 @@ export interface UdpSocket {
   close(): Promise<void>;
 }
 
+/** One whose other end is a node. */
 export type NodeConnection = Connection & {
   readonly remote: Extract<Connection["remote"], { kind: "node" }>;
 };

@@ -33,8 +33,10 @@ it("a key can be made on a USB stick and used from there", async (context) => {
   const made = world();
   const stick = join(made.directory, "stick");
   if (!insertStick(stick)) {
-    console.warn("skipped: a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)");
-    return context.skip();
+    // Only trying tells whether this machine can make one; where it can, the test runs.
+    const reason = "a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)";
+    console.warn(`skipped: ${reason}`);
+    return context.skip(reason);
   }
   const key = join(stick, "raft.key");
   await made.must(["key", "new", "--cluster", made.cluster, "--key-file", key]);

@@ -48,6 +48,7 @@ const flooded: Scenario = {
   },
 };
 
+/** The figure includes the wait for each client's next turn: half a second at least. */
 const stoodStill: Scenario = {
   name: "stood-still",
   about:
