@@ -44,11 +44,11 @@ const MEET_LEADER_MS = 300;
 const UNANSWERED_MAX = 3;
 /** Nodes are asked who leads no more often than this. */
 const ASK_EVERY_MS = 10;
-/** Until a call is so old only copies follow it: no election is over sooner, and thousands of
- *  clients that ask around at each late answer keep the nodes from ever catching up. */
+/** Until a call has had no news for so long only copies follow it: no election is over sooner, and
+ *  thousands of clients that ask around at each late answer keep the nodes from catching up. */
 const PATIENT_MS = 200;
-/** Nodes are asked what they know, for the sake of error messages, this often, once a call is so
- *  old or half of its time is over. */
+/** Nodes are asked what they know, for the sake of error messages, this often: once a call has had
+ *  no news for so long, or has no more time than this left. */
 const ASK_STATUS_MS = 750;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
@@ -273,7 +273,7 @@ export class Calls {
     const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
     if (route === null || call.body === null) {
-      this.#search(call, nowMs);
+      this.#search(call, nowMs, this.#quietMs(call, nowMs));
       const attempt = Math.min(call.wayless++, WAYLESS_MAX);
       return this.#rest(call, nowMs, this.#retryTimes.restMs(attempt));
     }
@@ -299,8 +299,9 @@ export class Calls {
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
     // It may have been started anew, have another address, or lead no more.
-    const isLate = nowMs - call.startedMs >= PATIENT_MS || mayFail(call, nowMs);
-    if (call.unanswered > 1 && isLate) this.#search(call, nowMs);
+    const quietMs = Math.min(this.#quietMs(call, nowMs), nowMs - to.lastHeardMs);
+    const isLate = quietMs >= PATIENT_MS || mayFail(call, nowMs);
+    if (call.unanswered > 1 && isLate) this.#search(call, nowMs, quietMs);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to) + arrivedMs);
   }
@@ -377,9 +378,15 @@ export class Calls {
     });
   }
 
-  /** Asks the nodes that are met, and the network where those are none or have not helped. */
-  #search(call: Call, nowMs: MonotonicMs): void {
-    const isLong = mayFail(call, nowMs);
+  /** For how long it has waited, and no other leader was believed. */
+  #quietMs({ startedMs }: Call, nowMs: MonotonicMs): number {
+    return nowMs - Math.max(startedMs, this.finder.leaderSinceMs);
+  }
+
+  /** Asks the nodes that are met, and the network where those are none or have not helped.
+   *  `quietMs`: for so long the call has had no news. */
+  #search(call: Call, nowMs: MonotonicMs, quietMs: number): void {
+    const isLong = quietMs >= ASK_STATUS_MS || mayFail(call, nowMs);
     if (isLong || this.finder.nodes().length === 0) this.finder.look(nowMs);
     this.#askAround(nowMs, isLong);
   }
@@ -475,9 +482,9 @@ function wentTo({ to, address }: Copy, met: NodeConnection): boolean {
   return to === met && sameAddress(address, met.remote.address);
 }
 
-/** Whether it has lasted so long that its caller may soon want to know why. */
+/** Whether its time is nearly over, and half of it at least: its caller will want to know why. */
 function mayFail({ startedMs, deadlineMs }: Call, nowMs: MonotonicMs): boolean {
-  return nowMs - startedMs >= Math.min(ASK_STATUS_MS, deadlineMs - nowMs);
+  return deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, nowMs - startedMs);
 }
 
 function nothing(): void {}

@@ -45,6 +45,8 @@ const SEASON_MS = 10_000;
 const ATTEMPTS_MAX = 256;
 const TRIES_MAX = 10;
 const RETRY_MIN_MS = 50;
+/** A client whose node has fallen silent is one of thousands, and that node may only be late. */
+const RETRY_CROWD_MS = 400;
 const RETRY_MAX_MS = 1_000;
 /** A session beside the one in use, and how many of them a process has at most. */
 const SPARE_MS = 10_000;
@@ -145,7 +147,8 @@ export class Handshake {
     attempt.othersLeft = Math.max(attempt.othersLeft, othersMax);
     attempt.inUse = inUse;
     if (isAsked) return;
-    Object.assign(attempt, { retryMs: RETRY_MIN_MS, askedMs: nowMs });
+    const retryMs = inUse === null || this.#options.isNode ? RETRY_MIN_MS : RETRY_CROWD_MS;
+    Object.assign(attempt, { retryMs, askedMs: nowMs });
     this.#say(attempt, nowMs);
     // A millisecond in a fresh process, while the question is on its way.
     if (inUse === null) this.#season(nowMs);

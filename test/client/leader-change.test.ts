@@ -26,14 +26,20 @@ async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<v
 }
 
 it.each([
-  [120, ["append"]],
-  [600, ["append", "leader"]],
-  [1_500, ["append", "leader", "status"]],
-])("a client whose answer is %i ms late has sent only %j", async (lateMs, types) => {
+  ["is silent", 120, ["append"]],
+  ["is silent", 600, ["append", "leader"]],
+  ["is silent", 1_500, ["append", "leader", "status"]],
+  ["is slow", 3_000, ["append", "leader"]],
+  ["is slow", 4_900, ["append", "leader", "status"]],
+  ["is followed by a slow one", 900, ["append", "leader"]],
+])("a client whose leader %s has sent after %i ms only %j", async (how, lateMs, types) => {
   const { cluster, client } = await connectedWith("before");
   const before = cluster.requests.length;
-  cluster.commitMs = lateMs;
-  await cluster.time.settled(client.send("late"));
+  cluster.commitMs = 10_000;
+  cluster.node(1).heardByClient = how === "is slow";
+  client.send("late").catch(() => {});
+  if (how.includes("followed")) cluster.time.after(600, () => (cluster.elect(2), cluster.tell(3)));
+  await cluster.time.run(lateMs);
   const asked = cluster.requests.slice(before).map(({ request }) => request.type);
   expect([...new Set(asked)]).toEqual(types);
 });

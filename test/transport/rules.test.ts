@@ -392,28 +392,27 @@ describe("rule 9: silence", () => {
     expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
   });
 
-  it("of a node that has only stood still costs it no new connections", () => {
+  it("of a node that has only stood still costs it no new connections, and few questions", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
     for (const client of clients) network.meet(client, node);
     const opened = () => sentTo(network, node.address, kinds.open).length;
     const isHeardSince = (ms: number) =>
       clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastHeardMs > ms);
-    const before = opened();
+    const asks = () => sentTo(network, node.address, kinds.ask);
+    const [before, askedBefore] = [opened(), asks().length];
     const request: Frame = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(9) };
     network.filter = (_, from) => from === node.address;
     for (const { endpoint } of clients) endpoint.send(endpoint.nodeConnection(1)!, request);
     network.run(500);
+    expect(asks().length - askedBefore).toBeLessThanOrEqual(2 * clients.length);
     network.filter = () => true;
     const goesOnMs = network.nowMs;
-    network.runUntil("all are answered", () => isHeardSince(goesOnMs), 500);
+    network.runUntil("all are answered", () => isHeardSince(goesOnMs), 800);
     network.run(1_000);
-    const asked = sentTo(network, node.address, kinds.ask);
+    const asked = asks();
     network.run(5_000);
-    expect([opened(), sentTo(network, node.address, kinds.ask).length]).toEqual([
-      before,
-      asked.length,
-    ]);
+    expect([opened(), asks().length]).toEqual([before, asked.length]);
     // From elsewhere the same question gets a cookie: it moves nobody.
     node.endpoint.receive(asked.at(-1)!, ELSEWHERE, network.nowMs);
     expect(sentTo(network, ELSEWHERE, kinds.cookie).length).toBe(1);
