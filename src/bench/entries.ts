@@ -103,17 +103,13 @@ export class Written {
   /** By number: where it was acknowledged; 0: it was not (yet). */
   readonly #acknowledgedAt = new Indexes();
   #sent = 0;
-  #acknowledged = 0;
+  acknowledged = 0;
   #firstIndex: LogIndex = Infinity;
   #lastIndex: LogIndex = 0;
 
   constructor(form: EntryForm, entriesMax = ENTRIES_MAX) {
     this.#form = form;
     this.#entriesMax = entriesMax;
-  }
-
-  get acknowledged(): number {
-    return this.#acknowledged;
   }
 
   /** No more should be sent. */
@@ -123,7 +119,7 @@ export class Written {
 
   /** Where the acknowledged entries lie, others between them; null when there are none. */
   get span(): { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null {
-    if (this.#acknowledged === 0) return null;
+    if (this.acknowledged === 0) return null;
     return { firstIndex: this.#firstIndex, lastIndex: this.#lastIndex };
   }
 
@@ -136,7 +132,7 @@ export class Written {
 
   acknowledge(number: number, index: LogIndex): void {
     this.#acknowledgedAt.set(number, index);
-    this.#acknowledged++;
+    this.acknowledged++;
     if (index < this.#firstIndex) this.#firstIndex = index;
     if (index > this.#lastIndex) this.#lastIndex = index;
   }
@@ -147,30 +143,34 @@ export class Written {
     log: AsyncIterable<{ readonly index: LogIndex; readonly bytes: Uint8Array }>,
   ): Promise<Verification> {
     const seenAt = new Indexes();
-    const problems = new Problems();
+    const problems: string[] = [];
+    let problemCount = 0;
+    const note = (text: string): void => {
+      if (problemCount++ < PROBLEMS_TOLD_MAX) problems.push(text);
+    };
     let verified = 0;
     for await (const { index, bytes } of log) {
       const number = this.#form.numberOf(bytes);
       if (number === null) continue;
       if (number >= this.#sent) {
-        problems.add(`entry ${number} is at ${index} and was never sent`);
+        note(`entry ${number} is at ${index} and was never sent`);
         continue;
       }
       const before = seenAt.get(number);
       const acknowledgedAt = this.#acknowledgedAt.get(number);
       seenAt.set(number, index);
-      if (before !== 0) problems.add(`entry ${number} is in the log twice: at ${before}, ${index}`);
-      else if (!this.#form.isWhole(bytes)) problems.add(`entry ${number}, at ${index}, is damaged`);
+      if (before !== 0) note(`entry ${number} is in the log twice: at ${before}, ${index}`);
+      else if (!this.#form.isWhole(bytes)) note(`entry ${number}, at ${index}, is damaged`);
       else if (acknowledgedAt === index) verified++;
       else if (acknowledgedAt !== 0)
-        problems.add(`entry ${number} is at ${index}, and was acknowledged at ${acknowledgedAt}`);
+        note(`entry ${number} is at ${index}, and was acknowledged at ${acknowledgedAt}`);
     }
     for (let number = 0; number < this.#sent; number++) {
       const index = this.#acknowledgedAt.get(number);
       if (index !== 0 && seenAt.get(number) === 0)
-        problems.add(`entry ${number} was acknowledged at ${index} and is not in the log`);
+        note(`entry ${number} was acknowledged at ${index} and is not in the log`);
     }
-    return { verified, problems: problems.told, problemCount: problems.count };
+    return { verified, problems, problemCount };
   }
 }
 
@@ -186,15 +186,5 @@ class Indexes {
     const at = number >>> CHUNK_BITS;
     const chunk = (this.#chunks[at] ??= new Float64Array(CHUNK));
     chunk[number & (CHUNK - 1)] = index;
-  }
-}
-
-class Problems {
-  readonly told: string[] = [];
-  count = 0;
-
-  add(text: string): void {
-    this.count++;
-    if (this.told.length < PROBLEMS_TOLD_MAX) this.told.push(text);
   }
 }

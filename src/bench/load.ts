@@ -154,11 +154,12 @@ abstract class Loop {
   protected untilMs: MonotonicMs = 0;
   protected underWay = 0;
   protected unsent = 0;
+  protected stopped = false;
   readonly #written: Written;
   readonly #sendOptions: { readonly timeoutMs: number };
   readonly #pauses = new Pauses();
   #failure: Error | null = null;
-  #finish: () => void = () => undefined;
+  readonly #finished = Promise.withResolvers<void>();
 
   constructor(options: LoadOptions, written: Written) {
     this.options = options;
@@ -182,11 +183,8 @@ abstract class Loop {
     const startMs = this.options.clock.monotonicMs();
     this.fromMs = startMs + warmUpMs;
     this.untilMs = this.fromMs + measureMs;
-    const finished = new Promise<void>((resolve) => {
-      this.#finish = resolve;
-    });
     this.begin(startMs);
-    await finished;
+    await this.#finished.promise;
     return this.#figures();
   }
 
@@ -199,7 +197,7 @@ abstract class Loop {
   }
 
   protected maybeFinish(): void {
-    if (this.underWay === 0 && this.isOver) this.#finish();
+    if (this.underWay === 0 && this.isOver) this.#finished.resolve();
   }
 
   protected slot(target: LoadTarget): Slot {
@@ -258,7 +256,6 @@ abstract class Loop {
 
 class ClosedLoop extends Loop {
   readonly #outstanding: number;
-  #stopped = false;
 
   constructor(options: LoadOptions, written: Written, outstanding: number) {
     super(options, written);
@@ -266,7 +263,7 @@ class ClosedLoop extends Loop {
   }
 
   protected get isOver(): boolean {
-    return this.#stopped;
+    return this.stopped;
   }
 
   protected begin(nowMs: MonotonicMs): void {
@@ -282,12 +279,12 @@ class ClosedLoop extends Loop {
   protected goOn(slot: Slot, nowMs: MonotonicMs): void {
     if (nowMs >= this.fromMs && slot.fromMs < this.untilMs)
       this.latencies.record(nowMs - slot.fromMs);
-    this.#stopped ||= nowMs >= this.untilMs;
-    if (!this.#stopped) this.send(slot, nowMs);
+    this.stopped ||= nowMs >= this.untilMs;
+    if (!this.stopped) this.send(slot, nowMs);
   }
 
   protected end(): void {
-    this.#stopped = true;
+    this.stopped = true;
   }
 }
 
@@ -300,7 +297,6 @@ class OpenLoop extends Loop {
   #sent = 0;
   /** When those that are still due are given up. */
   #giveUpMs: MonotonicMs = Infinity;
-  #stopped = false;
   #cancelTick: () => void = () => undefined;
 
   constructor(options: LoadOptions, written: Written, rate: number) {
@@ -311,7 +307,7 @@ class OpenLoop extends Loop {
   }
 
   protected get isOver(): boolean {
-    return this.#stopped || this.#dueMs(this.#sent) >= this.untilMs;
+    return this.stopped || this.#dueMs(this.#sent) >= this.untilMs;
   }
 
   protected begin(nowMs: MonotonicMs): void {
@@ -330,8 +326,8 @@ class OpenLoop extends Loop {
 
   /** What is due by now and was not sent counts with its age. */
   protected end(nowMs: MonotonicMs): void {
-    if (this.#stopped) return;
-    this.#stopped = true;
+    if (this.stopped) return;
+    this.stopped = true;
     this.#cancelTick();
     for (; this.#dueMs(this.#sent + this.unsent) < this.untilMs; this.unsent++) {
       const dueMs = this.#dueMs(this.#sent + this.unsent);

@@ -108,8 +108,7 @@ export async function loadCommand(typed: string): Promise<RaftCommand | null> {
 
 /** All of them, for help and for shells. */
 export async function allCommands(): Promise<readonly RaftCommand[]> {
-  const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
-  return commands.filter((command) => command !== null);
+  return Promise.all(Object.values(COMMANDS).map((load) => load()));
 }
 
 /** Longer texts of `raft help`, each also a page that the README links to. */

@@ -11,8 +11,9 @@
 import { dlopen } from "bun:ffi";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { constants } from "node:os";
+import { processStat } from "../storage/real-disk.ts";
 import { type Clock, sleep } from "../transport/clock.ts";
 import { tookText } from "../explain/wording.ts";
 import { type CommandContext, GUARD } from "./command.ts";
@@ -434,15 +435,9 @@ function descendants(own?: number): readonly number[] {
 
 /** Nothing, when it has ended since. */
 function lookAt(pid: string): readonly ProcessSeen[] {
-  try {
-    // "4711 (its name) S 4700 ..."
-    const [state = "", parent = ""] = readFileSync(`/proc/${pid}/stat`, "latin1")
-      .replace(/^.*\) /s, "")
-      .split(" ");
-    return [{ pid: Number(pid), parent: Number(parent), isDead: state === "Z" || state === "X" }];
-  } catch {
-    return [];
-  }
+  const [state, parent] = processStat(Number(pid)) ?? [];
+  if (state === undefined) return [];
+  return [{ pid: Number(pid), parent: Number(parent), isDead: state === "Z" || state === "X" }];
 }
 
 /** Resolves when nothing lives below this process any more. What was started while others were

@@ -1,12 +1,13 @@
 /** `raft http PORT`: the log over HTTP, for programs on a machine without a node; and the same
  *  beside the nodes of `raft up --http`. */
 
+import { once } from "node:events";
 import { type Address, addressText } from "../base/hosts.ts";
 import { RaftClient } from "../client/client.ts";
 import type { ClientOptions } from "../client/types.ts";
 import { type Gateway, openGateway } from "../http/gateway.ts";
 import type { Answering } from "../http/routes.ts";
-import { keepTrying } from "../node/start.ts";
+import { keepTrying, type Trying } from "../node/start.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { CLIENT_TIMEOUT_MS, parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
@@ -36,10 +37,7 @@ export const httpCommand: RaftCommand = {
         const failure = explain(error);
         if (failure instanceof CommandError && !signal.aborted) terminal.say(failure.message);
       });
-      await new Promise((resolve) => {
-        if (signal.aborted) resolve(null);
-        signal.addEventListener("abort", resolve);
-      });
+      if (!signal.aborted) await once(signal, "abort");
       await gateway.close();
       return 0;
     };
@@ -57,7 +55,7 @@ export async function answerBeside(
   node: Answering["node"],
   options: ClientOptions,
   { version, clock }: CommandContext,
-  { ended, say }: { readonly ended: Promise<unknown>; readonly say: (text: string) => void },
+  { ended, say }: Omit<Trying, "clock">,
 ): Promise<void> {
   let client: RaftClient | null = null;
   let gateway: Gateway | string = "";

@@ -1,6 +1,7 @@
 /** `raft keep`: how much of the log is kept. What would go is told first, for nothing brings it
  *  back. */
 
+import { wrong } from "../base/text.ts";
 import type { KeepRule, LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { type KeptLog, type LogEntry, RaftError } from "../client/types.ts";
@@ -119,8 +120,7 @@ export function parseKept(text: string): Parsed<Partial<KeepRule>> {
   const ageMs = Math.round(Number(digits) * (AGES[unit] ?? 0));
   if (bytes > 0) return { ok: true, value: { bytes } };
   if (ageMs > 0) return { ok: true, value: { ageMs } };
-  const rule = "this is a size, such as 500MB or 30GB, an age, such as 12h or 30d, or all";
-  return { ok: false, rule };
+  return wrong("this is a size, such as 500MB or 30GB, an age, such as 12h or 30d, or all");
 }
 
 /** `oldest`: the first entry of a user that is kept; null: there is none. */

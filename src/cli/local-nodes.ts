@@ -14,7 +14,7 @@ import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
 import { inspect, type Inspection } from "../storage/inspect.ts";
 import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
 import { checkAccess, listDirectories, machineBootId, openRealDisk } from "../storage/real-disk.ts";
-import type { Identity } from "../storage/types.ts";
+import { type Identity, orNull } from "../storage/types.ts";
 import { type Clock, hourAndMinute } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
@@ -105,6 +105,7 @@ export function nodesNear(machine: Machine, told: readonly string[] = []): reado
 
 /** Who runs on this directory now; null when nobody does, or nobody can tell. */
 export function heldBy(directory: string): Held | null {
+  // Directories of others, or that vanish meanwhile, are not there for these questions.
   return orNull(() => lockHolder(directory));
 }
 
@@ -123,11 +124,8 @@ export function signalNode({ held }: NodeHere, kill: boolean): void {
   const holder = held?.holder ?? null;
   // Containers share the machine's boot id, and not their process ids.
   if (holder === null || holder.host !== userAndHost(userAtHost()).host) return;
-  try {
-    process.kill(holder.pid, kill ? "SIGKILL" : "SIGTERM");
-  } catch {
-    // It has ended meanwhile, or is another user's.
-  }
+  // It may have ended meanwhile, or be another user's.
+  orNull(() => process.kill(holder.pid, kill ? "SIGKILL" : "SIGTERM"));
 }
 
 /** Waits until the process that holds a directory has let go of it; false: it did not in time. */
@@ -225,13 +223,4 @@ export function foundersIn(directory: string): readonly NodeId[] | null {
 /** Who a directory says that it is; null: nothing of ours, or unreadable. */
 export function identityOf(directory: string): Identity | null {
   return orNull(() => identityIn(openRealDisk(directory, false)));
-}
-
-/** Directories of others, or that vanish meanwhile, are not there for these questions. */
-function orNull<T>(look: () => T): T | null {
-  try {
-    return look();
-  } catch {
-    return null;
-  }
 }

@@ -46,11 +46,9 @@ export const lockCommand: RaftCommand = {
     if (name === undefined) return list(args, context, "lock");
     const periodMs = readPeriod(args);
     const waits = !args.on("no-wait");
-    return withOwnCodes(
-      withHolder(args, context, { name, isBound: true, command }, (holder) =>
-        runLocked(holder, name, command, { periodMs, waits }),
-      ),
-    );
+    return withHolder(args, context, { name, isBound: true, command }, (holder) =>
+      runLocked(holder, name, command, { periodMs, waits }),
+    ).catch(throwWithOwnCode);
   },
 };
 
@@ -82,9 +80,8 @@ export const onceCommand: RaftCommand = {
     if (key === undefined) return list(args, context, "once");
     if (args.on("forget")) return forget(args, context, key, "once");
     const program = { name: key, isBound: false, command };
-    return withOwnCodes(
-      withHolder(args, context, program, (holder) => runOnce(holder, key, command)),
-    );
+    const run = (holder: Holder): Promise<number> => runOnce(holder, key, command);
+    return withHolder(args, context, program, run).catch(throwWithOwnCode);
   },
 };
 
@@ -154,14 +151,10 @@ function readPeriod(args: SettingsReader): number {
 }
 
 /** Codes below 124 are the command's own. */
-async function withOwnCodes(running: Promise<number>): Promise<number> {
-  try {
-    return await running;
-  } catch (error) {
-    const isOurs = error instanceof CommandError && !(error instanceof UsageError);
-    if (!isOurs || error.exitCode >= 124) throw error;
-    throw new CommandError(error.message, 125, error.details);
-  }
+function throwWithOwnCode(error: unknown): never {
+  const isOurs = error instanceof CommandError && !(error instanceof UsageError);
+  if (!isOurs || error.exitCode >= 124) throw error;
+  throw new CommandError(error.message, 125, error.details);
 }
 
 async function withHolder(

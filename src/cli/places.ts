@@ -4,6 +4,7 @@
 import { shellQuote } from "../base/text.ts";
 import { posix, win32 } from "node:path";
 import type { NodeId } from "../base/types.ts";
+import { orNull } from "../storage/types.ts";
 import { CommandError } from "./exit-codes.ts";
 
 /** What the rules ask of the machine. */
@@ -116,10 +117,6 @@ function under(
 }
 
 function maybeHome(machine: Machine): string | null {
-  try {
-    const home = machine.homeDirectory();
-    return pathRules(machine).isAbsolute(home) ? home : null;
-  } catch {
-    return null;
-  }
+  const home = orNull(() => machine.homeDirectory());
+  return home !== null && pathRules(machine).isAbsolute(home) ? home : null;
 }

@@ -82,24 +82,20 @@ const OWN_ENTRIES_MAX = 1_000;
 
 /** What a reader has done, and how much of it would be done again after a crash. */
 export class Progress {
-  #seen: LogIndex;
+  /** Everything up to it is done, or left out. */
+  position: LogIndex;
   #written: LogIndex;
   /** Done entries that are in no position yet, and when they ended. */
   #owed: { readonly index: LogIndex; readonly endedMs: number }[] = [];
 
   constructor(position: LogIndex) {
-    this.#seen = position;
+    this.position = position;
     this.#written = position;
-  }
-
-  /** Everything up to it is done, or left out. */
-  get position(): LogIndex {
-    return this.#seen;
   }
 
   /** An entry of the cluster itself, or one that was left out. */
   passed(index: LogIndex): void {
-    this.#seen = Math.max(this.#seen, index);
+    this.position = Math.max(this.position, index);
   }
 
   done(index: LogIndex, endedMs: number): void {
@@ -114,8 +110,8 @@ export class Progress {
 
   /** The position to write, or null when it would say nothing new. */
   get due(): LogIndex | null {
-    const isDue = this.#owed.length > 0 || this.#seen - this.#written > OWN_ENTRIES_MAX;
-    return isDue ? this.#seen : null;
+    const isDue = this.#owed.length > 0 || this.position - this.#written > OWN_ENTRIES_MAX;
+    return isDue ? this.position : null;
   }
 
   /** Whether the next entry may begin. */

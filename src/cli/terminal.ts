@@ -141,11 +141,8 @@ export class Results {
 
 /** Resolves after `delayMs`, or at once when the signal is aborted. */
 export function pause(delayMs: number, signal: AbortSignal, clock = systemClock): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
-    if (signal.aborted) {
-      resolve();
-      return;
-    }
     const done = (): void => {
       cancel();
       signal.removeEventListener("abort", done);

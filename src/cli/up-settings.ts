@@ -21,7 +21,7 @@ import {
   parseVoters,
   type SettingsReader,
 } from "./settings.ts";
-import { LOCAL_CLUSTER, readTarget, type Target } from "./target.ts";
+import { LOCAL_CLUSTER, readTarget } from "./target.ts";
 
 export const UP_FLAGS = flagsOf(
   ...(["id", "local", "size", "voters", "cluster", "peers", "data-dir", "key-file"] as const),
@@ -79,7 +79,15 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
   const founders = local === null ? readFounders(reader) : firstIds(local);
   const flags = readNodeFlags(reader);
   const http = reader.read("http", parseHttp, null);
-  const { cluster, key, hints } = checkedTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
+  // All problems of flags are said before any of files.
+  reader.check();
+  const { cluster, key, hints } = readTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
+  if (key.node === null) {
+    throw new CommandError(
+      `${hints.keyFile} is for sending and reading: a node needs the cluster's own raft.key, from the machine of another node`,
+      8,
+    );
+  }
   const typed = reader.text("data-dir");
   const numbered = isLocal ? null : id;
   const place =
@@ -133,23 +141,6 @@ function readNodeFlags(reader: SettingsReader) {
     multicastPort: reader.multicastPort(),
     verbose: reader.on("verbose"),
   };
-}
-
-/** All problems of flags are said before any of files. */
-function checkedTarget(
-  reader: SettingsReader,
-  context: CommandContext,
-  instead: readonly string[],
-): Target {
-  reader.check();
-  const target = readTarget(reader, context, instead);
-  if (target.key.node === null) {
-    throw new CommandError(
-      `${target.hints.keyFile} is for sending and reading: a node needs the cluster's own raft.key, from the machine of another node`,
-      8,
-    );
-  }
-  return target;
 }
 
 function readFounders(reader: SettingsReader): readonly NodeId[] {

@@ -161,11 +161,8 @@ async function startOrExplain(options: NodeOptions, context: CommandContext): Pr
   try {
     return await startNode(options);
   } catch (error) {
-    if (error instanceof StartError) {
-      const message = `${error.message}${asOwnerText(error.cause, context)}`;
-      throw new CommandError(message, error.exitCode);
-    }
-    throw error;
+    if (!(error instanceof StartError)) throw error;
+    throw new CommandError(`${error.message}${asOwnerText(error.cause, context)}`, error.exitCode);
   }
 }
 

@@ -52,7 +52,11 @@ export const wipeCommand: RaftCommand = {
       const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
       throw new CommandError(`${nodesText(ids)} already run here. Stop them: ${stop}`, 8);
     }
-    if (!args.on("yes") && !(await isConfirmed(nodes, context))) return 4;
+    if (!args.on("yes")) {
+      for (const line of nodes.flatMap((node) => describeNode(node, context.executable)))
+        context.terminal.say(line);
+      if (!(await agrees("delete it all?", "nothing was deleted", context))) return 4;
+    }
     for (const node of nodes) wipe(node, context);
     return 0;
   },
@@ -97,12 +101,6 @@ export function chooseNodes(
   const words = [...matching.map((node) => node.id), "all"];
   const commands = words.map((word) => `${executable} wipe ${word}${clusterFlag(of)}`);
   throw new UsageError(`which one?   ${commands.join("   ")}`, false);
-}
-
-async function isConfirmed(nodes: readonly NodeHere[], context: CommandContext): Promise<boolean> {
-  for (const node of nodes)
-    for (const line of describeNode(node, context.executable)) context.terminal.say(line);
-  return agrees("delete it all?", "nothing was deleted", context);
 }
 
 /** What would be lost. */

@@ -124,10 +124,7 @@ export class Discovery {
 
   /** Opens the sockets and begins to listen; asks nothing by itself. Peers that cannot be parsed
    *  are left out and stand in the report's problems (the executable refuses them before). */
-  static async open(
-    options: DiscoveryOptions,
-    env: DiscoveryEnvironment = systemDiscovery,
-  ): Promise<Discovery> {
+  static async open(options: DiscoveryOptions, env: DiscoveryEnvironment): Promise<Discovery> {
     const discovery = new Discovery(options, env);
     discovery.#lan = await env.openLan({
       host: options.host,
@@ -279,9 +276,7 @@ export class Discovery {
     const fresh = addresses.filter((address) => !this.#addresses.has(addressText(address)));
     for (const address of fresh) {
       this.#addresses.set(addressText(address), address);
-      const oldest = this.#addresses.keys().next();
-      if (this.#addresses.size > ADDRESSES_MAX && !oldest.done)
-        this.#addresses.delete(oldest.value);
+      dropOldest(this.#addresses, ADDRESSES_MAX);
       this.#options.onAddress(address);
     }
     this.#ask(fresh);
@@ -332,8 +327,7 @@ export class HeardTable {
     if (hint.beacon.bye) return;
     const known = before === undefined ? [] : [before.address];
     this.#hints.set(key, { ...hint, address: outerAddress(hint.address, known) });
-    const oldest = this.#hints.keys().next();
-    if (this.#hints.size > HEARD_MAX && !oldest.done) this.#hints.delete(oldest.value);
+    dropOldest(this.#hints, HEARD_MAX);
   }
 
   list(nowMs: MonotonicMs): readonly Hint[] {
@@ -342,6 +336,11 @@ export class HeardTable {
     }
     return [...this.#hints.values()];
   }
+}
+
+/** In a table of more than `sizeMax` rows the one that was set first makes room. */
+function dropOldest(table: Map<string, unknown>, sizeMax: number): void {
+  if (table.size > sizeMax) table.delete(table.keys().next().value!);
 }
 
 export function relativeVersion({ wireVersion }: Beacon): RelativeVersion {
@@ -392,8 +391,7 @@ export class HostLimit {
     const allowance = known ?? new Allowance(HOST_BURST, HOST_PER_SECOND);
     this.#hosts.delete(host);
     this.#hosts.set(host, allowance);
-    const oldest = this.#hosts.keys().next();
-    if (this.#hosts.size > HOSTS_MAX && !oldest.done) this.#hosts.delete(oldest.value);
+    dropOldest(this.#hosts, HOSTS_MAX);
     return allowance.take(nowMs) && this.#total.take(nowMs);
   }
 }

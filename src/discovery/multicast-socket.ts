@@ -164,15 +164,13 @@ class InterfaceSockets implements Lan {
   async #scan(): Promise<void> {
     const { host, now } = this.#options;
     const found = enumerate(host);
+    const addresses = found.map(({ address }) => address);
     for (const [address, { socket }] of this.#senders) {
-      if (found.some((one) => one.address === address)) continue;
+      if (addresses.includes(address)) continue;
       this.#senders.delete(address);
       void closed(socket);
     }
-    this.#join(
-      found.map(({ address }) => address),
-      now(),
-    );
+    this.#join(addresses, now());
     await Promise.all(
       found.filter(({ address }) => !this.#senders.has(address)).map((one) => this.#addSender(one)),
     );

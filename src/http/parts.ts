@@ -96,7 +96,7 @@ export class Following {
   #bytes = 0;
   /** Where the next new one will begin; 0: not known yet. */
   #next: LogIndex = 0;
-  #followers = 0;
+  followers = 0;
   /** Ends the reading. */
   #over = new AbortController();
   #failure: unknown = null;
@@ -109,13 +109,9 @@ export class Following {
     this.#clock = clock;
   }
 
-  get followers(): number {
-    return this.#followers;
-  }
-
   /** Every part from `from` on, the later ones as they commit, until `signal` is aborted. */
   async *follow(from: LogIndex, signal: AbortSignal): AsyncGenerator<Part, void> {
-    if (++this.#followers === 1) this.#begin();
+    if (++this.followers === 1) this.#begin();
     try {
       for (let next = from; !signal.aborted;) {
         const part = this.#parts.get(next);
@@ -131,7 +127,7 @@ export class Following {
         }
       }
     } finally {
-      if (--this.#followers === 0) this.#end();
+      if (--this.followers === 0) this.#end();
     }
   }
 

@@ -40,12 +40,8 @@ interface Given {
 }
 
 /** The paths, and where each is answered. */
-export function createRoutes({
-  client,
-  node,
-  version,
-  clock,
-}: Answering): Hono<{ Bindings: Given }> {
+export function createRoutes(answering: Answering): Hono<{ Bindings: Given }> {
+  const { client, node, version, clock } = answering;
   const app = new Hono<{ Bindings: Given }>();
   const following = new Following(client, clock);
   const turnstile = new Turnstile();
@@ -153,9 +149,7 @@ function linesOf(body: Uint8Array): readonly Uint8Array[] {
 // ---------------------------------------------------------------------------------------------
 // Reading.
 
-interface Reading {
-  readonly client: Answering["client"];
-  readonly clock: Clock;
+interface Reading extends Pick<Answering, "client" | "clock"> {
   readonly following: Following;
   readonly turnstile: Turnstile;
 }

@@ -99,7 +99,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     lock = taken.lock;
     const disk = ground.openDisk(path);
     hasLog = segmentNames(disk).length > 0;
-    return openLocked(options, disk, lock, holder);
+    return openLocked(options, disk, lock);
   } catch (error) {
     lock?.release(true);
     if (error instanceof StartError) throw error;
@@ -110,12 +110,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   }
 }
 
-function openLocked(
-  options: DataDirectoryOptions,
-  disk: Disk,
-  lock: DirectoryLock,
-  holder: Holder,
-): DataDirectory {
+function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLock): DataDirectory {
   const { path, cluster, id } = options;
   const before = inspectDisk(disk);
   const need = before?.need ?? null;
@@ -138,7 +133,7 @@ function openLocked(
           foundedMs: before.identity.foundedMs,
           lastUsedMs: before.lastUsedMs ?? before.identity.lastUsedMs,
         };
-  return new DataDirectory(options, disk, lock, holder, opened.identity, past);
+  return new DataDirectory(options, disk, lock, opened.identity, past);
 }
 
 export class DataDirectory {
@@ -151,7 +146,6 @@ export class DataDirectory {
   readonly #options: DataDirectoryOptions;
   readonly #disk: Disk;
   readonly #lock: DirectoryLock;
-  readonly #holder: Holder;
   #store: OpenStore | null = null;
   #closed = false;
   /** Addresses have changed that are not written yet. */
@@ -168,14 +162,12 @@ export class DataDirectory {
     options: DataDirectoryOptions,
     disk: Disk,
     lock: DirectoryLock,
-    holder: Holder,
     identity: Identity,
     past: Past | null,
   ) {
     this.#options = options;
     this.#disk = disk;
     this.#lock = lock;
-    this.#holder = holder;
     this.#identity = identity;
     this.past = past;
     this.networkDisk = options.ground.isNetworkDisk(options.path);
@@ -266,7 +258,7 @@ export class DataDirectory {
 
   /** Names the address in the lock's text. */
   describeAddress(address: Address): void {
-    this.#lock.describe({ ...this.#holder, address: addressText(address) });
+    this.#lock.describe({ address: addressText(address) });
   }
 
   /** Looks once a second whether the files that are written to are still those in the directory:

@@ -33,7 +33,6 @@ export type NodeEvent =
       readonly cluster: string;
       readonly clusterId: ClusterId;
       readonly founders: readonly PeerName[];
-      readonly self: NodeId;
       readonly canLose: number;
       /** The founders run under more than one user name. */
       readonly mixed: boolean;
@@ -45,7 +44,7 @@ export type NodeEvent =
       readonly votes: readonly NodeId[];
     }
   | { readonly type: "leader silent"; readonly leader: NodeId; readonly seconds: number }
-  | { readonly type: "ready"; readonly self: NodeId }
+  | { readonly type: "ready" }
   /** One that was missed is heard again, and has caught up. */
   | {
       readonly type: "peer back";

@@ -245,7 +245,7 @@ export class Founding {
   }
 
   #sayFounded(record: FoundingRecord): void {
-    const { self, peers, directory, emit } = this.#parts;
+    const { peers, directory, emit } = this.#parts;
     const founders = record.founders.map(({ id }) => peers.nameOf(id));
     const users = new Set(founders.map(({ userHost }) => userAndHost(userHost ?? "").user));
     assert(directory.clusterId !== null, "founded with a cluster id");
@@ -254,7 +254,6 @@ export class Founding {
       cluster: record.cluster,
       clusterId: directory.clusterId,
       founders,
-      self: self.id,
       canLose: founders.length - majorityOf(founders.length),
       mixed: users.size > 1,
     });

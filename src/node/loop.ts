@@ -29,7 +29,6 @@ const LOOK_MS = 100;
 export class NodeLoop implements RunningNode {
   readonly #parts: NodeParts;
   #memberWatch: MemberWatch | null = null;
-  #discovery: Discovery | null = null;
   #announcer: Announcer | null = null;
   /** Beacons that lead to a question. */
   readonly #hinted = new HostLimit();
@@ -58,7 +57,6 @@ export class NodeLoop implements RunningNode {
   /** The first turn. Throws StartError when the directory's log cannot be used. */
   begin(discovery: Discovery): void {
     const { directory, founding, peers, ending, turns } = this.#parts;
-    this.#discovery = discovery;
     ending.discovery = discovery;
     this.#announcer = new Announcer(discovery, peers);
     const { identity, isCopy } = directory;
@@ -72,7 +70,7 @@ export class NodeLoop implements RunningNode {
     const { ending, socket, endpoint, turns } = this.#parts;
     if (ending.isOver) return;
     if (isDiscoveryDatagram(datagram)) {
-      const reply = this.#discovery?.receive(datagram, from) ?? null;
+      const reply = ending.discovery?.receive(datagram, from) ?? null;
       if (reply !== null) socket.send(reply, from);
     } else endpoint.receive(datagram, from, this.#now());
     turns.ask();
@@ -216,7 +214,7 @@ export class NodeLoop implements RunningNode {
     }
     this.#beginMember(founding.proceed());
     const found = [
-      ...(this.#discovery === null ? [] : founding.look(this.#discovery.report())),
+      ...(ending.discovery === null ? [] : founding.look(ending.discovery.report())),
       // Whoever goes misses nobody.
       ...(ending.isLeaving ? [] : (this.#memberWatch?.look(nowMs) ?? [])),
       ...(this.member?.facts ?? []),

@@ -146,7 +146,7 @@ export class MemberWatch {
   }
 
   #sayReady(): void {
-    if (!this.#isReady) this.#parts.emit({ type: "ready", self: this.#parts.self.id });
+    if (!this.#isReady) this.#parts.emit({ type: "ready" });
     this.#isReady = true;
   }
 

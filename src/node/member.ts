@@ -208,10 +208,9 @@ export class Member {
     switch (frame.type) {
       case "raft":
         return this.#takeRaft(peer, frame, nowMs);
-      case "check": {
+      case "check":
         if (this.#chainCheck.differs(frame)) this.core.reportDivergence(peer.id, frame.index);
         return;
-      }
       case "needRecords": {
         const supply = this.#repair.supply(frame);
         if (supply !== null) this.#parts.endpoint.send(from, supply);
@@ -534,12 +533,10 @@ export class GroupCommit {
   goesOn(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
     const { unflushedBytes, writing } = log;
     const isWanted = core.role !== "follower" || core.commitIndex < core.lastIndex;
-    if (isWanted || writing || unflushedBytes === 0 || unflushedBytes >= this.#enoughBytes) {
-      this.#untilMs = Infinity;
-      return false;
+    if (!isWanted && !writing && unflushedBytes !== 0 && unflushedBytes < this.#enoughBytes) {
+      if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
+      if (nowMs < this.#untilMs) return true;
     }
-    if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
-    if (nowMs < this.#untilMs) return true;
     this.#untilMs = Infinity;
     return false;
   }

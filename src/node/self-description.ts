@@ -231,21 +231,19 @@ function impostors(
     const { id, incarnation } = remote.identity;
     const named = members.find((member) => member.id === id);
     if (named === undefined || named.incarnation === incarnation) return [];
-    return [
-      {
-        id,
-        incarnation,
-        userHost: remote.hello.userHost,
-        address: outerAddress(remote.address, remote.hello.addresses),
-        rttMs,
-        lastContactMs: Math.max(0, nowMs - lastHeardMs),
-        lastHeardWallMs: null,
-        stopped: false,
-        dataDir: remote.hello.dataDir,
-        matchIndex: null,
-        term: null,
-        member: false,
-      },
-    ];
+    return {
+      id,
+      incarnation,
+      userHost: remote.hello.userHost,
+      address: outerAddress(remote.address, remote.hello.addresses),
+      rttMs,
+      lastContactMs: Math.max(0, nowMs - lastHeardMs),
+      lastHeardWallMs: null,
+      stopped: false,
+      dataDir: remote.hello.dataDir,
+      matchIndex: null,
+      term: null,
+      member: false,
+    };
   });
 }

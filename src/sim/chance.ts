@@ -16,11 +16,7 @@ export function stream(seed: number, name: string): Random {
 
 /** Entropy for production code, drawn from a stream. */
 export function entropyOf(random: Random): Entropy {
-  return (count) => {
-    const bytes = new Uint8Array(count);
-    for (let at = 0; at < count; at++) bytes[at] = Math.floor(random() * 256);
-    return bytes;
-  };
+  return (length) => Uint8Array.from({ length }, () => Math.floor(random() * 256));
 }
 
 /** A whole number in [from, to]. */

@@ -196,9 +196,9 @@ export class SimulatedDisk implements Disk {
   }
 
   open(path: string, create: boolean): DiskFile {
-    const content = create ? (this.#files.get(path) ?? this.#make()) : this.#find(path);
-    this.#files.set(path, content);
-    return new SimulatedFile(path, content, this.#soon);
+    if (create && !this.exists(path))
+      this.#files.set(path, { number: ++this.#made, bytes: new Uint8Array(0) });
+    return new SimulatedFile(path, this.#find(path), this.#soon);
   }
 
   list(): readonly string[] {
@@ -233,11 +233,6 @@ export class SimulatedDisk implements Disk {
 
   modifiedMs(): null {
     return null;
-  }
-
-  #make(): Content {
-    this.#made += 1;
-    return { number: this.#made, bytes: new Uint8Array(0) };
   }
 
   #find(path: string): Content {

@@ -341,16 +341,15 @@ export class BackupWriter {
 /** Throws StorageDamage where the end is not whole: what came behind it could not be read. */
 function heldBy(disk: Disk, owner: LogOwner): Held {
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
-  const [first] = segments;
-  const last = segments.at(-1);
-  assert(first !== undefined && last !== undefined, "a log has a segment");
+  const list = new SegmentList(segments);
+  const { first, current: last } = list;
   const [gap] = scan.gaps;
   if (gap !== undefined) throw new StorageDamage(gapText(gap), last.name, gap.offset);
   const reached = segments.map(({ name }) => name);
   const other = segmentNames(disk).find((name) => !reached.includes(name));
   if (other !== undefined) throw new StorageDamage(NOT_WHOLE, other, 0);
   const { derived } = replayDerived(segments, last, scan, SESSIONS_MAX);
-  for (const segment of segments) segment.close();
+  list.close();
   return {
     firstIndex: first.firstIndex,
     lastIndex: scan.lastIndex,

@@ -31,7 +31,7 @@ export class Derived {
   readonly configurations: Configuration[] = [];
   summary: Summary;
   readonly names: NameTable;
-  private readonly sessions: SessionTable;
+  readonly sessions: SessionTable;
   /** Oldest first, from `undoFrom` on; below lies what can no longer be rolled back. */
   private undos: Undo[] = [];
   private undoFrom = 0;
@@ -48,14 +48,6 @@ export class Derived {
     this.settled = head.summary;
     this.runs.push(...head.runs);
     this.configurations.push(...head.configurations);
-  }
-
-  session(clientId: string): SessionRow | undefined {
-    return this.sessions.get(clientId);
-  }
-
-  get sessionCount(): number {
-    return this.sessions.size;
   }
 
   /** Takes in one record that follows, and what it decides. */
@@ -85,17 +77,13 @@ export class Derived {
   /** Takes back every record from `index` on. */
   rollback(index: LogIndex): void {
     this.names.rollback(index);
-    for (
-      let last = this.undos.at(-1);
-      last !== undefined && last.firstIndex >= index;
-      last = this.undos.at(-1)
-    ) {
+    while ((this.undos.at(-1)?.firstIndex ?? 0) >= index) {
+      const last = this.undos.pop()!;
       assert(
-        this.undos.length > this.undoFrom,
+        this.undos.length >= this.undoFrom,
         `record at ${last.firstIndex} can still be rolled back`,
       );
       if (last.session !== null) this.sessions.undo(last.session);
-      this.undos.pop();
       this.summary = this.undos.at(-1) ?? this.settled;
     }
     while ((this.runs.at(-1)?.firstIndex ?? 0) >= index) this.runs.pop();

@@ -116,12 +116,8 @@ export function openIdentity(
     return { ok: false, problem: "other cluster", found: identity, reason };
   }
   if (identity.id !== wanted.id) {
-    return {
-      ok: false,
-      problem: "other id",
-      found: identity,
-      reason: `this directory belongs to node ${identity.id}`,
-    };
+    const reason = `this directory belongs to node ${identity.id}`;
+    return { ok: false, problem: "other id", found: identity, reason };
   }
   // Whoever was moved before holds a member's log.
   const wasMember = identity.member || identity.incarnation !== identity.logIncarnation;
@@ -238,7 +234,7 @@ function parseFile(disk: Disk): { readonly file: string; readonly identity: Iden
   return fromJson(identityFile, bytes) ?? "the identity lacks a field";
 }
 
-function holdsLog(name: string): boolean {
+export function holdsLog(name: string): boolean {
   return creationOf(name) !== null || name === HARD_STATE_FILE;
 }
 
@@ -339,15 +335,15 @@ export function logIdOf(record: FoundingRecord): ClusterId {
   return record.parent?.clusterId ?? clusterIdOf(record);
 }
 
-/** The configuration that a founding record puts in force: every founder a voter. */
-function foundingMembers(record: FoundingRecord): readonly Member[] {
-  const founders = [...record.founders].sort((a, b) => a.id - b.id);
-  return founders.map(({ id, incarnation }) => ({ id, incarnation, role: "voter" as const }));
-}
-
 /** What lies before the first entry. */
 export function foundingHead(record: FoundingRecord): DerivedHead {
-  const configurations = [{ index: 0, members: foundingMembers(record) }];
+  // The configuration that a founding record puts in force: every founder a voter.
+  const founders = record.founders.toSorted((a, b) => a.id - b.id);
+  const members = founders.map(({ id, incarnation }): Member => ({
+    id,
+    incarnation,
+    role: "voter",
+  }));
   return {
     summary: {
       lastUserIndex: 0,
@@ -358,7 +354,7 @@ export function foundingHead(record: FoundingRecord): DerivedHead {
       format: FIRST_FORMAT,
     },
     runs: [],
-    configurations,
+    configurations: [{ index: 0, members }],
     sessions: new Uint8Array(0),
     names: NO_NAMES,
   };

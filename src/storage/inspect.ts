@@ -13,7 +13,7 @@ import {
 } from "./types.ts";
 import { isNeed } from "./format.ts";
 import { HARD_STATE_FILE, ONE_SLOT, slotsOf } from "./hard-state.ts";
-import { IDENTITY_FILE, readIdentity } from "./identity.ts";
+import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
 import { type LogOwner, ownerOf } from "./backup.ts";
 import { isDirectory, openRealDisk } from "./real-disk.ts";
 import { creationOf, segmentName } from "./segment-head.ts";
@@ -68,11 +68,8 @@ const NOTHING = { entries: 0, lastIndex: 0, lastTerm: 0 };
 const UNKNOWN = { entries: null, lastIndex: null, lastTerm: null };
 
 function lastUseOf(disk: Disk, identity: Identity): WallMs {
-  const written = disk
-    .list()
-    .filter((name) => creationOf(name) !== null || name === HARD_STATE_FILE)
-    .map((name) => disk.modifiedMs(name) ?? 0);
-  return Math.max(identity.lastUsedMs, ...written);
+  const files = disk.list().filter(holdsLog);
+  return Math.max(identity.lastUsedMs, ...files.map((name) => disk.modifiedMs(name) ?? 0));
 }
 
 /** Newest first, up to the one that the log ends in: what a running node shows does not take longer

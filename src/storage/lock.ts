@@ -6,7 +6,7 @@
 import { Database } from "bun:sqlite";
 import { join } from "node:path";
 import { count, finite, fromJson, maybe, record, text, type ValueOf } from "../base/schema.ts";
-import { type Disk, DiskFailure, isFull } from "./types.ts";
+import { type Disk, DiskFailure, isFull, orNull } from "./types.ts";
 import {
   checkAccess,
   makeDirectory,
@@ -200,10 +200,6 @@ function removeIfPossible(path: string): void {
 }
 
 function readHolder(directory: string): LockHolder | null {
-  try {
-    const file = readSmallFile(join(directory, HOLDER_FILE), HOLDER_BYTES_MAX);
-    return (file && fromJson(holderFields, file.bytes)) ?? null;
-  } catch {
-    return null;
-  }
+  const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), HOLDER_BYTES_MAX));
+  return (file && fromJson(holderFields, file.bytes)) ?? null;
 }

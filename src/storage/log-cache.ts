@@ -34,7 +34,8 @@ export class LogCache {
   /** Memory of pages that fell out: spent since the last sync, and free since the one before. */
   private spent: Uint8Array[] = [];
   private free: Uint8Array[] = [];
-  private heldBytes = 0;
+  /** Bytes of all records held. */
+  bytes = 0;
   private last: LogIndex;
   private chain: number;
   private readonly bytesMax: number;
@@ -49,11 +50,6 @@ export class LogCache {
     this.chain = lastChain;
     this.bytesMax = limits.cacheBytesMax;
     this.pageBytes = limits.cachePageBytes;
-  }
-
-  /** Bytes of all records held. */
-  get bytes(): number {
-    return this.heldBytes;
   }
 
   /** The first index held; lastIndex + 1 when empty. */
@@ -79,7 +75,7 @@ export class LogCache {
       }
       page.bytes.set(records.subarray(from, to), page.used);
       page.used += to - from;
-      this.heldBytes += to - from;
+      this.bytes += to - from;
       from = to;
     }
   }
@@ -92,7 +88,7 @@ export class LogCache {
     page.firstIndexes.push(head.firstIndex);
     page.offsets.push(offset);
     page.used += head.bytes;
-    this.heldBytes += head.bytes;
+    this.bytes += head.bytes;
     this.last = head.lastIndex;
     this.chain = head.chain;
     return head;
@@ -124,7 +120,7 @@ export class LogCache {
   truncate(index: LogIndex, lastChain: number): void {
     let page = this.pages.at(-1);
     while (page !== undefined && (page.firstIndexes[0] ?? 0) >= index) {
-      this.heldBytes -= page.used;
+      this.bytes -= page.used;
       this.pages.pop();
       page = this.pages.at(-1);
     }
@@ -132,7 +128,7 @@ export class LogCache {
       const row = placeIn(page.firstIndexes, (first) => first < index);
       if (row < page.firstIndexes.length) {
         const used = page.offsets[row] ?? 0;
-        this.heldBytes -= page.used - used;
+        this.bytes -= page.used - used;
         page.used = used;
         page.closed = true;
         page.firstIndexes.length = row;
@@ -154,11 +150,11 @@ export class LogCache {
   evict(durableIndex: LogIndex): void {
     this.free.push(...this.spent.slice(0, FREE_PAGES_MAX - this.free.length));
     this.spent = [];
-    while (this.heldBytes > this.bytesMax && this.pages.length > 1) {
+    while (this.bytes > this.bytesMax && this.pages.length > 1) {
       const next = this.pages[1]?.firstIndexes[0] ?? Number.MAX_SAFE_INTEGER;
       if (next > durableIndex + 1) return;
       const page = this.pages.shift();
-      this.heldBytes -= page?.used ?? 0;
+      this.bytes -= page?.used ?? 0;
       if (page?.bytes.length === this.pageBytes) this.spent.push(page.bytes);
     }
   }

@@ -310,7 +310,7 @@ export class LogStore {
   }
 
   session(clientId: string): SessionRow | undefined {
-    return this.derived.session(clientId);
+    return this.derived.sessions.get(clientId);
   }
 
   /** Who holds what, by this log. */
@@ -320,7 +320,7 @@ export class LogStore {
 
   /** Records held in memory, bytes, and clients remembered. */
   get sizes(): { readonly cacheBytes: number; readonly sessions: number } {
-    return { cacheBytes: this.cache.bytes, sessions: this.derived.sessionCount };
+    return { cacheBytes: this.cache.bytes, sessions: this.derived.sessions.size };
   }
 
   /** An installed snapshot is not on the disk yet, and is not handed on before. */

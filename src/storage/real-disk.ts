@@ -12,6 +12,7 @@ import {
   DiskFailure,
   type DiskFile,
   type DiskSpace,
+  orNull,
   toDiskError,
 } from "./types.ts";
 
@@ -49,14 +50,9 @@ export function hasFullSync(): boolean {
 const fullSync = process.platform === "darwin" ? loadFullSync() : null;
 
 function loadFullSync(): ((fd: number) => boolean) | null {
-  try {
-    const library = dlopen("libSystem.B.dylib", {
-      fcntl: { args: ["i32", "i32"], returns: "i32" },
-    });
-    return (fd) => library.symbols.fcntl(fd, F_FULLFSYNC) !== -1;
-  } catch {
-    return null;
-  }
+  const fcntl = { args: ["i32", "i32"], returns: "i32" } as const;
+  const library = orNull(() => dlopen("libSystem.B.dylib", { fcntl }));
+  return library && ((fd) => library.symbols.fcntl(fd, F_FULLFSYNC) !== -1);
 }
 
 /** Loaded when it is needed first: few processes write so much. */
@@ -398,13 +394,9 @@ function isReadOnly(path: string): boolean {
 
 /** "ana"; "user 1001" where the machine's own list does not name it. */
 function userName(uid: number): string {
-  try {
-    const lines = fs.readFileSync("/etc/passwd", "utf8").split("\n");
-    const line = lines.find((each) => each.split(":")[2] === String(uid));
-    return line?.split(":")[0] ?? `user ${uid}`;
-  } catch {
-    return `user ${uid}`;
-  }
+  const lines = orNull(() => fs.readFileSync("/etc/passwd", "utf8").split("\n"));
+  const line = lines?.find((each) => each.split(":")[2] === String(uid));
+  return line?.split(":")[0] ?? `user ${uid}`;
 }
 
 function syncDirectoryAt(directory: string): void {
@@ -445,11 +437,9 @@ export function maybeRemoveDirectory(directory: string): void {
 /** The file that stands where a directory was to be, or above it; null: none. */
 function fileOnTheWay(path: string): string | null {
   for (let at = path; at !== dirname(at); at = dirname(at)) {
-    try {
-      return fs.statSync(at).isDirectory() ? null : at;
-    } catch {
-      // Not there: what is above it may be in the way.
-    }
+    // If it is not there, what is above it may be in the way.
+    const stat = orNull(() => fs.statSync(at));
+    if (stat !== null) return stat.isDirectory() ? null : at;
   }
   return null;
 }
@@ -473,26 +463,18 @@ export function checkAccess(path: string, write: boolean): void {
 
 /** Throws DiskFailure when nothing can be added to the disk of that path. */
 export function checkRoom(path: string): void {
-  let free = { bytes: 1, hasInodes: true };
-  try {
-    free = freeAt(path);
-  } catch {
-    // Nobody can tell.
-  }
+  // Where nobody can tell there is room.
+  const free = orNull(() => freeAt(path)) ?? { bytes: 1, hasInodes: true };
   if (free.bytes <= 0 || !free.hasInodes) throw explained(new DiskFailure("ENOSPC", path), path);
 }
 
 /** Names of the directories in `directory`, sorted; none when it is missing or may not be read. */
 export function listDirectories(directory: string): readonly string[] {
-  try {
-    const found = fs.readdirSync(directory, { withFileTypes: true });
-    return found
-      .filter((entry) => entry.isDirectory())
-      .map((entry) => entry.name)
-      .sort();
-  } catch {
-    return [];
-  }
+  const found = orNull(() => fs.readdirSync(directory, { withFileTypes: true })) ?? [];
+  return found
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => entry.name)
+    .sort();
 }
 
 /** A small file's bytes and permission bits (0 to 0o777); null when it does not exist. Throws
@@ -604,31 +586,26 @@ const NETWORK_DISKS = new Set([
 /** False also when nobody can tell. */
 export function isNetworkDisk(directory: string): boolean {
   if (process.platform !== "linux") return false;
-  try {
-    return NETWORK_DISKS.has(fs.statfsSync(directory).type >>> 0);
-  } catch {
-    return false;
-  }
+  return orNull(() => NETWORK_DISKS.has(fs.statfsSync(directory).type >>> 0)) ?? false;
 }
 
 /** The machine's boot id where the system has one: tells machines apart where host names are
  *  cloned. */
 export function machineBootId(): string | null {
-  try {
-    return fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  } catch {
-    return null;
-  }
+  return orNull(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
 }
 
 /** True when the process is suspended (Ctrl-Z); false when it is not, or nobody can tell. */
 export function isSuspended(pid: number): boolean {
-  try {
-    const stat = fs.readFileSync(`/proc/${pid}/stat`, "utf8");
-    return stat.slice(stat.lastIndexOf(")") + 2, stat.lastIndexOf(")") + 3) === "T";
-  } catch {
-    return false;
-  }
+  return processStat(pid)?.[0] === "T";
+}
+
+/** What Linux says of a process behind its name: its state, its parent's pid, and more. Null if it
+ *  is gone, and on other systems. */
+export function processStat(pid: number): readonly string[] | null {
+  const stat = orNull(() => fs.readFileSync(`/proc/${pid}/stat`, "latin1"));
+  // "4711 (its name) S 4700 ..."
+  return stat?.replace(/^.*\) /s, "").split(" ") ?? null;
 }
 
 /** A descriptor for a log that is only added to, private (0600); for the output of a process in the
@@ -640,6 +617,4 @@ export function openAppend(path: string): number {
 }
 
 /** Closes what `openAppend` opened. */
-export function closeDescriptor(descriptor: number): void {
-  fs.closeSync(descriptor);
-}
+export const closeDescriptor = fs.closeSync;

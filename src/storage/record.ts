@@ -15,7 +15,7 @@
  *  offset 8 on any MessagePack decoder reads it. */
 
 import { assert } from "../base/assert.ts";
-import { idAt, writeId } from "../base/ids.ts";
+import { idAt, writeId, idBytes } from "../base/ids.ts";
 import { ENTRIES_PER_RECORD_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
 import { type NameChange, nameChange } from "../base/names.ts";
 import { decode, encode, integer, keepRule, members, record, u32 } from "../base/schema.ts";
@@ -47,9 +47,7 @@ export type RecordFields = Pick<
 
 /** The chain before index 1 of a cluster. */
 export function chainSeed(clusterId: ClusterId): number {
-  const bytes = new Uint8Array(16);
-  writeId(bytes, 0, clusterId);
-  return crc32(bytes, 0);
+  return crc32(idBytes(clusterId), 0);
 }
 
 /** Makes the payloads' array, once, where the entries are born; the leader copies these bytes as

@@ -52,11 +52,10 @@ export class Repair {
 
   /** A segment's gaps as people and other members see them: what is here already is not asked for
    *  again. */
-  damageOf({ name: file, gaps }: SegmentFile): readonly DamagedRange[] {
+  damageOf({ gaps }: SegmentFile): readonly DamagedRange[] {
     return gaps.map((gap) => {
-      const { to, offset, reason } = gap;
-      const from = this.filling?.gap === gap ? Math.min(this.filling.firstIndex, to) : gap.from;
-      return { from, to, file, offset, reason };
+      const from = this.filling?.gap === gap ? Math.min(this.filling.firstIndex, gap.to) : gap.from;
+      return { from, to: gap.to };
     });
   }
 

@@ -253,16 +253,7 @@ function decodeFields(bytes: Uint8Array, size: number): BriefHead | string {
     firstEntry: readU64(bytes, 124),
     headBytes: size,
   };
-  const numbers = [
-    head.segmentBytes,
-    head.creation,
-    head.firstIndex,
-    head.termBefore,
-    head.firstBatch,
-    head.logStart,
-    head.previous,
-    head.firstEntry,
-  ];
+  const numbers = Object.values(head).filter((value) => typeof value === "number");
   if (!numbers.every(Number.isSafeInteger) || head.firstIndex < 1)
     return "impossible numbers in the head";
   if (readU32(bytes, DERIVED_AT) === 0) return { ...head, derived: null };

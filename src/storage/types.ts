@@ -139,9 +139,6 @@ export interface ClosedSegment {
 export interface DamagedRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
-  readonly file: string;
-  readonly offset: number;
-  readonly reason: string;
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -214,6 +211,15 @@ function withoutCall(text: string): string {
 /** True when the disk is full: the one refusal that is waited out. */
 export function isFull(error: DiskError): boolean {
   return error.code === "ENOSPC" || error.code === "EDQUOT";
+}
+
+/** What `look` finds; null if it throws. For looks at the machine that one can do without. */
+export function orNull<T>(look: () => T): T | null {
+  try {
+    return look();
+  } catch {
+    return null;
+  }
 }
 
 /** What is on the disk cannot be trusted and cannot be worked around: the node does not start. Exit

@@ -41,7 +41,7 @@ it("nodes that are started together say nothing of their handshakes, and all els
       opened(id),
       { type: "met", peer: peer(3) },
       { type: "fact", fact, seconds: 0 },
-      { type: "ready", self: id },
+      { type: "ready" },
     ] as const;
     const moments = events.map((event) => [at(14, 5, 24), event] as const);
     return told(id, moments, new Hints("./raft", "", 3));

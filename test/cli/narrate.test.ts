@@ -10,7 +10,6 @@ const founded: Extract<NodeEvent, { type: "founded" }> = {
   cluster: "raft",
   clusterId: "5f3c19ab00112233445566778899aabb",
   founders: [lab[1], lab[2], lab[3]],
-  self: 1,
   canLose: 1,
   mixed: false,
 };
@@ -55,5 +54,5 @@ it("it says the same once, and without a terminal how it is stopped", () => {
   const narrate = createNarrator(1, "raft", hints, "./raft stop 1");
   expect(narrate(missing, at(14, 5))).not.toBe(null);
   expect(narrate(missing, at(14, 5, 1))).toBe(null);
-  expect(narrate({ type: "ready", self: 1 }, at(14, 5, 24))).toContain("(./raft stop 1 stops");
+  expect(narrate({ type: "ready" }, at(14, 5, 24))).toContain("(./raft stop 1 stops");
 });

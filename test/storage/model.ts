@@ -333,7 +333,7 @@ export class Model {
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
     const { summary } = snapshot.derived;
     const derived = new Derived(snapshot.derived, SMALL.sessionsMax);
-    const session = derived.session.bind(derived);
+    const session = derived.sessions.get.bind(derived.sessions);
     expectTold({ summary: summary, session }, kept.filter(isPast));
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
     expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
