@@ -24,6 +24,8 @@ const BATCH_ENTRIES_MAX = 2_048;
 const LOOK_AT_ENTRIES = 20;
 /** What is under way at Ctrl-C may take this long to be settled. */
 const INTERRUPTED_MS = 600;
+const SLOW_MS = 1_000;
+const HELD = `nothing is sent yet: under --request-id lines wait until ${BATCH_ENTRIES_MAX} are there or the input ends`;
 const PASSED = "added under this request id before; where, and with what text, is no longer known";
 
 /** What sending needs of a session. */
@@ -74,7 +76,10 @@ export class InputSending {
     const startedMs = clock.monotonicMs();
     if (terminal.inputIsTerminal) terminal.say("one entry a line; Ctrl-D ends");
     signal.addEventListener("abort", () => terminal.endInput(), { once: true });
-    const problem = await Promise.race([this.#sendAll(), this.#interrupted()]);
+    // Whoever writes slowly would take for sent what waits here.
+    const isHeld = () => this.#requestId !== undefined && this.#batches === 0;
+    const cancel = clock.after(SLOW_MS, () => isHeld() && terminal.say(HELD));
+    const problem = await Promise.race([this.#sendAll(), this.#interrupted()]).finally(cancel);
     terminal.progress("");
     if (this.#failure !== null) throw this.#explain(this.#failure.error);
     if (problem !== null) throw new CommandError(`${problem}.\n${this.#account(false)}`, 2);

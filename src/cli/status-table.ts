@@ -4,7 +4,7 @@
 import { addressText, isLoopback } from "../base/hosts.ts";
 import { nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
-import { statusFacts } from "../client/status.ts";
+import { lacksRoom, statusFacts } from "../client/status.ts";
 import type { ClusterStatus, StatusRow } from "../client/types.ts";
 import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -156,6 +156,6 @@ function verdictLine(status: ClusterStatus): string {
   }
   const colour = verdict === "healthy" ? "green" : "yellow";
   const since = status.leaderSinceMs === null ? "" : ` for ${roughSpanText(status.leaderSinceMs)}`;
-  const lose = `can lose ${status.canLose <= 0 ? "none" : status.canLose}`;
+  const lose = lacksRoom(status) ? "takes no entries" : `can lose ${status.canLose || "none"}`;
   return `${styleText(colour, `${verdict}:`)} ${cluster}, ${voters}, leader ${status.leader}${since}, ${lose}`;
 }

@@ -259,7 +259,7 @@ export function stateText({ leader, waitingFor }: HeardCluster): string {
 }
 
 function nextSteps(
-  { seconds, facts }: NobodyAnswers,
+  { seconds, facts, hasNodeKey }: NobodyAnswers,
   here: readonly LocalNode[],
   [name = "", ...rest]: readonly string[],
   hints: Hints,
@@ -277,7 +277,8 @@ function nextSteps(
   const starts = [...new Set(stopped)];
   const them = `${stopped.length > 1 ? "them" : "it"}${starts.length > 1 ? ", each in a terminal" : ""}`;
   if (starts.length > 0) steps.push(`start ${them}: ${starts.join("   ")}`);
-  else if (!isHasty && !isMeasured && here.length === 0) steps.push(`start one: ${hints.up(1)}`);
+  else if (hasNodeKey && !isHasty && !isMeasured && here.length === 0)
+    steps.push(`start one: ${hints.up(1)}`);
   if (!isMeasured && !here.some(({ isSuspended }) => isSuspended))
     steps.push(`an address: ${hints.command(name, ` --peers HOST${words}`)}`);
   return steps;

@@ -83,8 +83,8 @@ export abstract class Call<R extends Request = Request> {
   /** Attempts in a row without a way to the target. */
   wayless = 0;
   lastCopy = 0;
-  /** The node that the last copy was sent to, or that refused the call. */
-  lastTo: NodeId | null = null;
+  /** Who was sent the oldest of its open copies, or has refused it; null: none has left. */
+  node: NodeId | null = null;
   /** The last copy was on its way when it was last looked at, and has to wait for its turn. */
   travels = false;
   /** Why it was not done so far. */
@@ -126,9 +126,8 @@ export abstract class Call<R extends Request = Request> {
   }
 
   sent(copy: number, to: NodeId): void {
-    this.open.push(copy);
+    if (this.open.push(copy) === 1) this.node = to;
     this.lastCopy = copy;
-    this.lastTo = to;
   }
 
   /** That copy was answered with a refusal. "unknown" leaves it open: it may be in the log. */

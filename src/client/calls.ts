@@ -32,7 +32,7 @@ import {
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { callFailure, type Circumstances } from "./failures.ts";
-import { Finder } from "./finder.ts";
+import { Finder, isSilent } from "./finder.ts";
 import { RaftError } from "./types.ts";
 import type { ClientWire, ClientEnvironment } from "./wire.ts";
 
@@ -44,11 +44,13 @@ const MEET_LEADER_MS = 300;
 const UNANSWERED_MAX = 3;
 /** Nodes are asked who leads no more often than this. */
 const ASK_EVERY_MS = 10;
-/** Until a call has had no news for so long only copies follow it: no election is over sooner, and
- *  thousands of clients that ask around at each late answer keep the nodes from catching up. */
+/** For so long a silent node is only sent copies: no election is over sooner, and thousands of
+ *  clients that ask around at each late answer keep the nodes from ever catching up. */
 const PATIENT_MS = 200;
-/** Nodes are asked what they know, for the sake of error messages, this often: once a call has had
- *  no news for so long, or has no more time than this left. */
+/** Then it is looked for on the network, which everybody hears. */
+const LOOK_MS = 500;
+/** Then, and so shortly before a call's time is over, nodes are asked what they know, for the sake
+ *  of error messages; and no more often. */
 const ASK_STATUS_MS = 750;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
@@ -85,8 +87,6 @@ export class Calls {
    *  sequences. */
   readonly #calls = new Set<Call>();
   readonly #copies = new Map<number, Copy>();
-  /** The leader that did not answer UNANSWERED_MAX copies. */
-  #silent: { readonly to: NodeConnection; readonly sinceMs: MonotonicMs } | null = null;
   /** Who answered last what any node may: whoever reads on finds it where it was. */
   #served: NodeConnection | null = null;
   #nextId = 1;
@@ -193,7 +193,7 @@ export class Calls {
       const isNew = moved || this.#isElsewhere(call);
       // The silence of the one before says nothing about this one.
       if (isNew) call.unanswered = 0;
-      if (isNew || call.lastTo === null) this.#attempt(call);
+      if (isNew || call.node === null) this.#attempt(call);
       silent ||= call.unanswered > 1;
     }
     // Whoever was met just now may know who leads instead.
@@ -244,6 +244,7 @@ export class Calls {
     const { finder } = this;
     const from = to.remote.identity.id;
     call.refused(id, refusal);
+    call.node = this.#copies.get(call.open[0] ?? 0)?.to.remote.identity.id ?? call.node;
     const next = REFUSALS[refusal.code];
     if (next === "elsewhere") finder.deniesLeading(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
@@ -253,7 +254,7 @@ export class Calls {
     if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
       this.cancel(call);
       call.endedBy = refusal;
-      call.lastTo = from;
+      call.node = from;
       call.ended(null, nowMs);
       return;
     }
@@ -272,8 +273,8 @@ export class Calls {
     // Of two clusters under one name neither is asked, not for what is under way either.
     const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
+    this.#search(call, call.body === null ? undefined : route?.to, nowMs);
     if (route === null || call.body === null) {
-      this.#search(call, nowMs, this.#quietMs(call, nowMs));
       const attempt = Math.min(call.wayless++, WAYLESS_MAX);
       return this.#rest(call, nowMs, this.#retryTimes.restMs(attempt));
     }
@@ -283,10 +284,12 @@ export class Calls {
       LAST_COPY_MS,
       this.#retryTimes.answerMs(call.request) ?? LAST_COPY_MS,
     );
-    if (call.lastTo !== null && call.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
+    if (call.node !== null && call.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
       return this.#rest(call, nowMs, answerMs);
     const { to, hops } = route;
-    if (this.#stillTravels(call, to, nowMs))
+    // A moment's silence changes the route, and is no reason to begin a large request anew.
+    const last = call.unanswered > 0 ? this.#copies.get(call.lastCopy)?.to : undefined;
+    if (this.#stillTravels(call, last ?? to, nowMs))
       return this.#arm(call, nowMs + this.#resendMs(call, to));
     const heldUntilMs = this.#heldUntilMs(call, to);
     if (nowMs < heldUntilMs) return this.#arm(call, heldUntilMs);
@@ -298,10 +301,6 @@ export class Calls {
     this.#copies.set(requestId, { call, sentMs: nowMs, to, address: to.remote.address });
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
-    // It may have been started anew, have another address, or lead no more.
-    const quietMs = Math.min(this.#quietMs(call, nowMs), nowMs - to.lastHeardMs);
-    const isLate = quietMs >= PATIENT_MS || mayFail(call, nowMs);
-    if (call.unanswered > 1 && isLate) this.#search(call, nowMs, quietMs);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to) + arrivedMs);
   }
@@ -348,25 +347,18 @@ export class Calls {
     const { leader } = finder;
     if (leader === null) return null;
     const direct = finder.connection(leader.id);
-    if (direct !== undefined && call.unanswered === UNANSWERED_MAX)
-      this.#silent = { to: direct, sinceMs: nowMs };
-    const silent =
-      call.unanswered < UNANSWERED_MAX ? this.#isSilent(direct) : call.unanswered % 2 === 1;
+    const isMissed = direct !== undefined && isSilent(direct, nowMs);
+    const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
-    const others = finder.nodes().filter(({ remote }) => remote.identity.id !== leader.id);
-    // One that refused or is silent does not reach the leader either: the next one may.
+    const others = finder.nodes().filter((node) => node !== direct && !isSilent(node, nowMs));
+    // One that refused or brings nothing does not reach the leader either: the next one may.
     const turn = call.refusals + ((call.unanswered + 1) >> 1);
     const other = others[turn % Math.max(1, others.length)];
     if (other === undefined) return direct === undefined ? null : { to: direct, hops: 0 };
     const lost =
       silent || leader.address === null || nowMs - finder.leaderSinceMs >= MEET_LEADER_MS;
     return lost ? { to: other, hops: 1 } : null;
-  }
-
-  /** It did not answer an earlier call either, and was not heard since. */
-  #isSilent(to: NodeConnection | undefined): boolean {
-    return to !== undefined && to === this.#silent?.to && to.lastHeardMs < this.#silent.sinceMs;
   }
 
   /** A client talks to the leader, and the others would forget it: then none of them could tell it
@@ -378,17 +370,29 @@ export class Calls {
     });
   }
 
-  /** For how long it has waited, and no other leader was believed. */
-  #quietMs({ startedMs }: Call, nowMs: MonotonicMs): number {
-    return nowMs - Math.max(startedMs, this.finder.leaderSinceMs);
+  /** Since when the node that a call needs is silent, or not met. That outlasts calls: they may be
+   *  short, or be served by a node that passes them on. Infinity: it answers. */
+  #missedSinceMs({ target, startedMs }: Call, to: Connection | undefined): MonotonicMs {
+    const { leader, leaderSinceMs } = this.finder;
+    if (target !== "leader") return to?.unansweredMs ?? startedMs;
+    if (leader === null) return Math.max(startedMs, leaderSinceMs);
+    return this.finder.connection(leader.id)?.unansweredMs ?? leaderSinceMs;
   }
 
-  /** Asks the nodes that are met, and the network where those are none or have not helped.
-   *  `quietMs`: for so long the call has had no news. */
-  #search(call: Call, nowMs: MonotonicMs, quietMs: number): void {
-    const isLong = quietMs >= ASK_STATUS_MS || mayFail(call, nowMs);
-    if (isLong || this.finder.nodes().length === 0) this.finder.look(nowMs);
-    this.#askAround(nowMs, isLong);
+  /** Who is missed may have been started anew, have another address, or lead no more: the longer
+   *  that lasts, the more is asked, and the more seldom where another node serves in its place.
+   *  `to`: whom the next copy goes to; undefined: there is no way. */
+  #search(call: Call, to: Connection | undefined, nowMs: MonotonicMs): void {
+    const missedMs = nowMs - this.#missedSinceMs(call, to);
+    const ageMs = nowMs - call.startedMs;
+    const mayFail = call.deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, ageMs);
+    const isServed = to !== undefined && !isSilent(to, nowMs) && call.refusals === 0 && !mayFail;
+    if (isServed && nowMs - this.#askedMs < missedMs / 4) return;
+    if (mayFail || missedMs >= LOOK_MS || this.finder.all().length === 0) this.finder.look(nowMs);
+    const asksWhy = mayFail || missedMs >= ASK_STATUS_MS;
+    const isDue = asksWhy && nowMs - this.#askedStatusMs >= ASK_STATUS_MS;
+    if (isDue || to === undefined || Math.min(missedMs, ageMs) >= PATIENT_MS)
+      this.#askAround(nowMs, isDue);
   }
 
   /** Asks every met node who leads, and now and then what it knows if somebody may have to be told
@@ -480,11 +484,6 @@ function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */
 function wentTo({ to, address }: Copy, met: NodeConnection): boolean {
   return to === met && sameAddress(address, met.remote.address);
-}
-
-/** Whether its time is nearly over, and half of it at least: its caller will want to know why. */
-function mayFail({ startedMs, deadlineMs }: Call, nowMs: MonotonicMs): boolean {
-  return deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, nowMs - startedMs);
 }
 
 function nothing(): void {}

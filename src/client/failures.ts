@@ -9,9 +9,9 @@ import { waitedText } from "../explain/wording.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { Request } from "../transport/requests.ts";
 import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { type Finder, heardClusters } from "./finder.ts";
+import { type Finder, heardClusters, isSilent } from "./finder.ts";
 import { sinceText } from "./names.ts";
-import { diskFacts, mergeStatus, nameOf } from "./status.ts";
+import { diskFacts, lacksRoom, mergeStatus, nameOf } from "./status.ts";
 import { type ClusterStatus, RaftError } from "./types.ts";
 
 const LATELY_MS = 1_000;
@@ -38,6 +38,7 @@ export function nobodyAnswers(
   const report = finder.report();
   const nobody = {
     cluster: key.cluster,
+    hasNodeKey: key.node !== null,
     interfaces: report.interfaces,
     ways: report.ways,
     seconds: waitedMs / 1_000,
@@ -76,8 +77,7 @@ export function sendFailure(
     const wasAdded = refusal.number !== null;
     return new RaftError(wasAdded ? ADDED_BEFORE : FORGOTTEN, 8, { wasAdded });
   }
-  if (call?.verdict === "unknown")
-    return unknown("the entry", call.lastTo, requestId, around.waitedMs);
+  if (call?.verdict === "unknown") return unknown("the entry", call, requestId, around);
   if (refusal !== null) return refusedSend(refusal, name);
   const silence = noAnswer(around, name);
   if (silence !== null) return silence;
@@ -106,7 +106,7 @@ export class RefusedError extends RaftError {
 
 /** Why a request that is not an append failed. */
 export function callFailure(call: Call, around: Circumstances): RaftError {
-  const { request, target, endedBy: refusal, lastTo } = call;
+  const { request, target, endedBy: refusal, node } = call;
   if (refusal !== null) {
     const { code, text } = refusal;
     if (code === "trimmed" && request.type === "read")
@@ -114,10 +114,10 @@ export function callFailure(call: Call, around: Circumstances): RaftError {
     const detail = text || code;
     const isPassing = code === "outdated" || code === "configuration changed";
     if (isPassing) return new RefusedError(refusal, `not done: ${detail}`, 4);
-    return new RefusedError(refusal, `refused by node ${lastTo}: ${detail}`, 8);
+    return new RefusedError(refusal, `refused by node ${node}: ${detail}`, 8);
   }
   if (call.verdict === "unknown" && changes(request))
-    return unknown("the request", lastTo, null, around.waitedMs);
+    return unknown("the request", call, null, around);
   return notDone(call.lastRefusal, target, around);
 }
 
@@ -191,25 +191,35 @@ function statusOf(around: Circumstances): ClusterStatus {
   return mergeStatus(heard, finder.key);
 }
 
+/** Exit code 5. Whoever has it may be silent, or wait for others himself. */
 function unknown(
   what: string,
-  to: NodeId | null,
+  call: Call,
   requestId: string | null,
-  waitedMs: MonotonicMs,
+  around: Circumstances,
 ): RaftError {
-  const who = to === null ? "a node" : `node ${to}`;
-  const silence =
-    waitedMs < HASTY_MS
-      ? `has not answered within ${Math.max(1, Math.round(waitedMs))} ms`
-      : `fell silent (${(waitedMs / 1_000).toFixed(1)} s)`;
-  return new RaftError(`unknown: ${who} took ${what} and ${silence}`, 5, { requestId });
+  const { finder, nowMs, waitedMs } = around;
+  const told = (how: string): RaftError =>
+    new RaftError(`unknown: node ${call.node} took ${what} and ${how}`, 5, { requestId });
+  if (waitedMs < HASTY_MS)
+    return told(`has not answered within ${Math.max(1, Math.round(waitedMs))} ms`);
+  const time = `(${(waitedMs / 1_000).toFixed(1)} s)`;
+  const holder = finder.connection(call.node ?? 0);
+  if (holder === undefined || isSilent(holder, nowMs)) return told(`fell silent ${time}`);
+  // What was refused on the way to a leader says nothing of that one.
+  const isExplained = finder.leader === null || lacksRoom(statusOf(around));
+  return told(
+    `has not finished it ${time}${isExplained ? `: ${reasonOf(call.lastRefusal, around).why}` : ""}`,
+  );
 }
 
-/** Nodes that were heard while the call waited, or shortly before; sorted. */
+/** Nodes that were heard while the call waited, or shortly before, and have not been silent for
+ *  long since; sorted. */
 function answering({ finder, nowMs, waitedMs }: Circumstances): readonly NodeId[] {
   const sinceMs = nowMs - Math.max(waitedMs, LATELY_MS);
   const heard = finder.nodes().filter(({ lastHeardMs }) => lastHeardMs >= sinceMs);
-  return heard.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
+  const still = heard.filter(({ unansweredMs }) => nowMs - unansweredMs < HASTY_MS);
+  return still.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
 }
 
 /** Why nothing was done, as the nodes that answer see it: no leader, not founded, busy. */
@@ -222,7 +232,8 @@ interface Reason {
 function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
   const { finder } = around;
   const { cluster } = finder.key;
-  if (refusal?.code === "disk full") return fullReason(around);
+  const status = statusOf(around);
+  if (refusal?.code === "disk full" || lacksRoom(status)) return fullReason(around);
   if (refusal !== null && saysWhy(refusal))
     return { why: refusal.text || `the leader says ${refusal.code}`, details: {} };
   const heard = answering(around);
@@ -230,7 +241,6 @@ function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
     const who = `${nodesText(heard)} ${heard.length === 1 ? "answers" : "answer"}`;
     return { why: `${who} but ${why}`, details };
   };
-  const status = statusOf(around);
   const members = status.reports.filter(({ state }) => state === "member");
   const isDenied = members.some(({ leader }) => leader === null);
   const leader = members[0]?.leader ?? finder.leader?.id ?? null;

@@ -27,6 +27,8 @@ import type { ClientWire } from "./wire.ts";
 const QUERY_EVERY_MS = 1_000;
 /** A denial of leadership is believed this long: a leader of that term may still be finding out. */
 const DENIAL_MS = 200;
+/** A node answers within half of this (WIRE.md, rule 9). */
+const ANSWERED_MS = 100;
 
 export class Finder {
   readonly key: ClusterKey;
@@ -35,7 +37,7 @@ export class Finder {
   readonly #addresses: Address[] = [];
   #queriedMs: MonotonicMs = -Infinity;
   #leader: LeaderHint | null = null;
-  /** When #leader was first believed. */
+  /** Since when #leader is what it is. */
   #leaderSinceMs: MonotonicMs = 0;
   #denied: { readonly id: NodeId; readonly term: number; readonly untilMs: MonotonicMs } | null =
     null;
@@ -179,6 +181,7 @@ export class Finder {
     if (this.#leader?.id !== id) return;
     this.#denied = { id, term: this.#leader.term, untilMs: nowMs + DENIAL_MS };
     this.#leader = null;
+    this.#leaderSinceMs = nowMs;
   }
 
   /** What discovery tried and heard. */
@@ -229,6 +232,11 @@ export class Finder {
     }
     this.#clusterId = clusterId;
   }
+}
+
+/** It was sent something, and should have answered by now, if only that it has got it. */
+export function isSilent({ unansweredMs, rttMs }: Connection, nowMs: MonotonicMs): boolean {
+  return nowMs - unansweredMs >= ANSWERED_MS + (rttMs ?? 0);
 }
 
 function isBefore(node: NodeConnection, other: NodeConnection): boolean {

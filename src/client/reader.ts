@@ -156,7 +156,8 @@ export async function* readLog(
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }
-  yield* readPages(reading, cursor, to);
+  for await (const { page, until } of pagesOf(reading, cursor, to))
+    yield cursor.take(page, until, reading.all);
 }
 
 /** The entries of all pages, one by one. */
@@ -194,11 +195,6 @@ async function readLast(
     }
   }
   return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };
-}
-
-async function* readPages(reading: Reading, cursor: Cursor, to: LogIndex): AsyncGenerator<LogPage> {
-  for await (const { page, until } of pagesOf(reading, cursor, to))
-    yield cursor.take(page, until, reading.all);
 }
 
 /** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the

@@ -390,6 +390,13 @@ export function statusFacts(
   return [...facts, ...troubles(status)];
 }
 
+/** There is a leader, but without those whose disks are full it has no majority. */
+export function lacksRoom({ leader, rows, voters }: ClusterStatus): boolean {
+  const there = rows.filter((row) => row.member === "voter" && row.there);
+  const withRoom = there.filter(({ diskFull }) => !diskFull).length;
+  return leader !== null && there.length >= majorityOf(voters) && withRoom < majorityOf(voters);
+}
+
 /** Members without room on their disks; or, while all have some, the one that is full first. */
 export function diskFacts({ rows }: ClusterStatus): readonly Fact[] {
   const members = rows.filter(({ member }) => member !== "none");

@@ -269,6 +269,8 @@ type ErrorDetails = Partial<Pick<RaftError, Told>> & { readonly advice?: string 
 
 export interface NobodyAnswers {
   readonly cluster: string;
+  /** Whoever asked could start a node with the key in use. */
+  readonly hasNodeKey: boolean;
   readonly interfaces: readonly string[];
   readonly ways: readonly string[];
   readonly seconds: number;

@@ -80,12 +80,15 @@ export function environmentOn(ground: () => WireGround): ClientEnvironment {
 
 /** Time, entropy and sockets of this machine; its interfaces are looked at when a client
  *  connects. */
-export const systemEnvironment: ClientEnvironment = environmentOn(() => ({
+export const systemGround: WireGround = {
   clock: systemClock,
   discovery: systemDiscovery,
   datagramBytesMax: datagramSizes(),
   openUdpSocket,
-}));
+};
+
+/** That of a client whose program brings none. */
+export const systemEnvironment: ClientEnvironment = environmentOn(() => systemGround);
 
 async function openWire(
   ground: WireGround,

@@ -311,12 +311,10 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "disk full": ({ peers, leftBytes, logBytes, diskBytes, keepBytes }, { hints }) => {
     const nodes = nodesText(peers.map(({ id }) => id));
     const isOne = peers.length === 1;
+    const share = `(the log has ${sizeText(logBytes)} of ${sizeText(diskBytes)})`;
     if (keepBytes !== null)
-      return `${nodes} ${isOne ? "has" : "have"} at most ${sizeText(leftBytes)} of disk left: ${keepText(keepBytes, hints)}`;
-    const what =
-      diskBytes === 0
-        ? "full"
-        : `full of other things (the log has ${sizeText(logBytes)} of ${sizeText(diskBytes)})`;
+      return `${nodes} ${isOne ? "has" : "have"} at most ${sizeText(leftBytes)} of disk left ${share}: make room, or ${keepText(keepBytes, hints)}`;
+    const what = diskBytes === 0 ? "full" : `full of other things ${share}`;
     const where = listOf(peers.map((peer) => onHost(peer)));
     return `the disk${isOne ? "" : "s"} of ${nodes} ${isOne ? "is" : "are"} ${what}: make room ${where}, it goes on by itself`;
   },

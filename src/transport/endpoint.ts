@@ -40,13 +40,11 @@ const BACKGROUND_PARTS = 16;
 /** Bytes of unfinished large frames of all nodes, and of all clients: they cannot starve nodes. */
 const REASSEMBLY_BYTES_MAX = 64 * 1_048_576;
 
+/** Whether that process of a node is the one that is wanted. */
+type Fits = (identity: NodeIdentity, hello: NodeHello) => boolean;
+
 export class Endpoint {
-  readonly counters: WireCounters = {
-    datagramsIn: 0,
-    datagramsOut: 0,
-    bytesOut: 0,
-    dropped: {},
-  };
+  readonly counters: WireCounters = { datagramsOut: 0, bytesOut: 0, dropped: {} };
   readonly #options: EndpointOptions;
   readonly #handshake: Handshake;
   readonly #bootId: BootId;
@@ -107,7 +105,6 @@ export class Endpoint {
   /** A datagram from the socket. Never throws. */
   receive(datagram: Uint8Array, from: Address, nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
-    this.counters.datagramsIn++;
     this.#handshake.receive(datagram, from, nowMs);
   }
 
@@ -133,10 +130,7 @@ export class Endpoint {
 
   /** The live connection to a met node, if any: the one that counts for its id. With `fits` another
    *  process of that id will do: while two claim it, only one of them counts. */
-  nodeConnection(
-    id: NodeId,
-    fits?: (identity: NodeIdentity, hello: NodeHello) => boolean,
-  ): Connection | undefined {
+  nodeConnection(id: NodeId, fits?: Fits): Connection | undefined {
     return this.#table.byNode(id, fits);
   }
 
@@ -430,10 +424,7 @@ class ConnectionTable {
 
   /** The process that counts for `id`; if that one does not fit, another one of that id that
    *  does. */
-  byNode(
-    id: NodeId,
-    fits?: (identity: NodeIdentity, hello: NodeHello) => boolean,
-  ): Peer | undefined {
+  byNode(id: NodeId, fits?: Fits): Peer | undefined {
     const placed = this.#nodes.get(id);
     if (placed === undefined || fits === undefined) return placed;
     const isIt = ({ remote }: Peer): boolean =>
@@ -454,9 +445,8 @@ class ConnectionTable {
     const id = peer.hello?.id;
     if (id === undefined || this.#nodes.get(id) !== peer) return;
     this.#nodes.delete(id);
-    for (const other of this.peers.values()) {
-      if (other.hello?.id === id && !other.double) this.#nodes.set(id, other);
-    }
+    const next = this.ofNodes.findLast(({ remote }) => remote.identity.id === id);
+    if (next !== undefined) this.#nodes.set(id, next);
   }
 
   /** Who must leave before one more of a kind is added: the longest silent of the machine that has

@@ -70,6 +70,7 @@ export class Peer implements Connection {
   remote: Remote;
   rttMs: number | null = null;
   lastHeardMs: MonotonicMs;
+  unansweredMs = Number.POSITIVE_INFINITY;
   readonly bootId: BootId;
   /** It claims this node's own id: nothing of it is handed on. */
   readonly double: boolean;
@@ -79,8 +80,6 @@ export class Peer implements Connection {
   #renewMs: MonotonicMs;
   /** The highest counter of its data. */
   #highest = 0;
-  /** Something was sent then, and nothing has come back. */
-  #unansweredMs = Number.POSITIVE_INFINITY;
   /** Something came, and is answered by then. */
   #answerByMs = Number.POSITIVE_INFINITY;
   /** Not asked again before. */
@@ -206,7 +205,7 @@ export class Peer implements Connection {
 
   /** When it has been silent for too long. */
   get #silentMs(): MonotonicMs {
-    return this.#unansweredMs + Math.max(SILENT_MS, 2 * (this.rttMs ?? 0));
+    return this.unansweredMs + Math.max(SILENT_MS, 2 * (this.rttMs ?? 0));
   }
 
   /** The session in use, while it may stay. */
@@ -239,7 +238,7 @@ export class Peer implements Connection {
   /** Data came on that session, and goes back the way the latest came. True: on another one than
    *  before. */
   heardOn(session: Session, counter: number, wantsAnswer: boolean, nowMs: MonotonicMs): boolean {
-    this.#unansweredMs = Infinity;
+    this.unansweredMs = Infinity;
     this.#askWaitMs = SILENT_MS;
     if (wantsAnswer) this.answerBy(nowMs + ANSWER_MS);
     if (counter < this.#highest) return false;
@@ -342,7 +341,7 @@ export class Peer implements Connection {
     this.#queuedBytes = 0;
     const bodyBytesMax = this.#bodyBytesMax;
     this.#answerByMs = Number.POSITIVE_INFINITY;
-    if (queue.length > 0) this.#unansweredMs = Math.min(this.#unansweredMs, nowMs);
+    if (queue.length > 0) this.unansweredMs = Math.min(this.unansweredMs, nowMs);
     let body: Wire[] = this.#times(nowMs);
     let bodyBytes = BODY_HEAD_BYTES;
     for (let i = 0; i < queue.length; i++) {

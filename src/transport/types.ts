@@ -44,6 +44,8 @@ export interface Connection {
   readonly remote: Remote;
   readonly rttMs: number | null;
   readonly lastHeardMs: MonotonicMs;
+  /** Something was sent then, and nothing has come back since; else Infinity. */
+  readonly unansweredMs: MonotonicMs;
 }
 
 export interface EndpointOptions {
@@ -73,9 +75,8 @@ export interface EndpointOptions {
   readonly onDouble: (hello: NodeHello, address: Address, again: boolean) => void;
 }
 
-/** Counters of what came in and went out; bad datagrams are counted by reason and dropped. */
+/** Counters of what went out; bad datagrams that came in are counted by reason and dropped. */
 export interface WireCounters {
-  datagramsIn: number;
   datagramsOut: number;
   bytesOut: number;
   dropped: Record<string, number>;

@@ -72,11 +72,8 @@ export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult>
     socket.on("error", (error) => {
       // What fails later is lost, as on any network.
       if (opened) return;
-      resolve({
-        ok: false,
-        code: codeOf(error),
-        reason: `cannot listen on ${host}:${port}: ${codeOf(error)}`,
-      });
+      const code = codeOf(error);
+      resolve({ ok: false, code, reason: `cannot listen on ${host}:${port}: ${code}` });
       socket.close();
     });
     socket.bind({ address: host, port, exclusive: true }, () => {
@@ -195,7 +192,7 @@ export function sendDatagram(
   try {
     socket.send(datagram, to.port, to.host, (error) => {
       if (error === null || error === undefined) done(null);
-      else if (resends === 0 || !isOfAnother(error)) done(codeOf(error));
+      else if (resends === 0 || !OF_ANOTHER.has(codeOf(error))) done(codeOf(error));
       else sendDatagram(socket, datagram, to, done, resends - 1);
     });
   } catch (error) {
@@ -216,10 +213,6 @@ function askForBuffers(socket: Socket): number {
   } catch {
     return BUFFER_BYTES_UNKNOWN;
   }
-}
-
-function isOfAnother(error: unknown): boolean {
-  return OF_ANOTHER.has(codeOf(error));
 }
 
 export function codeOf(error: unknown): string {

@@ -53,11 +53,14 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
   return { session, sent, log, underWayMax: () => underWayMax };
 }
 
-function contextOf(input: Iterable<string>, signal = new AbortController().signal) {
+function contextOf(
+  input: Iterable<string | Promise<string>>,
+  signal = new AbortController().signal,
+) {
   const out: string[] = [];
   const said: string[] = [];
   async function* chunks() {
-    for (const text of input) yield new TextEncoder().encode(text);
+    for (const text of input) yield new TextEncoder().encode(await text);
   }
   const plain = commandContext(linuxMachine(), [], said);
   const context: CommandContext = {
@@ -103,6 +106,12 @@ describe("a long input", () => {
     expect(sentTwice[0]).toEqual(sentTwice[1]);
     expect(sentTwice[0]?.map(({ requestId }) => requestId).slice(0, 2)).toEqual(["abc/1", "abc/2"]);
   });
+});
+
+it("a slow input under a request id is said to be held back", async () => {
+  const { context, said } = contextOf(["1\n", sleep(1_100, "2\n")]);
+  await sendInput(fakeLog().session, QUIET, context, "abc");
+  expect(said[0]).toMatch(/^nothing is sent yet: under --request-id /);
 });
 
 describe("an input that is interrupted", () => {

@@ -64,6 +64,7 @@ describe("what is said", () => {
     interfaces: ["10.0.0.7", "127.0.0.1"],
     ways: ["multicast", "broadcast"],
     seconds: 2,
+    hasNodeKey: true,
     heard: [
       { ...other, cluster: "g4", leader: { id: 1, userHost: "bob@lab-21" } },
       { ...other, cluster: "g5", waitingFor: [3] },
@@ -74,6 +75,11 @@ describe("what is said", () => {
   it("to a program", () => {
     const heard = ["g4", "g5"];
     expect(nobodyAnswersJson(nobody)).toEqual({ error: "nobody answers", cluster: "raft", heard });
+  });
+
+  it("without the advice to start a node, where the key is a client's", () => {
+    const text = nobodyAnswersText({ ...nobody, hasNodeKey: false }, [], ["status"], hints);
+    expect(text).toContain("next    an address");
   });
 
   it("with three of the clusters that are heard, and where the rest is shown", () => {

@@ -209,7 +209,10 @@ export class FakeCluster {
         );
         if (node !== undefined) this.time.after(2 * this.latencyMs, () => this.#meet(node));
       },
-      send: (connection, frame) => this.#deliver(() => this.#arrive(connection, frame)),
+      send: (to, frame) => {
+        Object.assign(to, { unansweredMs: Math.min(to.unansweredMs, this.time.nowMs) });
+        this.#deliver(() => this.#arrive(to, frame));
+      },
       isSending: (_, requestId) => this.isSending(requestId),
       query: () => {
         for (const node of this.nodes.values()) {
@@ -253,6 +256,7 @@ export class FakeCluster {
       },
       rttMs: 2 * this.latencyMs,
       lastHeardMs: this.time.nowMs,
+      unansweredMs: Infinity,
     };
     this.met = [...this.met.filter((other) => other !== known), connection];
     this.#listener?.onMet(connection);
@@ -274,7 +278,7 @@ export class FakeCluster {
     // A node answers whatever reaches it, with nothing if need be.
     this.time.after(50, () => {
       if (node.alive && node.heardByClient)
-        Object.assign(connection, { lastHeardMs: this.time.nowMs });
+        Object.assign(connection, { lastHeardMs: this.time.nowMs, unansweredMs: Infinity });
     });
     // Another client may have connected when the answer arrives; its requests have the same ids.
     const listener = this.#listener;
@@ -283,7 +287,7 @@ export class FakeCluster {
       for (let copy = this.#random() < this.doubling ? 2 : 1; copy > 0; copy--) {
         this.#deliver(() => {
           if (!node.alive || !node.heardByClient) return;
-          Object.assign(connection, { lastHeardMs: this.time.nowMs });
+          Object.assign(connection, { lastHeardMs: this.time.nowMs, unansweredMs: Infinity });
           const response = { type: "response", requestId: frame.requestId, body } as const;
           listener?.onFrame(connection, response, this.time.nowMs);
         });

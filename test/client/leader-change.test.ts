@@ -29,7 +29,7 @@ it.each([
   ["is silent", 120, ["append"]],
   ["is silent", 600, ["append", "leader"]],
   ["is silent", 1_500, ["append", "leader", "status"]],
-  ["is slow", 3_000, ["append", "leader"]],
+  ["is slow", 3_000, ["append"]],
   ["is slow", 4_900, ["append", "leader", "status"]],
   ["is followed by a slow one", 900, ["append", "leader"]],
 ])("a client whose leader %s has sent after %i ms only %j", async (how, lateMs, types) => {
@@ -91,6 +91,25 @@ describe("a client whose leader has died", () => {
       expect(cluster.committed()).toEqual(["before", "first", "second"]);
     },
   );
+
+  it("asks around ever less while another node serves it", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.node(1).hearsClient = false;
+    for (let second = 0; second < 120; second++) {
+      await cluster.time.settled(client.send("passed on"));
+      await cluster.time.run(1_000);
+    }
+    const asked = cluster.requests.filter(({ request }) => request.type === "status");
+    expect(asked.filter(({ atMs }) => atMs > cluster.time.nowMs - 60_000).length).toBeLessThan(10);
+  });
+
+  it("does not take a redirect for the reason why a slow leader has not finished", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.elect(2);
+    cluster.commitMs = 10_000;
+    const sent = cluster.time.settled(client.send("slow"));
+    await expect(sent).rejects.toThrow(/^unknown: node 2 .* not finished it \(5.0 s\)$/);
+  });
 
   it("asks every node now and then, so that none forgets it while only the leader is needed", async () => {
     const { cluster, client } = await connectedWith("first");

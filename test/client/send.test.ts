@@ -231,6 +231,17 @@ it("a large request that has not arrived whole at a living node is not sent agai
   expect(await copiesOf(Infinity, Infinity)).toHaveLength(1);
 });
 
+it("a large request on its way is not sent through another node for a moment's silence", async () => {
+  const { cluster, client } = await connectedWith("found");
+  await cluster.time.run(60);
+  const before = cluster.requests.length;
+  cluster.isSending = () => true;
+  cluster.node(1).hearsClient = false;
+  void client.send(LARGE).catch(() => undefined);
+  await cluster.time.run(900);
+  expect(cluster.requests.slice(before).filter(({ hops }) => hops > 0)).toEqual([]);
+});
+
 it("and has the time of an answer once it has arrived, before it is sent again", async () => {
   const [, second] = await copiesOf(5_000, Infinity);
   expect(second).toBeGreaterThan(5_200);

@@ -116,11 +116,11 @@ describe.skipIf(!canMount)("a full disk", () => {
     for (; sent.code === 0; sent = await send()) acknowledged += 1;
     expect(sent.code).toBe(4);
     const told =
-      /not added: node 1 has at most .* of disk left: \S+ keep (\S+) --cluster \S+ lets the oldest entries go\./;
+      /not added: node 1 has at most .* of disk left \(the log has .*\): make room, or \S+ keep (\S+) --cluster \S+ lets the oldest entries go\./;
     expect(sent.stderr).toMatch(told);
     const checked = await made.run(["status", "--check"]);
     expect(checked.code).toBe(6);
-    expect(checked.stdout).toMatch(/ node 1 has at most .* of disk left: /);
+    expect(checked.stdout).toMatch(/takes no entries\n +node 1 has at most .* of disk left/);
     const held = async () => (await made.must(["log", "--raw"])).length / (entry.length + 1);
     expect(await held()).toBe(acknowledged);
     await made.must(["keep", told.exec(sent.stderr)?.[1] ?? "", "--yes"]);

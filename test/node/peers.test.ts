@@ -16,7 +16,7 @@ const NOW_MS = 10_000;
 function met(id: number, host = `10.0.0.${id}`, parts = {}, lastHeardMs = 0): Connection {
   const hello = helloOf({ id, ...parts });
   const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
-  return { remote, rttMs: 0.2, lastHeardMs } as Connection;
+  return { remote, rttMs: 0.2, lastHeardMs, unansweredMs: Infinity } as Connection;
 }
 
 /** What node 1 knows, on 10.0.0.1, at 10,000 ms. `members`: of its cluster; null: it has none. */
@@ -62,7 +62,7 @@ it.each([
 it.each([true, false])("whoever has the node key may order, from anywhere: %s", (hasNodeKey) => {
   const remote = { kind: "client", hasNodeKey, address: { host: "10.0.0.11", port: 9 } } as const;
   const { peers } = setUp([], null, null, "key");
-  expect(peers.mayOperate({ remote, rttMs: null, lastHeardMs: 0 })).toBe(hasNodeKey);
+  expect(peers.mayOperate({ remote } as Connection)).toBe(hasNodeKey);
 });
 
 it.each([

@@ -1,13 +1,13 @@
-/** All machines get other addresses at once while their nodes run, as from another router. One
- *  after the other is tried with real ones, in test/e2e. */
+/** Nodes and clients find each other again: when machines get other addresses while they run, as
+ *  from another router, or have forgotten each other. With real ones: test/e2e. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
 import { Stage } from "./stage.ts";
 
 /** Nodes and clients listen on all addresses of their machines. */
-function stageThatMoves(): Stage {
-  const stage = new Stage();
+function stageThatMoves(nodes = 3): Stage {
+  const stage = new Stage({ nodes });
   const { network } = stage.cluster;
   const open = network.openUdpSocket.bind(network);
   network.openUdpSocket = async (...wish) => {
@@ -41,4 +41,64 @@ it("machines that all get other addresses find each other within a second", asyn
   await stage.until("nobody hears anybody", () => !isWhole(stage));
   await cluster.run(movedMs + 1_000, () => isWhole(stage));
   expect(isWhole(stage)).toBe(true);
+});
+
+describe("a client that no multicast reaches, and that was told where nodes may be", () => {
+  const ELSEWHERE = "192.168.7.1";
+
+  async function connected(nodes: number) {
+    const stage = stageThatMoves(nodes);
+    const { cluster } = stage;
+    const { network } = cluster;
+    await stage.until("it is founded", () => stage.members().length === nodes);
+    const peers = [...cluster.machines.values()].flatMap(({ host }) =>
+      [host, ELSEWHERE].map((one) => `${one}:${network.earsOf(host)[0]!.port}`),
+    );
+    const own = cluster.addClient({ timeoutMs: 1_500, peers, multicastPort: 1 });
+    const client = await stage.settled("a client", own.connect());
+    await stage.send(client, "first");
+    await cluster.run(cluster.nowMs + 15_000);
+    const leader = stage.leader()!;
+    const followers = [...cluster.machines.values()].filter((one) => one !== leader);
+    return { stage, cluster, network, own, client, leader, followers };
+  }
+
+  it("finds a node that has moved within a second, however short each call is", async () => {
+    const { stage, cluster, network, own, client, leader } = await connected(1);
+    network.move(leader.host, ELSEWHERE);
+    const movedMs = cluster.nowMs;
+    for (let isAdded = false; !isAdded; expect(cluster.nowMs - movedMs).toBeLessThan(1_000)) {
+      const caller = new AbortController();
+      void own.sleep(300).then(() => caller.abort());
+      const sent = client.send("short", { signal: caller.signal });
+      isAdded = (await stage.settled("a call", sent).catch(() => null)) !== null;
+    }
+  });
+
+  it("finds a majority that it has forgotten, though the one that it knows answers", async () => {
+    const { stage, cluster, network, own, client, leader, followers } = await connected(5);
+    const [near, ...far] = followers.map(({ host }) => host);
+    for (const host of far) network.cut(own.host, host);
+    await cluster.run(cluster.nowMs + 70_000);
+    network.mendAll();
+    await cluster.run(cluster.nowMs + 30_000);
+    leader.kill();
+    for (const host of far) network.cut(host, near!);
+    expect(await stage.send(client, "second")).toBeGreaterThan(0);
+  });
+
+  it("says who has its entry, entrusts none to the silent, and tells whom it misses", async () => {
+    const { stage, client, leader, followers } = await connected(3);
+    for (const machine of [leader, followers[0]!]) machine.kill();
+    await expect(stage.send(client, "second")).rejects.toThrow(`node ${leader.id} took the entry`);
+    const third = stage.send(client, "third");
+    await expect(third).rejects.toThrow(/^not added: .* no leader .* are silent/);
+    expect(client.waitsFor(null, 5_000)).toMatch(/^node . answers but there is no leader/);
+  });
+
+  it("does not call a leader silent that has lost its followers", async () => {
+    const { stage, client, followers } = await connected(3);
+    for (const machine of followers) machine.kill();
+    await expect(stage.send(client, "second")).rejects.toThrow(/not finished it .* are silent/);
+  });
 });

@@ -1,14 +1,12 @@
 /** Nodes with default timings among many: strangers' datagrams, and thousands of clients. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { environmentOn } from "../../../src/client/wire.ts";
+import { environmentOn, systemGround } from "../../../src/client/wire.ts";
 import { systemDiscovery } from "../../../src/discovery/discovery.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
 import { systemClock } from "../../../src/transport/clock.ts";
 import { openKey } from "../../../src/transport/key.ts";
-import { datagramSizes } from "../../../src/transport/machine.ts";
-import { openUdpSocket } from "../../../src/transport/udp-socket.ts";
 import { Ear, flood } from "../../e2e/stranger.ts";
 import { sleep, until } from "../../e2e/world.ts";
 import type { Cluster } from "../cluster.ts";
@@ -101,13 +99,7 @@ async function crowdOf(cluster: Cluster, { defer }: Bench): Promise<readonly Raf
   // It is that of all of them.
   lan.close = () => Promise.resolve();
   const discovery = { ...systemDiscovery, openLan: () => Promise.resolve(lan) };
-  const ground = {
-    clock: systemClock,
-    datagramBytesMax: datagramSizes(),
-    openUdpSocket,
-    discovery,
-  };
-  const environment = environmentOn(() => ground);
+  const environment = environmentOn(() => ({ ...systemGround, discovery }));
   const { rows } = await (await cluster.client()).status();
   const options = {
     key: openKey(cluster.cluster),
