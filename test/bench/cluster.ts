@@ -9,11 +9,11 @@ export interface ClusterOptions {
   /** The port on which node 1 answers over HTTP. */
   readonly http?: number;
   /** Another build than that of these sources. */
-  readonly executable?: string;
+  readonly executable?: string | undefined;
 }
 
 export class Cluster extends World {
-  /** Three nodes; node N has its data in `DIRECTORY/N`. Resolves when all are ready. */
+  /** Three nodes; node N has its data in `DIRECTORY/CLUSTER/N`. Resolves when all are ready. */
   static async start(
     directory: string,
     { args = [], http, ...build }: ClusterOptions = {},
@@ -22,7 +22,13 @@ export class Cluster extends World {
     try {
       for (const id of [1, 2, 3]) {
         const gateway = id === 1 && http !== undefined ? ["--http", String(http)] : [];
-        cluster.up(id, "--data-dir", join(directory, String(id)), ...args, ...gateway);
+        cluster.up(
+          id,
+          "--data-dir",
+          join(directory, cluster.cluster, `${id}`),
+          ...args,
+          ...gateway,
+        );
       }
       await cluster.ready();
       return cluster;

@@ -1,9 +1,7 @@
 /** Loads a cluster by `raft bench`, in a process of its own. */
+import type { Running } from "../e2e/world.ts";
 import type { Cluster } from "./cluster.ts";
 import { figure, type RunResult } from "./scenario.ts";
-
-/** A load ends by itself. */
-const TIMEOUT_MS = 3_600_000;
 
 /** Flags of `raft bench`. */
 export interface LoadOptions {
@@ -19,9 +17,20 @@ export interface LoadOptions {
 }
 
 /** Throws when an entry was not acknowledged, or is not in the log as it was. */
-export async function drive(cluster: Cluster, options: LoadOptions): Promise<RunResult> {
+export function drive(cluster: Cluster, options: LoadOptions): Promise<RunResult> {
+  return resultOf(startLoad(cluster, options));
+}
+
+/** It ends by itself: each entry has its time. */
+export function startLoad(cluster: Cluster, options: LoadOptions): Running {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  const text = await cluster.must(["bench", "--json", ...flags], { timeoutMs: TIMEOUT_MS });
+  return cluster.start(["bench", "--json", ...flags], { stdin: "" });
+}
+
+/** Throws as `drive` does. */
+export async function resultOf({ exited, lines, stdoutLines }: Running): Promise<RunResult> {
+  if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
+  const text = stdoutLines.join("");
   const told = JSON.parse(text) as Record<string, number | boolean>;
   if (told["verified"] !== true) throw new Error(`raft bench did not verify: ${text}`);
   const of = (name: string) => Number(told[name]);

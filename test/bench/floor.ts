@@ -4,7 +4,7 @@
  *
  *  The floor of one entry with three nodes on one machine is one fdatasync with three writers at
  *  once and two sealed round trips: client to leader, leader to follower. */
-import { spawn, type ChildProcess } from "node:child_process";
+import { spawn } from "node:child_process";
 import { createSecretKey } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, writeSync } from "node:fs";
@@ -71,9 +71,8 @@ function syncSpansMs(file: number): number[] {
 
 /** Three processes, each with a file of its own, for the same time, once all are there. */
 async function measureWriters(directory: string): Promise<number> {
-  const writers = Array.from(
-    { length: WRITERS },
-    (_, at) => new Running(other("writer", join(directory, `floor-${at + 1}`))),
+  const writers = Array.from({ length: WRITERS }, (_, at) =>
+    other("writer", join(directory, `floor-${at + 1}`)),
   );
   try {
     for (const writer of writers) await writer.waitForLine(/^ready$/);
@@ -90,7 +89,7 @@ async function measureWriters(directory: string): Promise<number> {
 }
 
 async function measureRoundTrip(): Promise<number> {
-  const echo = new Running(other("echo"));
+  const echo = other("echo");
   const socket = createSocket("udp4");
   try {
     const port = Number((await echo.waitForLine(/^\d+$/))[0]);
@@ -148,8 +147,8 @@ function opened(datagram: Uint8Array): void {
   if (openDatagram(KEY, datagram, header) === null) throw new Error("the seal does not hold");
 }
 
-function other(...args: string[]): ChildProcess {
-  return spawn(process.execPath, [import.meta.path, ...args], { stdio: "pipe" });
+function other(...args: string[]): Running {
+  return new Running(spawn(process.execPath, [import.meta.path, ...args], { stdio: "pipe" }));
 }
 
 /** The other end of a round trip, in a process of its own. */

@@ -43,13 +43,13 @@ export interface Ran {
 
 /** Ends early, with what there is, on Ctrl-C. */
 export async function runAll(options: RunnerOptions): Promise<Ran> {
-  const { scenarios, seconds, keepsFiles = false } = options;
+  const { scenarios, seconds, before, keepsFiles = false } = options;
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => interrupted.abort());
   const { signal } = interrupted;
   const random = seededRandom(options.seed);
-  const builds = options.before === undefined ? [{}] : [{}, { executable: options.before }];
+  const builds = before === undefined ? [{}] : [{}, { executable: before }];
   const turns = Array.from({ length: options.runs }, (_, round) =>
     shuffled(random, scenarios).flatMap((scenario) =>
       shuffled(random, builds).map((build) => ({ scenario, build, round })),
@@ -71,13 +71,14 @@ export async function runAll(options: RunnerOptions): Promise<Ran> {
     const ends: (() => unknown)[] = [];
     const defer = (end: () => unknown) => void ends.unshift(end);
     const cluster: Bench["cluster"] = (wanted) => {
+      signal.throwIfAborted();
       const starting = Cluster.start(directory, { ...wanted, ...build });
       defer(() => starting.then((started) => started.end()).catch(() => undefined));
       return starting;
     };
     try {
-      const running = scenario.run({ seconds, directory, signal, say, cluster, defer }, round);
-      const result = await orAborted(running, signal);
+      const bench = { seconds, directory, before, signal, say, cluster, defer };
+      const result = await orAborted(scenario.run(bench, round), signal);
       const run = { scenario: name, round, isBefore, isQuiet, ...result };
       runs.push(run);
       // Of several loads the first figure of each.

@@ -39,6 +39,8 @@ export interface Bench {
   readonly seconds: number;
   /** Empty, on a real disk, of this run alone. */
   readonly directory: string;
+  /** The executable of `--before`. */
+  readonly before: string | undefined;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
   /** A line of progress on stderr. */

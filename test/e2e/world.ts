@@ -209,7 +209,7 @@ export interface WorldOptions {
   cluster?: string;
   env?: Record<string, string>;
   /** Another build than the one for this machine. */
-  executable?: string;
+  executable?: string | undefined;
   /** Its nodes and clients hear those of that world, which has a network of its own otherwise. */
   beside?: World;
   /** What everything here is started by, as `RunOptions.within`. */

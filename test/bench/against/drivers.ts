@@ -15,44 +15,35 @@ const PATIENCE_MS = 40_000;
  *  of others were slower here: etcd by a fifth at 10, by two fifths at 100. */
 const CONNECTIONS_MAX = 10;
 
-/** The clients of one start of a side. */
-export class Drivers {
-  readonly #servers: Servers;
-  readonly #processes: Running[] = [];
-
-  constructor(servers: Servers) {
-    this.#servers = servers;
+/** `drivers`: the clients of one start of a side; those that the level needs more are added, and
+ *  the caller ends them. Latencies of several processes are the worst of them. */
+export async function runLevel(
+  drivers: Running[],
+  { pids, target }: Servers,
+  level: Level,
+  measure: Measure,
+): Promise<RunResult> {
+  while (drivers.length < level.processes) {
+    drivers.push(new Running(spawn(process.execPath, [script], { stdio: "pipe" })));
   }
-
-  /** Latencies of several processes are the worst of them. */
-  async run(level: Level, measure: Measure): Promise<RunResult> {
-    while (this.#processes.length < level.processes) {
-      this.#processes.push(new Running(spawn(process.execPath, [script], { stdio: "pipe" })));
-    }
-    const { pids, target } = this.#servers;
-    const most = target.side.endsWith("HTTP") ? level.clients : CONNECTIONS_MAX;
-    const connections = Math.ceil(Math.min(level.clients, most) / level.processes);
-    const clientsEach = Math.ceil(level.clients / level.processes / connections);
-    const outstanding = Math.ceil(level.outstanding / level.processes);
-    const work = { ...measure, target, pids, outstanding, connections, clientsEach };
-    const results = await Promise.all(
-      this.#processes.slice(0, level.processes).map((driver) => ask(driver, work)),
-    );
-    const all = (key: keyof DriverResult) => results.map((one) => one[key]);
-    const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
-    const figures = [
-      figure("entries/s", total(all("entriesPerSecond")), ""),
-      figure("p50 ms", Math.max(...all("p50Ms")), ""),
-      figure("p99 ms", Math.max(...all("p99Ms")), ""),
-      figure("cores: servers", all("serverCores")[0] ?? NaN, ""),
-      figure("clients", total(all("clientCores")), ""),
-    ].map((one) => ({ ...one, load: level.name }));
-    return { figures, verified: total(all("verified")) };
-  }
-
-  async end(): Promise<void> {
-    await Promise.all(this.#processes.splice(0).map((driver) => driver.kill()));
-  }
+  const most = target.side.endsWith("HTTP") ? level.clients : CONNECTIONS_MAX;
+  const connections = Math.ceil(Math.min(level.clients, most) / level.processes);
+  const clientsEach = Math.ceil(level.clients / level.processes / connections);
+  const outstanding = Math.ceil(level.outstanding / level.processes);
+  const work = { ...measure, target, pids, outstanding, connections, clientsEach };
+  const results = await Promise.all(
+    drivers.slice(0, level.processes).map((driver) => ask(driver, work)),
+  );
+  const all = (key: keyof DriverResult) => results.map((one) => one[key]);
+  const total = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0);
+  const figures = [
+    figure("entries/s", total(all("entriesPerSecond")), ""),
+    figure("p50 ms", Math.max(...all("p50Ms")), ""),
+    figure("p99 ms", Math.max(...all("p99Ms")), ""),
+    figure("cores: servers", all("serverCores")[0] ?? NaN, ""),
+    figure("clients", total(all("clientCores")), ""),
+  ].map((one) => ({ ...one, load: level.name }));
+  return { figures, verified: total(all("verified")) };
 }
 
 async function ask(driver: Running, work: DriverWork): Promise<DriverResult> {

@@ -38,7 +38,7 @@ import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
 import { ours, oursOverHttp } from "./ours.ts";
 import type { Side } from "./side.ts";
-import { floorsTurn, type Level, type Measure, turnOf } from "./turns.ts";
+import { floorsTurn, type Level, turnOf } from "./turns.ts";
 
 const PEERS: readonly Side[] = [etcd, nats, natsSynced];
 /** Entries in one request over HTTP: etcd takes 128 at once. */
@@ -70,17 +70,9 @@ export async function sideBySide(words: readonly string[], directory: string): P
   return failures.length > 0 ? 1 : 0;
 }
 
-interface Asked {
-  readonly sides: readonly Side[];
-  readonly levels: readonly Level[];
-  readonly measure: Measure;
-  readonly rounds: number;
-  readonly seed: number;
-  readonly directory: string;
-  readonly json: boolean;
-}
+type Asked = ReturnType<typeof typed>;
 
-function typed(words: readonly string[], directory: string): Asked {
+function typed(words: readonly string[], directory: string) {
   const { values, positionals } = parseArgs({
     args: [...words],
     allowPositionals: true,

@@ -1,10 +1,11 @@
 /** What is done once in each round: the floors of the machine are measured, and each side is
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
+import type { Running } from "../../e2e/world.ts";
 import { type Floors, measureFloors } from "../floor.ts";
 import { figure, type Scenario } from "../scenario.ts";
 import { shuffled } from "../../../src/sim/chance.ts";
-import { Drivers } from "./drivers.ts";
+import { runLevel } from "./drivers.ts";
 import type { DriverWork } from "./driver.ts";
 import type { Side } from "./side.ts";
 
@@ -59,14 +60,15 @@ export function turnOf(side: Side, levels: readonly Level[], measure: Measure): 
       const starting = side.start(directory);
       defer(() => starting.then((servers) => servers.stop()).catch(() => undefined));
       const servers = await starting;
-      const drivers = new Drivers(servers);
-      defer(() => drivers.end());
+      const drivers: Running[] = [];
+      defer(() => Promise.all(drivers.map((driver) => driver.kill())));
       const first = { ...measure, seconds: WARM_UP_TIMES * measure.seconds };
       let verified = 0;
-      for (const level of levels) verified += (await drivers.run(level, first)).verified;
+      for (const level of levels)
+        verified += (await runLevel(drivers, servers, level, first)).verified;
       const figures = [];
       for (const level of shuffled(seededRandom(round), levels)) {
-        const run = await drivers.run(level, measure);
+        const run = await runLevel(drivers, servers, level, measure);
         figures.push(...run.figures);
         verified += run.verified;
       }

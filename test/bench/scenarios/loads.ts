@@ -1,18 +1,21 @@
 /** One cluster, one load: entries per second and latencies by how much is under way, how large the
  *  entries are and from how many clients they come. */
-import { drive, type LoadOptions } from "../drive.ts";
-import type { Scenario } from "../scenario.ts";
+import { type Running, sleep } from "../../e2e/world.ts";
+import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
+import { figure, type Scenario } from "../scenario.ts";
 
 /** What a cluster does before it is measured: the runtime compiles the nodes' code as it runs, and
  *  until they have taken some 500,000 entries they become faster (84,000, 110,000, 137,000 a second
  *  in the first three loads of 3 s, and no more after that). */
 const FIRST_LOAD = { outstanding: 1_000, size: 100, seconds: 4 } as const;
+/** Of any whole number of half seconds, whenever they begin, each load has half. */
+const TURN_MS = 250;
 
 export const loads: readonly Scenario[] = [
-  closed("closed-1", 1, 100, "100 B", true),
-  closed("closed-64", 64, 100, "100 B", true),
-  closed("closed-1000", 1_000, 100, "100 B", true),
-  closed("closed-10000", 10_000, 100, "100 B", true),
+  closed("closed-1", 1, 100, true),
+  closed("closed-64", 64, 100, true),
+  closed("closed-1000", 1_000, 100, true),
+  closed("closed-10000", 10_000, 100, true),
   scenario(
     "clients-1000",
     "1,000 sessions, one entry of 100 B outstanding each",
@@ -25,12 +28,12 @@ export const loads: readonly Scenario[] = [
     { rate: 5_000, size: 100 },
     false,
   ),
-  closed("size-16", 1_000, 16, "16 B", false),
-  closed("size-1k", 1_000, 1_024, "1 KiB", true),
-  closed("size-1k-64", 64, 1_024, "1 KiB", false),
-  closed("size-64k", 64, 65_536, "64 KiB", false),
-  closed("size-64k-1000", 1_000, 65_536, "64 KiB", false),
-  closed("size-1m", 16, 1_048_576, "1 MiB", false),
+  closed("size-16", 1_000, 16, false),
+  closed("size-1k", 1_000, 1_024, true),
+  closed("size-1k-64", 64, 1_024, false),
+  closed("size-64k", 64, 65_536, false),
+  closed("size-64k-1000", 1_000, 65_536, false),
+  closed("size-1m", 16, 1_048_576, false),
   ...[1, 64, 1_000].map((outstanding) =>
     scenario(
       `mtu-1200-${outstanding}`,
@@ -40,15 +43,13 @@ export const loads: readonly Scenario[] = [
       ["--mtu", "1200"],
     ),
   ),
+  alternating("alternating", []),
+  alternating("alternating-1200", ["--mtu", "1200"]),
 ];
 
-function closed(
-  name: string,
-  outstanding: number,
-  size: number,
-  bytes: string,
-  main: boolean,
-): Scenario {
+function closed(name: string, outstanding: number, size: number, main: boolean): Scenario {
+  const power = Math.floor(Math.log2(size) / 10);
+  const bytes = `${size / 1_024 ** power} ${["B", "KiB", "MiB"][power]}`;
   const about = `${outstanding.toLocaleString("en")} of ${bytes} outstanding`;
   return scenario(name, about, { outstanding, size }, main);
 }
@@ -72,4 +73,38 @@ function scenario(
       return { figures, verified: first.verified + verified };
     },
   };
+}
+
+/** A shared machine changes its speed within seconds, by more than two builds differ. So both
+ *  clusters run, and their loads take turns. */
+function alternating(name: string, args: readonly string[]): Scenario {
+  const about = "how many times the entries of --before this build takes, their loads alternating";
+  const run: Scenario["run"] = async (bench, round) => {
+    const own = await bench.cluster({ args });
+    const pair = [own, await bench.cluster({ args, executable: bench.before })];
+    if (round % 2 === 1) pair.reverse();
+    let verified = 0;
+    for (const cluster of pair) verified += (await drive(cluster, FIRST_LOAD)).verified;
+    const figures = [];
+    for (const outstanding of [64, 1, 1_000]) {
+      const load = { outstanding, size: 100, seconds: Math.ceil(2 * bench.seconds) };
+      const running = pair.map((cluster) => startLoad(cluster, load));
+      const [results] = await Promise.all([Promise.all(running.map(resultOf)), alternate(running)]);
+      if (pair[0] !== own) results.reverse();
+      const [ours = NaN, theirs = NaN] = results.map((one) => one.figures[0]?.value);
+      figures.push(figure(`${outstanding} outstanding`, ours / theirs, "times"));
+      for (const result of results) verified += result.verified;
+    }
+    return { figures, verified };
+  };
+  return { name, about, main: false, settings: { args, TURN_MS }, run };
+}
+
+/** Lets one process run at a time, until all have ended. */
+async function alternate(all: readonly Running[]): Promise<void> {
+  const startMs = performance.now();
+  for (let turn = 0; all.some(({ isRunning }) => isRunning); turn++) {
+    all.forEach((one, at) => one.signal(at === turn % all.length ? "SIGCONT" : "SIGSTOP"));
+    await sleep(startMs + (turn + 1) * TURN_MS - performance.now());
+  }
 }

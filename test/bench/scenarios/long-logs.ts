@@ -22,23 +22,13 @@ const FIRST_ENTRY_MAX_MS = 60_000;
 
 const megabytes = (entries: number) => (entries * ENTRY_BYTES) / 1e6;
 
-function scenario(
-  name: string,
-  about: string,
-  main: boolean,
-  entries: number,
-  run: Scenario["run"],
-): Scenario {
-  return { name, about, main, settings: { entries, size: ENTRY_BYTES }, run };
-}
-
 export const longLogs: readonly Scenario[] = [
-  scenario(
-    "read",
-    "100 MB of log: raft log --raw and --json, then an empty follower, at rest",
-    true,
-    SHORT,
-    async (bench) => {
+  {
+    name: "read",
+    about: "100 MB of log: raft log --raw and --json, then an empty follower, at rest",
+    main: true,
+    settings: { entries: SHORT, size: ENTRY_BYTES },
+    async run(bench) {
       const { cluster, fill, away } = await filledWithout(bench, SHORT);
       /** The whole process, which nobody's reading holds up, s. */
       const readWhole = async (form: string): Promise<number> => {
@@ -58,44 +48,43 @@ export const longLogs: readonly Scenario[] = [
         verified: await fill.verify(),
       };
     },
-  ),
-  ...[null, 1_200].map((mtu) =>
-    scenario(
-      mtu === null ? "catch-up" : `catch-up-${mtu}`,
+  },
+  ...[null, 1_200].map((mtu) => ({
+    name: mtu === null ? "catch-up" : `catch-up-${mtu}`,
+    about:
       mtu === null
         ? "an empty follower over 1 GB of log, 64 outstanding beside it"
         : "the same with datagrams of 1,200 bytes",
-      false,
-      LONG,
-      async (bench) => {
-        const args = mtu === null ? [] : ["--mtu", String(mtu)];
-        const { cluster, fill, away } = await filledWithout(bench, LONG, args);
-        const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES);
-        const before = await load.run(OUTSTANDING, bench.seconds, 0.5);
-        const end = load.start(OUTSTANDING);
-        const caughtUp = await catchUp(cluster, away, fill.lastIndex);
-        const during = await end();
-        return {
-          figures: [
-            figure("caught up", caughtUp, "MB/s"),
-            figure("kept", (100 * during.entriesPerSecond) / before.entriesPerSecond, "%"),
-            figure("entries before", before.entriesPerSecond, "/s"),
-            figure("p50 before", before.p50Us / 1_000, "ms"),
-            figure("p99 before", before.p99Us / 1_000, "ms"),
-            figure("p50 during", during.p50Us / 1_000, "ms"),
-            figure("p99 during", during.p99Us / 1_000, "ms"),
-          ],
-          verified: (await load.verify()) + (await fill.verify()),
-        };
-      },
-    ),
-  ),
-  scenario(
-    "restart",
-    "three nodes over 10,000,000 entries: from their start to the first entry taken",
-    false,
-    LONG,
-    async (bench) => {
+    main: false,
+    settings: { entries: LONG, size: ENTRY_BYTES },
+    async run(bench: Bench) {
+      const args = mtu === null ? [] : ["--mtu", String(mtu)];
+      const { cluster, fill, away } = await filledWithout(bench, LONG, args);
+      const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES);
+      const before = await load.run(OUTSTANDING, bench.seconds, 0.5);
+      const end = load.start(OUTSTANDING);
+      const caughtUp = await catchUp(cluster, away, fill.lastIndex);
+      const during = await end();
+      return {
+        figures: [
+          figure("caught up", caughtUp, "MB/s"),
+          figure("kept", (100 * during.entriesPerSecond) / before.entriesPerSecond, "%"),
+          figure("entries before", before.entriesPerSecond, "/s"),
+          figure("p50 before", before.p50Us / 1_000, "ms"),
+          figure("p99 before", before.p99Us / 1_000, "ms"),
+          figure("p50 during", during.p50Us / 1_000, "ms"),
+          figure("p99 during", during.p99Us / 1_000, "ms"),
+        ],
+        verified: (await load.verify()) + (await fill.verify()),
+      };
+    },
+  })),
+  {
+    name: "restart",
+    about: "three nodes over 10,000,000 entries: from their start to the first entry taken",
+    main: false,
+    settings: { entries: LONG, size: ENTRY_BYTES },
+    async run(bench) {
       const cluster = await bench.cluster();
       const fill = await filled(cluster, LONG);
       const most = (key: "rssBytes" | "rssPeakBytes") =>
@@ -121,7 +110,7 @@ export const longLogs: readonly Scenario[] = [
         verified: await fill.verify(),
       };
     },
-  ),
+  },
 ];
 
 /** As many entries as that, at full speed. */
