@@ -6,6 +6,7 @@ import { RaftClient } from "../client/client.ts";
 import { HASTY_MS } from "../client/failures.ts";
 import { failureJson } from "../client/json.ts";
 import { statusFacts } from "../client/status.ts";
+import { pause } from "./terminal.ts";
 import { type HeardCluster, type NobodyAnswers, RaftError } from "../client/types.ts";
 import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -125,13 +126,16 @@ function tellLongWait(
 ): () => void {
   if (!terminal.talkIsTerminal) return () => {};
   const startedMs = clock.monotonicMs();
-  const look = (): void => {
-    const whom = client.waitsFor(wanted, clock.monotonicMs() - startedMs);
-    if (whom === null) cancel = clock.after(LONG_MS, look);
-    else terminal.say(`waiting: ${whom}`);
+  const over = new AbortController();
+  const tell = async (): Promise<void> => {
+    await pause(LONG_MS, over.signal, clock);
+    if (over.signal.aborted) return;
+    const whom = await client.waitsFor(wanted, clock.monotonicMs() - startedMs);
+    if (whom === null) return tell();
+    if (!over.signal.aborted) terminal.say(`waiting: ${whom}`);
   };
-  let cancel = clock.after(LONG_MS, look);
-  return () => cancel();
+  void tell();
+  return () => over.abort();
 }
 
 function explained(

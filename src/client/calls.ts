@@ -9,7 +9,6 @@
  *  Every copy bears its own request id, so that the fate of each is known; nodes tell of a new
  *  leader unasked, under number 0. */
 
-import { type Address, sameAddress } from "../base/hosts.ts";
 import { type Random, seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { readU32 } from "../storage/bytes.ts";
@@ -28,6 +27,7 @@ import {
   type Frame,
   isNode,
   type NodeConnection,
+  type Remote,
 } from "../transport/types.ts";
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
@@ -49,9 +49,12 @@ const ASK_EVERY_MS = 10;
 const PATIENT_MS = 200;
 /** Then it is looked for on the network, which everybody hears. */
 const LOOK_MS = 500;
-/** Then, and so shortly before a call's time is over, nodes are asked what they know, for the sake
- *  of error messages; and no more often. */
+/** So shortly before a call's time is over nodes are asked what they know, for the sake of its
+ *  error message; and no more often. */
 const ASK_STATUS_MS = 750;
+/** A call does nothing again before half of its age has passed, or this: those that wait must leave
+ *  the nodes time to recover. Whoever is told of a leader goes on at once. */
+const AGED_MS_MAX = 500;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
 /** While a large request is on its way, a node that was not heard for so long is taken for gone. */
@@ -67,8 +70,8 @@ interface Copy {
   readonly call: Call;
   readonly sentMs: MonotonicMs;
   readonly to: NodeConnection;
-  /** Where that was then. */
-  readonly address: Address;
+  /** What that was then: it is another one when data takes another way. */
+  readonly remote: Remote;
 }
 
 export interface AskOptions {
@@ -91,6 +94,8 @@ export class Calls {
   #served: NodeConnection | null = null;
   #nextId = 1;
   #askedMs: MonotonicMs = -Infinity;
+  /** Says whose turn it is to be asked who leads. */
+  #questions = 0;
   #askedStatusMs: MonotonicMs = -Infinity;
   #cancelKeepMet: () => void = nothing;
   /** One timer for all calls: at the first time that any of them waits for, or before it. */
@@ -197,10 +202,10 @@ export class Calls {
       silent ||= call.unanswered > 1;
     }
     // Whoever was met just now may know who leads instead.
-    if (silent) this.#askAround();
+    if (silent) this.#askWhoLeads(this.clock.monotonicMs());
   }
 
-  /** The node that the last copy went to is another process now, or at another address. */
+  /** The node that the last copy went to is another process now, or is reached another way. */
   #isElsewhere(call: Call): boolean {
     const copy = this.#copies.get(call.lastCopy);
     const met = copy && this.finder.connection(copy.to.remote.identity.id);
@@ -248,7 +253,7 @@ export class Calls {
     const next = REFUSALS[refusal.code];
     if (next === "elsewhere") finder.deniesLeading(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
-    if (refusal.code === "disk full") this.#askAround(nowMs, true);
+    if (refusal.code === "disk full") this.askWhy();
     finder.heardLeader(refusal.leader, nowMs);
     if (call.done) return;
     if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
@@ -290,7 +295,7 @@ export class Calls {
     // A moment's silence changes the route, and is no reason to begin a large request anew.
     const last = call.unanswered > 0 ? this.#copies.get(call.lastCopy)?.to : undefined;
     if (this.#stillTravels(call, last ?? to, nowMs))
-      return this.#arm(call, nowMs + this.#resendMs(call, to));
+      return this.#arm(call, nowMs + this.#resendMs(call, to, nowMs));
     const heldUntilMs = this.#heldUntilMs(call, to);
     if (nowMs < heldUntilMs) return this.#arm(call, heldUntilMs);
     const requestId = this.#nextId++;
@@ -298,11 +303,11 @@ export class Calls {
     call.sent(requestId, to.remote.identity.id);
     call.unanswered++;
     call.wayless = 0;
-    this.#copies.set(requestId, { call, sentMs: nowMs, to, address: to.remote.address });
+    this.#copies.set(requestId, { call, sentMs: nowMs, to, remote: to.remote });
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
-    this.#arm(call, nowMs + this.#resendMs(call, to) + arrivedMs);
+    this.#arm(call, nowMs + this.#resendMs(call, to, nowMs) + arrivedMs);
   }
 
   /** A long poll that has arrived may be held there. */
@@ -323,8 +328,10 @@ export class Calls {
     return isOpen && (call.travels || before);
   }
 
-  #resendMs({ request, body, everyMs, unanswered }: Call, { rttMs }: NodeConnection): number {
-    return everyMs ?? this.#retryTimes.resendMs(request, body?.length ?? 0, unanswered, rttMs);
+  #resendMs(call: Call, { rttMs }: NodeConnection, nowMs: MonotonicMs): number {
+    const { request, body, everyMs, unanswered } = call;
+    const measuredMs = this.#retryTimes.resendMs(request, body?.length ?? 0, unanswered, rttMs);
+    return everyMs ?? Math.max(measuredMs, agedMs(call, nowMs));
   }
 
   #route(
@@ -347,7 +354,7 @@ export class Calls {
     const { leader } = finder;
     if (leader === null) return null;
     const direct = finder.connection(leader.id);
-    const isMissed = direct !== undefined && isSilent(direct, nowMs);
+    const isMissed = direct !== undefined && isSilent(direct, call.startedMs);
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
@@ -365,7 +372,7 @@ export class Calls {
    *  of the next one. */
   #keepMet(): void {
     this.#cancelKeepMet = this.clock.after(KEEP_MET_MS, () => {
-      this.#askAround();
+      this.#askAll(this.finder.nodes(), { type: "leader" });
       this.#keepMet();
     });
   }
@@ -383,37 +390,46 @@ export class Calls {
    *  that lasts, the more is asked, and the more seldom where another node serves in its place.
    *  `to`: whom the next copy goes to; undefined: there is no way. */
   #search(call: Call, to: Connection | undefined, nowMs: MonotonicMs): void {
+    const mayFail = call.deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, nowMs - call.startedMs);
+    if (mayFail) this.askWhy();
     const missedMs = nowMs - this.#missedSinceMs(call, to);
-    const ageMs = nowMs - call.startedMs;
-    const mayFail = call.deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, ageMs);
-    const isServed = to !== undefined && !isSilent(to, nowMs) && call.refusals === 0 && !mayFail;
+    if (to !== undefined && missedMs < PATIENT_MS) return;
+    const isServed = to !== undefined && !isSilent(to, nowMs) && call.refusals === 0;
     if (isServed && nowMs - this.#askedMs < missedMs / 4) return;
-    if (mayFail || missedMs >= LOOK_MS || this.finder.all().length === 0) this.finder.look(nowMs);
-    const asksWhy = mayFail || missedMs >= ASK_STATUS_MS;
-    const isDue = asksWhy && nowMs - this.#askedStatusMs >= ASK_STATUS_MS;
-    if (isDue || to === undefined || Math.min(missedMs, ageMs) >= PATIENT_MS)
-      this.#askAround(nowMs, isDue);
+    if (missedMs >= LOOK_MS || this.finder.all().length === 0) this.finder.look(nowMs);
+    this.#askWhoLeads(nowMs);
   }
 
-  /** Asks every met node who leads, and now and then what it knows if somebody may have to be told
-   *  why. The finder learns it. */
-  #askAround(nowMs: MonotonicMs = this.clock.monotonicMs(), asksWhy = false): void {
-    const nodes = this.finder.nodes();
-    if (nodes.length === 0 || nowMs - this.#askedMs < ASK_EVERY_MS) return;
+  /** One node each time, in turn, of those that answer. The finder learns it. */
+  #askWhoLeads(nowMs: MonotonicMs): void {
+    const heard = this.finder.nodes().filter((node) => !isSilent(node, nowMs));
+    if (heard.length === 0 || nowMs - this.#askedMs < ASK_EVERY_MS) return;
     this.#askedMs = nowMs;
-    const questions: Request[] = [{ type: "leader" }];
-    if (asksWhy && nowMs - this.#askedStatusMs >= ASK_STATUS_MS) {
-      this.#askedStatusMs = nowMs;
-      questions.push({ type: "status", of: null });
-    }
-    for (const body of questions.map(encodeRequest))
-      for (const to of nodes)
-        this.#wire.send(to, { type: "request", requestId: this.#nextId++, hops: 0, body });
+    this.#askAll([heard[this.#questions++ % heard.length]!], { type: "leader" });
+  }
+
+  /** Asks the network, and all nodes what they know: somebody is about to be told why he waits. */
+  askWhy(): void {
+    const nowMs = this.clock.monotonicMs();
+    const nodes = this.finder.nodes();
+    this.finder.look(nowMs);
+    if (nodes.length === 0 || nowMs - this.#askedStatusMs < ASK_STATUS_MS) return;
+    this.#askedStatusMs = nowMs;
+    this.#askAll(nodes, { type: "status", of: null });
+  }
+
+  #askAll(nodes: readonly Connection[], question: Request): void {
+    const body = encodeRequest(question);
+    for (const to of nodes)
+      this.#wire.send(to, { type: "request", requestId: this.#nextId++, hops: 0, body });
   }
 
   /** Waits after a refusal or for a way. */
   #rest(call: Call, nowMs: MonotonicMs, delayMs: number): void {
-    this.#arm(call, nowMs + Math.min(delayMs, call.everyMs ?? Infinity));
+    this.#arm(
+      call,
+      nowMs + Math.min(Math.max(delayMs, agedMs(call, nowMs)), call.everyMs ?? Infinity),
+    );
     call.resting = true;
   }
 
@@ -482,8 +498,13 @@ function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
 }
 
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */
-function wentTo({ to, address }: Copy, met: NodeConnection): boolean {
-  return to === met && sameAddress(address, met.remote.address);
+function wentTo({ remote }: Copy, met: NodeConnection): boolean {
+  return remote === met.remote;
+}
+
+/** A long poll does not age while it may be held. */
+function agedMs({ startedMs, request }: Call, nowMs: MonotonicMs): number {
+  return Math.min(AGED_MS_MAX, (nowMs - startedMs - holdMsOf(request)) / 2);
 }
 
 function nothing(): void {}

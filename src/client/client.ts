@@ -26,6 +26,8 @@ import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./wi
 
 /** How long beacons are collected for `clusters`. */
 const LISTEN_MS = 1_500;
+/** How long what nodes know is waited for, to say why a call waits. */
+const REPORTS_MS = 150;
 
 export class RaftClient extends AdminClient {
   readonly #wire: ClientWire;
@@ -147,8 +149,12 @@ export class RaftClient extends AdminClient {
 
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
-  waitsFor(id: NodeId | null, waitedMs: number): string | null {
-    return whomItMisses(id, this.calls.around(this.nowMs - waitedMs));
+  async waitsFor(id: NodeId | null, waitedMs: number): Promise<string | null> {
+    const startedMs = this.nowMs - waitedMs;
+    if (whomItMisses(id, this.calls.around(startedMs)) === null) return null;
+    this.calls.askWhy();
+    await sleep(this.calls.clock, REPORTS_MS);
+    return whomItMisses(id, this.calls.around(startedMs));
   }
 
   /** Every cluster that is heard on this network within a second and a half. */

@@ -27,7 +27,7 @@ import { type ClientOptions, RaftError } from "./types.ts";
 // simulator and the tests bring their own.
 
 export interface WireListener {
-  /** A node was met, or what it says of itself changed. */
+  /** A node was met, is reached another way, or what it says of itself changed. */
   readonly onMet: (connection: Connection) => void;
   /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;

@@ -307,6 +307,9 @@ export class Endpoint {
     }
     // At once, before data on its way leads back: the other side moves when it hears this.
     if (isMoved) this.#flushPeer(peer, 0, nowMs);
+    // What a client has sent the old way may be lost: it need not wait to find that out.
+    if (isMoved && this.#options.self.kind === "client" && peer.hello !== null)
+      this.#options.onHello(peer, peer.hello, false);
     freeMemory(opened);
   }
 

@@ -65,7 +65,8 @@ export interface EndpointOptions {
    *  ones wait at the clients while these are many. */
   readonly heldBytes?: () => number;
   readonly transmit: (datagram: Uint8Array, address: Address) => void;
-  /** A node was met (both directions proven), or a met node's hello changed. */
+  /** A node was met (both directions proven), or a met node's hello changed; a client is also told
+   *  when one is reached another way. */
   readonly onHello: (connection: Connection, hello: NodeHello, first: boolean) => void;
   /** In order of arrival. `nowMs`: when its datagram was taken in. The frame's bytes are lent for
    *  the call: whoever needs them longer copies them (wire-memory.ts). */

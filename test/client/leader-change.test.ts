@@ -28,9 +28,9 @@ async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<v
 it.each([
   ["is silent", 120, ["append"]],
   ["is silent", 600, ["append", "leader"]],
-  ["is silent", 1_500, ["append", "leader", "status"]],
+  ["is silent", 4_000, ["append", "leader"]],
   ["is slow", 3_000, ["append"]],
-  ["is slow", 4_900, ["append", "leader", "status"]],
+  ["is slow", 4_900, ["append", "status"]],
   ["is followed by a slow one", 900, ["append", "leader"]],
 ])("a client whose leader %s has sent after %i ms only %j", async (how, lateMs, types) => {
   const { cluster, client } = await connectedWith("before");
@@ -45,6 +45,17 @@ it.each([
 });
 
 describe("a client whose leader has died", () => {
+  it("sends a few datagrams a second while nobody leads, however long", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(1);
+    for (const id of [2, 3]) cluster.node(id).leader = null;
+    client.send("after", { timeoutMs: 60_000 }).catch(() => {});
+    await cluster.time.run(2_000);
+    const before = cluster.requests.length;
+    await cluster.time.run(10_000);
+    expect(cluster.requests.length - before).toBeLessThan(50);
+  });
+
   it("goes on at once when a node tells who leads now, unasked", async () => {
     const { cluster, client } = await connectedWith("before");
     cluster.kill(1);

@@ -93,7 +93,7 @@ describe("a name of the user's own", () => {
     const sent = client.send("x", NAME);
     await cluster.time.run(250);
     const asked = cluster.requests.filter(({ request }) => request.type === "leader").length;
-    expect(asked).toBeGreaterThan(5);
+    expect(asked).toBeGreaterThan(3);
     expect(asked).toBeLessThan(20);
     expect(cluster.committed()).toEqual([]);
     await cluster.time.settled(sent);

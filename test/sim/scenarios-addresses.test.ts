@@ -3,6 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
+import { kinds } from "../../src/transport/datagram.ts";
 import { Stage } from "./stage.ts";
 
 /** Nodes and clients listen on all addresses of their machines. */
@@ -75,6 +76,20 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     }
   });
 
+  it("sends again as soon as it has found it, however long the call has waited", async () => {
+    const { stage, cluster, network, own, client, leader } = await connected(1);
+    network.cut(own.host, leader.host);
+    const sent = client.send("second", { timeoutMs: 10_000 });
+    await cluster.run(cluster.nowMs + 2_000);
+    network.move(leader.host, ELSEWHERE);
+    let foundMs = Infinity;
+    network.recorder = (_from, _to, datagram) => {
+      if (datagram[3] === kinds.accept) foundMs = Math.min(foundMs, cluster.nowMs);
+    };
+    await stage.settled("it is added", sent);
+    expect(cluster.nowMs - foundMs).toBeLessThan(20);
+  });
+
   it("finds a majority that it has forgotten, though the one that it knows answers", async () => {
     const { stage, cluster, network, own, client, leader, followers } = await connected(5);
     const [near, ...far] = followers.map(({ host }) => host);
@@ -93,7 +108,9 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     await expect(stage.send(client, "second")).rejects.toThrow(`node ${leader.id} took the entry`);
     const third = stage.send(client, "third");
     await expect(third).rejects.toThrow(/^not added: .* no leader .* are silent/);
-    expect(client.waitsFor(null, 5_000)).toMatch(/^node . answers but there is no leader/);
+    expect(await stage.settled("why", client.waitsFor(null, 5_000))).toMatch(
+      /^node . answers but there is no leader/,
+    );
   });
 
   it("does not call a leader silent that has lost its followers", async () => {
