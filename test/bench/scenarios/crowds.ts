@@ -9,6 +9,7 @@ import { systemClock } from "../../../src/transport/clock.ts";
 import { openKey } from "../../../src/transport/key.ts";
 import { Ear, flood } from "../../e2e/stranger.ts";
 import { sleep, until } from "../../e2e/world.ts";
+import { median } from "../../quantile.ts";
 import type { Cluster } from "../cluster.ts";
 import { drive } from "../drive.ts";
 import { type Bench, figure, type Scenario } from "../scenario.ts";
@@ -46,7 +47,8 @@ const flooded: Scenario = {
   },
 };
 
-/** The figure includes the wait for each client's next turn: half a second at least. */
+/** The figure includes the wait for each client's next turn: half a second at least. What an entry
+ *  took before the pause shows whether the machine had room to spare. */
 const stoodStill: Scenario = {
   name: "stood-still",
   about:
@@ -59,17 +61,20 @@ const stoodStill: Scenario = {
     let sent = CLIENTS;
     const waiting = new Set(clients);
     let goesOn = false;
+    const took: number[] = [];
+    let usualMs = 0;
     const write = async (client: RaftClient, at: number): Promise<void> => {
       await sleep((at / CLIENTS) * EVERY_MS);
       for (; waiting.size > 0; sent++) {
         const next = sleep(EVERY_MS);
-        await client.send("entry");
+        took.push((await client.send("entry")).tookMs);
         if (goesOn) waiting.delete(client);
         await next;
       }
     };
     const stall = async (): Promise<number> => {
       await sleep(2_000 * bench.seconds);
+      usualMs = median(took.slice(-CLIENTS));
       const { pid } = cluster.node((await cluster.leader()).id);
       // By another process: the timers of this one are late among so many clients.
       const script = `kill -STOP ${pid}; sleep ${STILL_MS / 1_000}; kill -CONT ${pid}`;
@@ -82,7 +87,8 @@ const stoodStill: Scenario = {
     const [tookMs] = await Promise.all([stall(), ...clients.map(write)]);
     if ((await cluster.must(["log", "--raw"])) !== "entry\n".repeat(sent))
       throw new Error("the log is not what was sent");
-    return { figures: [figure("all served", tookMs, "ms")], verified: sent };
+    const figures = [figure("all served", tookMs, "ms"), figure("p50 before", usualMs, "ms")];
+    return { figures, verified: sent };
   },
 };
 
