@@ -49,8 +49,8 @@ const ASK_EVERY_MS = 10;
 const PATIENT_MS = 200;
 /** Then it is looked for on the network, which everybody hears. */
 const LOOK_MS = 500;
-/** So shortly before a call's time is over nodes are asked what they know, for the sake of its
- *  error message; and no more often. */
+/** Nodes are asked what they know no more often, for the sake of error messages: twice before a
+ *  call's time is over, and once when it has found no way for so long. */
 const ASK_STATUS_MS = 750;
 /** A call does nothing again before half of its age has passed, or this: those that wait must leave
  *  the nodes time to recover. Whoever is told of a leader goes on at once. */
@@ -354,7 +354,9 @@ export class Calls {
     const { leader } = finder;
     if (leader === null) return null;
     const direct = finder.connection(leader.id);
-    const isMissed = direct !== undefined && isSilent(direct, call.startedMs);
+    // One that falls silent under this call gets its copies: to pass them on costs thrice as much.
+    const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
+    const isMissed = direct !== undefined && isSilent(direct, sinceMs);
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
@@ -390,8 +392,11 @@ export class Calls {
    *  that lasts, the more is asked, and the more seldom where another node serves in its place.
    *  `to`: whom the next copy goes to; undefined: there is no way. */
   #search(call: Call, to: Connection | undefined, nowMs: MonotonicMs): void {
-    const mayFail = call.deadlineMs - nowMs <= Math.min(ASK_STATUS_MS, nowMs - call.startedMs);
-    if (mayFail) this.askWhy();
+    const ageMs = nowMs - call.startedMs;
+    const mayFail = call.deadlineMs - nowMs <= Math.min(2 * ASK_STATUS_MS, ageMs);
+    // Its caller may give up at any time.
+    const isStuck = to === undefined && ageMs >= ASK_STATUS_MS;
+    if (mayFail || (isStuck && this.finder.heardSince(call.startedMs).length === 0)) this.askWhy();
     const missedMs = nowMs - this.#missedSinceMs(call, to);
     if (to !== undefined && missedMs < PATIENT_MS) return;
     const isServed = to !== undefined && !isSilent(to, nowMs) && call.refusals === 0;

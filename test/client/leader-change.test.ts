@@ -28,7 +28,7 @@ async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<v
 it.each([
   ["is silent", 120, ["append"]],
   ["is silent", 600, ["append", "leader"]],
-  ["is silent", 4_000, ["append", "leader"]],
+  ["is silent", 3_000, ["append", "leader"]],
   ["is slow", 3_000, ["append"]],
   ["is slow", 4_900, ["append", "status"]],
   ["is followed by a slow one", 900, ["append", "leader"]],
@@ -54,6 +54,19 @@ describe("a client whose leader has died", () => {
     const before = cluster.requests.length;
     await cluster.time.run(10_000);
     expect(cluster.requests.length - before).toBeLessThan(50);
+  });
+
+  it("spends no copies of an old call on a new leader that has been silent for long", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(1);
+    for (const id of [2, 3]) cluster.node(id).leader = null;
+    const sent = client.send("after", { timeoutMs: 60_000 });
+    await cluster.time.run(2_000);
+    cluster.node(2).hearsClient = false;
+    await cluster.time.run(21_000);
+    cluster.elect(2);
+    cluster.tell(3);
+    await cluster.time.settled(sent, 100);
   });
 
   it("goes on at once when a node tells who leads now, unasked", async () => {

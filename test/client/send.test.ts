@@ -183,6 +183,14 @@ describe("send", () => {
   });
 });
 
+it("a call that is given up long before its time is over knows why it waited", async () => {
+  const { cluster, client } = await connected(3, null);
+  for (const id of [2, 3]) cluster.node(id).alive = false;
+  const sent = client.send("x", { timeoutMs: 60_000 });
+  cluster.time.after(3_000, () => void client.close());
+  expect((await failure(cluster, sent)).message).toContain("2 and 3 are silent");
+});
+
 it("a call that is not over yet says for whom it waits, and for nobody who is heard", async () => {
   const { cluster, client } = await connected(3, null);
   for (const node of cluster.nodes.values()) node.alive = false;
