@@ -226,15 +226,22 @@ export class Healer {
   }
 
   /** Members whose log rotted find that out: what their memory still holds is read from the disk
-   *  after a restart. */
-  #healsRot(): Promise<boolean> {
+   *  after a restart. Where rotten entries were never committed, and have gone, their node waits
+   *  until the log is as long again: it cannot tell them from some that it has acknowledged. */
+  async #healsRot(): Promise<boolean> {
     const { spoiled } = budgetOf(this.#cluster);
     const rotten = this.#members().filter(({ id }) => spoiled.get(id) === ROT);
     for (const machine of rotten) {
       machine.kill();
       machine.start();
     }
-    return this.#soon(() => this.#stillIn(rotten).every(({ id }) => spoiled.get(id) !== ROT));
+    const areHealed = () => this.#stillIn(rotten).every(({ id }) => spoiled.get(id) !== ROT);
+    if (await this.#soon(areHealed)) return true;
+    const endsAt = Math.max(...rotten.map(({ process }) => process?.member?.log.damagedTo ?? 0));
+    const isShort = () =>
+      this.#members().every((one) => one.process!.member!.log.lastIndex < endsAt);
+    while (isShort()) if (!(await this.#sends())) return false;
+    return this.#soon(areHealed);
   }
 
   #soon(holds: () => boolean): Promise<boolean> {
