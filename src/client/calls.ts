@@ -354,7 +354,7 @@ export class Calls {
     const { leader } = finder;
     if (leader === null) return null;
     const direct = finder.connection(leader.id);
-    // One that falls silent under this call gets its copies: to pass them on costs thrice as much.
+    // One that falls silent under this call gets its copies: to pass them on burdens two nodes.
     const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
     const isMissed = direct !== undefined && isSilent(direct, sinceMs);
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;

@@ -33,7 +33,7 @@ it("a key can be made on a USB stick and used from there", async (context) => {
   const made = world();
   const stick = join(made.directory, "stick");
   if (!insertStick(stick)) {
-    // Only trying tells whether this machine can make one; where it can, the test runs.
+    // Finished, and skipped on purpose: only trying tells whether this machine can make one.
     const reason = "a USB stick (needs root, loop devices, exfatprogs and exfat-fuse)";
     console.warn(`skipped: ${reason}`);
     return context.skip(reason);
