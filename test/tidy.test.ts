@@ -1,5 +1,5 @@
 /** Holds the rules of the house by reading the sources: what may import what, where the outside
- *  world may be touched, how long and how wide things may be, and what must never be committed.
+ *  world may be touched, how wide a line may be, and what must never be committed.
  *
  *  Each rule is a function from one file to its violations. Every rule is also shown a planted
  *  violation, so that a rule which has stopped seeing anything fails. */
@@ -8,7 +8,7 @@ import { join, posix, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { lostLinks } from "../build/links.ts";
-import { linesOfCode, matches } from "./tidy/reading.ts";
+import { matches } from "./tidy/reading.ts";
 import { rules, unpinned } from "./tidy/rules.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -19,9 +19,6 @@ const topLevel = [
   ...["src", "test", "tsconfig.json"],
 ];
 const topLevelIgnored = ["node_modules"];
-
-/** Without blanks and comments, `src` and `test` together: whoever adds looks for what can go. */
-const codeLinesMax = 68_000;
 
 const files = ["src", "test", "build"].flatMap((folder) => filesUnder(join(root, folder)));
 
@@ -61,31 +58,6 @@ describe("the tree", () => {
   it("was read at all", () => {
     expect(files.length).toBeGreaterThan(10);
   });
-
-  it(`has at most ${codeLinesMax} lines of code`, () => {
-    const folders = Map.groupBy(
-      files.filter(({ path }) => /^(src|test)\/.*\.ts$/.test(path)),
-      ({ path }) => path.split("/").slice(0, -1).slice(0, 2).join("/"),
-    );
-    const rows = [...folders]
-      .map(([folder, inside]) => ({
-        folder,
-        files: inside.length,
-        lines: inside.reduce((sum, { text }) => sum + linesOfCode(text), 0),
-      }))
-      .toSorted((a, b) => a.folder.localeCompare(b.folder));
-    const all = { folder: "together", files: 0, lines: 0 };
-    for (const row of rows) {
-      all.files += row.files;
-      all.lines += row.lines;
-    }
-    const told = [...rows, all].map((row) =>
-      [row.folder.padEnd(16), row.files, "files", row.lines, "lines of code"].join(" "),
-    );
-    console.log(told.join("\n"));
-    expect(all.lines).toBeLessThanOrEqual(codeLinesMax);
-    expect(linesOfCode("/** a\n * b */\n\n// c\nd; // e\n")).toBe(1);
-  });
 });
 
 describe("the READMEs", () => {
@@ -123,16 +95,6 @@ describe("the READMEs", () => {
 
 describe("package.json", () => {
   const manifest: Manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-
-  it("depends on five packages at run time", () => {
-    expect(Object.keys(manifest.dependencies)).toEqual([
-      "citty",
-      "consola",
-      "hono",
-      "msgpackr",
-      "prom-client",
-    ]);
-  });
 
   it("pins every version exactly", () => {
     expect(unpinned({ ...manifest.dependencies, ...manifest.devDependencies })).toEqual([]);

@@ -11,13 +11,6 @@ export function codeOf(text: string): string {
   });
 }
 
-/** Lines that hold code: neither blank nor comment alone. */
-export function linesOfCode(text: string): number {
-  return codeOf(text)
-    .split("\n")
-    .filter((line) => line.trim() !== "").length;
-}
-
 /** The specifiers of all imports and re-exports, dynamic ones too. */
 export function importsOf(text: string): string[] {
   const pattern = /(?:^|[\s;}])(?:from|import)\s*\(?\s*"([^"\n]+)"/g;
