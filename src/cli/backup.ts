@@ -5,13 +5,13 @@ import type { RaftClient } from "../client/client.ts";
 import type { Records } from "../client/reader.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import { sizeText, spanText } from "../explain/wording.ts";
-import { BackupWriter } from "../storage/backup.ts";
+import { BackupWriter, ConcurrentBackup } from "../storage/backup.ts";
 import { DiskFailure, isFull, StorageDamage } from "../storage/types.ts";
 import { isNeed } from "../storage/format.ts";
-import { openRealDisk } from "../storage/real-disk.ts";
+import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../storage/real-disk.ts";
+import { randomId, systemEntropy } from "../transport/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
-import { lockOn } from "./local-nodes.ts";
 import { absolutePath } from "./places.ts";
 import { FLAGS } from "./settings.ts";
 import { BACKUP_MENDED } from "./verify.ts";
@@ -19,12 +19,19 @@ import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 const ANOTHER = "Leave it as it is, and name a new directory";
 
+/** Error codes with which a network share reports that it has lost its server. */
+const SHARE_UNAVAILABLE = new Set([
+  ...["ESTALE", "EHOSTDOWN", "EHOSTUNREACH", "ENETUNREACH"],
+  ...["ENOTCONN", "ECONNABORTED", "ECONNRESET", "ETIMEDOUT"],
+]);
+
 export const backupCommand: RaftCommand = {
   name: "backup",
   summary: "copies the log into a directory, and the next time only what is new",
   notes: [
     "It adds files and changes none, so rsync and the like can have them as they are; the oldest may be deleted. Where it was interrupted the next one goes on.",
     "`raft log --offline DIR` reads it without a cluster, and `raft verify DIR` checks it.",
+    "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive: a backup needs no locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or damage the newest file; `raft verify DIR` detects damage. If two backups write to DIR at the same time, one of them stops with exit code 4.",
     "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
@@ -57,16 +64,15 @@ async function addTo(
   const { founding } = client;
   if (founding === null)
     throw new CommandError(`cluster ${cluster} is not founded yet: it has no log`, 4);
-  // Two at once would take the same names for their files.
-  const lock = lockOn(directory, context.clock);
+  const isCreated = makeDirectory(directory);
   try {
-    const copy = BackupWriter.open(openRealDisk(directory, false), founding);
+    const copy = BackupWriter.open(openOfflineDisk(directory), founding, randomId(systemEntropy));
     if (typeof copy === "string") throw new CommandError(`${directory}: ${copy}. ${ANOTHER}`, 8);
     return await copyLog(copy, client, sources, context);
   } catch (thrown) {
     throw explained(thrown, directory);
   } finally {
-    lock.release(true);
+    if (isCreated) maybeRemoveDirectory(directory);
   }
 }
 
@@ -159,6 +165,16 @@ function explained(thrown: unknown, directory: string): unknown {
     const where = `${directory}/${thrown.file} at byte ${thrown.offset}`;
     return new CommandError(`damaged: ${where}: ${thrown.message}: ${BACKUP_MENDED}`, 7);
   }
+  if (thrown instanceof ConcurrentBackup)
+    return new CommandError(
+      `this backup stopped because another one is writing to ${directory}. The directory is intact; run this command again when the other backup has finished`,
+      4,
+    );
+  if (thrown instanceof DiskFailure && SHARE_UNAVAILABLE.has(thrown.code))
+    return new CommandError(
+      `the backup is incomplete because the network share is unavailable: ${thrown.message}. Run this command again when the share is back; it continues where it stopped`,
+      4,
+    );
   if (thrown instanceof DiskFailure && isFull(thrown))
     return new CommandError(`${thrown.message}. The same command then goes on from there`, 4);
   if (thrown instanceof RaftError && thrown.first !== null)

@@ -7,7 +7,7 @@ import type { LogOptions, LogPage } from "../client/types.ts";
 import { shellQuote } from "../explain/wording.ts";
 import { StorageDamage } from "../storage/types.ts";
 import { OfflineLog } from "../storage/backup.ts";
-import { openRealDisk } from "../storage/real-disk.ts";
+import { openOfflineDisk } from "../storage/real-disk.ts";
 import type { ReadRequest } from "../transport/requests.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
@@ -32,7 +32,7 @@ export function openOffline(
   }
   if (node.held !== null) throw takenError(node, executable);
   const { directory } = node;
-  const log = orPlace(directory, () => OfflineLog.open(openRealDisk(directory, false), from));
+  const log = orPlace(directory, () => OfflineLog.open(openOfflineDisk(directory), from));
   if (log === null) throw new CommandError(`${directory} holds no entries`, 2);
   if ((from ?? log.firstIndex) < log.firstIndex)
     throw new CommandError(`the log in ${directory} begins with entry ${log.firstIndex}`, 8);

@@ -18,11 +18,13 @@ import { Derived } from "./derived.ts";
 import {
   type Disk,
   type DiskError,
+  DiskFailure,
   type DiskFile,
   type Identity,
   LOG_LIMITS,
   type LogLimits,
   type LogRead,
+  orNull,
   StorageDamage,
 } from "./types.ts";
 import {
@@ -38,7 +40,7 @@ import {
 } from "./identity.ts";
 import { advance } from "./log-store.ts";
 import type { LogOptions } from "./log-writer.ts";
-import { nameNow, preparingName } from "./preallocation.ts";
+import { preparingName } from "./preallocation.ts";
 import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "./record.ts";
 import { findLog, NOT_WHOLE, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
 import { ReadMemory, readSegmentHead, SegmentList, segmentNames } from "./segment-file.ts";
@@ -50,6 +52,7 @@ import {
   encodeBatchHead,
   encodeSegmentHead,
   type SegmentHead,
+  segmentName,
 } from "./segment-head.ts";
 import { finish, gapText } from "./segment-scan.ts";
 
@@ -173,15 +176,36 @@ export class OfflineLog {
 // own name when all of it is durable. So whatever copies the directory meanwhile finds whole
 // segments, and a run that was cut off leaves at most that file, which the next one begins
 // anew.
+//
+// Concurrent runs are kept apart without a lock, because many network shares have no working locks.
+// Each run writes under a temporary name of its own. After it has created that file, it deletes the
+// temporary files of other runs, and then checks that the segment does not exist yet. Of two runs
+// that write the same segment, the later one therefore either finds the finished segment or has
+// deleted the file that the earlier one would rename.
 
 /** A segment that has grown so large is closed. */
 const SEGMENT_BYTES = LOG_LIMITS.segmentBytesMax;
 /** A backup's heads would grow with the number of clients. All but the last one count as forgotten
  *  there; `restore` finds the others again in the records. */
 const SESSIONS_MAX = 1;
-/** What may lie in a directory that becomes a backup: what an earlier run left, and what disks have
- *  at their root. */
-const HARMLESS = /^(\d{10}\.preparing|lock|lock\.holder|lost\+found)$/;
+/** The name of a segment that is being written, with the ID of the run if it has one. */
+const TEMPORARY = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
+/** Names that may exist in a directory that becomes a backup: temporary files, the lock files of
+ *  earlier versions, and what file systems, file servers and file managers create by themselves. */
+const HARMLESS = [
+  TEMPORARY,
+  /^(lock|lock\.holder|lost\+found|System Volume Information|\$RECYCLE\.BIN)$/i,
+  /^(Thumbs\.db|desktop\.ini|@eaDir|@Recycle|@Recently-Snapshot|[#~](recycle|snapshot))$/i,
+  /^\.(_.*|DS_Store|Apple.*|Spotlight-V100|fseventsd|TemporaryItems|Trash.*|recycle|@.*)$/,
+  /^\.(nfs.*|smb.*|fuse_hidden.*|snapshots?|zfs|stfolder)$/,
+];
+
+/** Another run of `raft backup` writes to the same directory, so this run must stop. */
+export class ConcurrentBackup extends DiskFailure {
+  constructor() {
+    super("EBUSY", "another backup is being written to this directory");
+  }
+}
 const NOTHING = new Uint8Array(0);
 
 /** What the closed segments hold, and the one that is being written. */
@@ -199,6 +223,8 @@ interface Held {
 interface Begun {
   readonly head: Omit<SegmentHead, "headBytes">;
   readonly seed: number;
+  /** The temporary name of `file`. */
+  readonly name: string;
   readonly file: DiskFile;
   /** Where the next batch goes, and its number. */
   offset: number;
@@ -209,33 +235,40 @@ export class BackupWriter {
   readonly #disk: Disk;
   readonly #owner: LogOwner;
   readonly #held: Held;
+  readonly #runId: string;
+  /** The temporary files that existed when this run started. */
+  readonly #leftovers: readonly string[];
   #begun: Begun | null = null;
 
-  private constructor(disk: Disk, owner: LogOwner, held: Held) {
+  private constructor(disk: Disk, owner: LogOwner, held: Held, runId: string) {
+    this.#runId = runId;
+    this.#leftovers = temporaryNames(disk);
     this.#disk = disk;
     this.#owner = owner;
     this.#held = held;
   }
 
   /** Begins a log where there is none, as that directory's own. */
-  static begin(disk: Disk, owner: LogOwner, derived: Derived): BackupWriter {
+  static begin(disk: Disk, owner: LogOwner, derived: Derived, runId = ""): BackupWriter {
     const empty = { firstIndex: 1, lastIndex: 0, lastChain: 0, lastTerm: 0, newest: null };
-    return new BackupWriter(disk, owner, { ...empty, derived });
+    return new BackupWriter(disk, owner, { ...empty, derived }, runId);
   }
 
   /** Goes on with that cluster's backup, or begins one. A string is the reason why the directory
-   *  cannot be one. Throws StorageDamage, or DiskError. */
-  static open(disk: Disk, founding: FoundingRecord): BackupWriter | string {
+   *  cannot be one. `runId`: random hex digits, required if other runs may write to the directory
+   *  concurrently. Throws StorageDamage, or DiskError. */
+  static open(disk: Disk, founding: FoundingRecord, runId = ""): BackupWriter | string {
     const owner = { clusterId: logIdOf(founding), incarnation: BACKUP_INCARNATION };
     if (segmentNames(disk).length === 0) {
-      const other = disk.list().find((name) => !HARMLESS.test(name));
+      const other = disk.list().find((name) => !HARMLESS.some((known) => known.test(name)));
       if (other !== undefined) return `it holds something else: ${other}`;
-      return BackupWriter.begin(disk, owner, new Derived(foundingHead(founding), SESSIONS_MAX));
+      const derived = new Derived(foundingHead(founding), SESSIONS_MAX);
+      return BackupWriter.begin(disk, owner, derived, runId);
     }
     const there = ownerOf(disk);
     if (there?.incarnation !== BACKUP_INCARNATION) return "it holds a node's data";
     if (there.clusterId !== owner.clusterId) return "it is a backup of another cluster";
-    return new BackupWriter(disk, owner, heldBy(disk, owner));
+    return new BackupWriter(disk, owner, heldBy(disk, owner), runId);
   }
 
   get firstIndex(): LogIndex {
@@ -266,7 +299,11 @@ export class BackupWriter {
       offset += size;
     }
     const last = verified.heads.at(-1)!;
-    const segment = (this.#begun ??= this.#begin());
+    if (this.#begun === null) {
+      this.#begun = this.#begin();
+      this.#excludeOtherRuns(this.#begun);
+    }
+    const segment = this.#begun;
     this.#put(segment, bytes);
     advance(held.derived, bytes);
     held.derived.settle(last.lastIndex);
@@ -280,24 +317,34 @@ export class BackupWriter {
   /** All that was added is durable on return. Throws DiskError. */
   close(): void {
     if (this.#begun === null) return;
-    const { head, file } = this.#begun;
+    const { head, name, file } = this.#begun;
     // A seal: without it the last batch could not be told from one that was cut off.
     this.#put(this.#begun, NOTHING);
     const segmentBytes = this.#begun.offset;
     file.writeSync(0, encodeSegmentHead({ ...head, segmentBytes }));
     file.syncNow();
-    nameNow(this.#disk, { creation: head.creation, bytes: segmentBytes, file }).close();
+    // Some shares cannot rename an open file.
+    file.close();
+    try {
+      this.#disk.rename(name, segmentName(head.creation));
+    } catch (thrown) {
+      throw thrown instanceof DiskFailure && thrown.code === "ENOENT"
+        ? new ConcurrentBackup()
+        : thrown;
+    }
+    this.#disk.syncDirectory();
     this.#held.newest = head;
     this.#begun = null;
   }
 
   /** Gives back the room of what is in no closed segment, where the disk has refused more. Nothing
-   *  can be added afterwards. Throws DiskError. */
+   *  can be added afterwards. If the disk refuses this too, the next run deletes the file. */
   discard(): void {
     if (this.#begun === null) return;
-    const { head, file } = this.#begun;
-    file.close();
-    this.#disk.remove(preparingName(head.creation));
+    const { name, file } = this.#begun;
+    orNull(() => file.close());
+    orNull(() => this.#disk.remove(name));
+    this.#begun = null;
   }
 
   #begin(): Begun {
@@ -319,11 +366,31 @@ export class BackupWriter {
       previous: newest?.creation ?? 0,
       derived: derived.headAt(lastIndex + 1, newest?.firstIndex ?? 0),
     };
-    const name = preparingName(creation);
+    const name = preparingName(creation) + (this.#runId === "" ? "" : `.${this.#runId}`);
     if (this.#disk.exists(name)) this.#disk.remove(name);
     const file = this.#disk.open(name, true);
     const seed = batchSeed(clusterId, incarnation, creation);
-    return { head, seed, file, offset: encodeSegmentHead(head).length, number: 1 };
+    return { head, seed, name, file, offset: encodeSegmentHead(head).length, number: 1 };
+  }
+
+  /** Makes sure that no other run can finish the segment that this run has just begun. */
+  #excludeOtherRuns({ head, name }: Begun): void {
+    const disk = this.#disk;
+    const isFinished = (): boolean => disk.exists(segmentName(head.creation));
+    const others = temporaryNames(disk).filter((other) => other !== name);
+    // Two runs that start together must not delete each other's files, so the lower name wins.
+    const yields = others.some((other) => other < name && !this.#leftovers.includes(other));
+    if (yields || isFinished()) throw new ConcurrentBackup();
+    for (const other of others) {
+      try {
+        disk.remove(other);
+      } catch (thrown) {
+        // An SMB server refuses to delete a file that another process has open.
+        if (thrown instanceof DiskFailure && thrown.code === "EBUSY") throw new ConcurrentBackup();
+        if (disk.exists(other)) throw thrown;
+      }
+    }
+    if (isFinished()) throw new ConcurrentBackup();
   }
 
   #put(segment: Begun, records: Uint8Array): void {
@@ -336,6 +403,10 @@ export class BackupWriter {
     segment.offset += BATCH_HEAD_BYTES + records.length;
     segment.number += 1;
   }
+}
+
+function temporaryNames(disk: Disk): readonly string[] {
+  return disk.list().filter((name) => TEMPORARY.test(name));
 }
 
 /** Throws StorageDamage where the end is not whole: what came behind it could not be read. */

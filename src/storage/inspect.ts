@@ -15,7 +15,7 @@ import { isNeed } from "./format.ts";
 import { HARD_STATE_FILE, ONE_SLOT, slotsOf } from "./hard-state.ts";
 import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
 import { type LogOwner, ownerOf } from "./backup.ts";
-import { isDirectory, openRealDisk } from "./real-disk.ts";
+import { isDirectory, openOfflineDisk } from "./real-disk.ts";
 import { creationOf, segmentName } from "./segment-head.ts";
 import { SegmentFile, segmentNames } from "./segment-file.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
@@ -45,7 +45,7 @@ export interface Inspection {
 /** Null when the directory does not exist or holds nothing of ours. A running node's directory may
  *  be inspected: what it is writing just now may not be counted. */
 export function inspect(directory: string): Inspection | null {
-  return isDirectory(directory) ? inspectDisk(openRealDisk(directory, false)) : null;
+  return isDirectory(directory) ? inspectDisk(openOfflineDisk(directory)) : null;
 }
 
 /** The same through an open disk. */
@@ -155,7 +155,7 @@ export interface DirectoryReport {
  *  that its node no longer writes to, all but the newest. Throws DiskFailure when it cannot be
  *  read. */
 export function verifyDirectory(directory: string, isRunning = false): DirectoryReport {
-  const disk = openRealDisk(directory, false);
+  const disk = openOfflineDisk(directory);
   return verifyDisk(disk, LOG_LIMITS, isRunning);
 }
 

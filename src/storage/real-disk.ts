@@ -37,7 +37,42 @@ export function openRealDisk(
 ): Disk {
   if (create) makeDirectory(directory);
   if (!isDirectory(directory)) throw new DiskFailure("ENOENT", `${directory}: no such directory`);
-  return new RealDisk(directory, enter);
+  return new RealDisk(directory, enter, false);
+}
+
+/**
+ * Opens an existing directory that no node runs on: a backup, or data that is only inspected. It
+ * may be on a network share, so this disk differs from `openRealDisk` in two ways:
+ *
+ * - A sync that the file system does not implement is skipped. A sync that fails is still an error.
+ * - Existing files are opened read-only, because a share may protect them from modification.
+ *
+ * Never use it for a node's data, because a node must not acknowledge what it could not sync.
+ *
+ * @throws {DiskFailure} If the directory does not exist.
+ */
+export function openOfflineDisk(directory: string): Disk {
+  if (!isDirectory(directory)) throw new DiskFailure("ENOENT", `${directory}: no such directory`);
+  return new RealDisk(directory, (run) => run(), true);
+}
+
+/** Error codes with which a file system reports that it does not implement a sync. */
+const SYNC_UNSUPPORTED = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "ENOTTY"]);
+/** The same for directories, which some shares also refuse to open or to sync when read-only. */
+const DIRECTORY_SYNC_UNSUPPORTED = new Set([
+  ...SYNC_UNSUPPORTED,
+  ...["EBADF", "EISDIR", "EACCES", "EPERM"],
+]);
+
+/** Runs `sync`. Returns false if it fails with one of the `unsupported` codes. */
+function trySync(sync: () => void, unsupported: ReadonlySet<string>): boolean {
+  try {
+    sync();
+    return true;
+  } catch (thrown) {
+    if (unsupported.has(toDiskError(thrown, "").code)) return false;
+    throw thrown;
+  }
 }
 
 /** False on macOS when F_FULLFSYNC cannot be called: `raft up` then says so. */
@@ -73,9 +108,12 @@ function allocated(fd: number, bytes: number): boolean {
 class RealDisk implements Disk {
   private readonly directory: string;
   private readonly enter: Enter;
+  /** True for a disk from `openOfflineDisk`. */
+  private readonly isOffline: boolean;
 
-  constructor(directory: string, enter: Enter) {
+  constructor(directory: string, enter: Enter, isOffline: boolean) {
     this.directory = directory;
+    this.isOffline = isOffline;
     this.enter = enter;
   }
 
@@ -85,9 +123,10 @@ class RealDisk implements Disk {
       full,
       () => {
         const { O_RDWR, O_CREAT, O_RDONLY } = fs.constants;
+        const { enter, isOffline } = this;
         // What lies on a read-only disk can still be verified.
-        const flags = create ? O_RDWR | O_CREAT : isReadOnly(full) ? O_RDONLY : O_RDWR;
-        return new RealFile(path, full, fs.openSync(full, flags, FILE_MODE), this.enter);
+        const flags = create ? O_RDWR | O_CREAT : isOffline || isReadOnly(full) ? O_RDONLY : O_RDWR;
+        return new RealFile(path, full, fs.openSync(full, flags, FILE_MODE), enter, isOffline);
       },
       this.directory,
     );
@@ -110,7 +149,10 @@ class RealDisk implements Disk {
   }
 
   syncDirectory(): void {
-    guarded(this.directory, () => syncDirectoryAt(this.directory));
+    const sync = (): void => syncDirectoryAt(this.directory);
+    guarded(this.directory, () =>
+      this.isOffline ? trySync(sync, DIRECTORY_SYNC_UNSUPPORTED) : sync(),
+    );
   }
 
   syncDirectorySoon(done: (error: DiskError | null) => void): void {
@@ -152,8 +194,11 @@ class RealFile implements DiskFile {
   /** Writes, syncs and cuts under way. */
   private syncing = 0;
   private closed = false;
+  /** True for a file of a disk from `openOfflineDisk`. */
+  private readonly isOffline: boolean;
 
-  constructor(path: string, full: string, fd: number, enter: Enter) {
+  constructor(path: string, full: string, fd: number, enter: Enter, isOffline: boolean) {
+    this.isOffline = isOffline;
     this.path = path;
     this.full = full;
     this.descriptor = fd;
@@ -230,9 +275,19 @@ class RealFile implements DiskFile {
 
   syncNow(): void {
     guarded(this.full, () => {
-      if (fullSync === null) fs.fdatasyncSync(this.fd);
+      if (this.isOffline) this.syncIfSupported();
+      else if (fullSync === null) fs.fdatasyncSync(this.fd);
       else if (!fullSync(this.fd)) throw new DiskFailure("EIO", `${this.path}: F_FULLFSYNC failed`);
     });
+  }
+
+  /** Uses the strongest sync that the file system implements, if any. */
+  private syncIfSupported(): void {
+    const { fd } = this;
+    if (!trySync(() => fs.fdatasyncSync(fd), SYNC_UNSUPPORTED))
+      trySync(() => fs.fsyncSync(fd), SYNC_UNSUPPORTED);
+    // On macOS, network shares reject F_FULLFSYNC.
+    fullSync?.(fd);
   }
 
   cutSoon(size: number): void {
@@ -249,7 +304,8 @@ class RealFile implements DiskFile {
   }
 
   private closeIfIdle(): void {
-    if (this.syncing === 0) fs.closeSync(this.descriptor);
+    // A network file system may report a failed write only when the file is closed.
+    if (this.syncing === 0) guarded(this.full, () => fs.closeSync(this.descriptor));
   }
 
   private tryNow(): unknown {

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { BackupWriter, OfflineLog } from "../../src/storage/backup.ts";
+import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../src/storage/backup.ts";
 import {
   type Disk,
   LOG_LIMITS,
@@ -51,8 +51,8 @@ async function grow(log: LogStore, entries: number): Promise<void> {
   }
 }
 
-function opened(disk: Disk): BackupWriter {
-  const copy = BackupWriter.open(disk, FOUNDING);
+function opened(disk: Disk, runId?: string): BackupWriter {
+  const copy = BackupWriter.open(disk, FOUNDING, runId);
   if (typeof copy === "string") throw new Error(copy);
   return copy;
 }
@@ -217,6 +217,41 @@ describe("a backup", () => {
     const node = new MemoryDisk();
     create(node);
     expect(why(node)).toBe("it holds a node's data");
+  });
+});
+
+describe("two concurrent backup runs", () => {
+  // Each run opens the directory, adds records, and closes its segment.
+  const orders = "aaabbb aababb aabbab aabbba abaabb ababab ababba abbaab abbaba abbbaa".split(" ");
+
+  it.each(orders)("leave an intact backup if their steps interleave as %s", async (order) => {
+    const log = await running(20);
+    for (const ids of [
+      { a: "1", b: "2" },
+      { a: "2", b: "1" },
+    ]) {
+      const disk = new MemoryDisk();
+      const finishedAt: number[] = [];
+      function* run(runId: string, to: number): Generator<void> {
+        const copy = opened(disk, runId);
+        try {
+          yield;
+          add(log, copy, to);
+          yield;
+          copy.close();
+          finishedAt.push(copy.lastIndex);
+        } catch (error) {
+          expect(error).toBeInstanceOf(ConcurrentBackup);
+          copy.discard();
+        }
+      }
+      const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
+      for (const name of order) runs[name as "a" | "b"].next();
+      expect(finishedAt).not.toEqual([]);
+      expect(opened(disk).lastIndex).toBe(Math.max(...finishedAt));
+      expect(disk.list()).toEqual(segmentNames(disk));
+      expect(verifyDisk(disk).ok).toBe(true);
+    }
   });
 });
 
