@@ -4,10 +4,11 @@ import type { LogIndex, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { Records } from "../client/reader.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
-import { sizeText, spanText } from "../explain/wording.ts";
-import { BackupWriter, ConcurrentBackup } from "../storage/backup.ts";
+import { shellQuote, sizeText, spanText } from "../explain/wording.ts";
+import { BackupWriter, ConcurrentBackup, OTHER_CLUSTER, PREDECESSOR } from "../storage/backup.ts";
 import { DiskFailure, isFull, StorageDamage } from "../storage/types.ts";
 import { isNeed } from "../storage/format.ts";
+import { clusterIdOf } from "../storage/identity.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../storage/real-disk.ts";
 import { randomId, systemEntropy } from "../transport/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
@@ -32,7 +33,8 @@ export const backupCommand: RaftCommand = {
     "It adds files and changes none, so rsync and the like can have them as they are; the oldest may be deleted. Where it was interrupted the next one goes on.",
     "`raft log --offline DIR` reads it without a cluster, and `raft verify DIR` checks it.",
     "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive: a backup needs no locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or damage the newest file; `raft verify DIR` detects damage. If two backups write to DIR at the same time, one of them stops with exit code 4.",
-    "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
+    "A backup directory belongs to one cluster. A restored or recovered cluster is a new cluster, even under the same name, and needs a new directory.",
+    "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q . --cluster raft`. Without --cluster, the command backs up whichever cluster has a node running on this machine.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { quiet: { ...FLAGS.quiet, description: "nothing when it went well" }, ...CLIENT_FLAGS },
@@ -55,7 +57,7 @@ export const backupCommand: RaftCommand = {
 /** Returns what a person is told of it. */
 async function addTo(
   directory: string,
-  { client, cluster }: ClientSession,
+  { client, cluster, hints }: ClientSession,
   context: CommandContext,
 ): Promise<string> {
   // Where there is none it says why.
@@ -67,6 +69,17 @@ async function addTo(
   const isCreated = makeDirectory(directory);
   try {
     const copy = BackupWriter.open(openOfflineDisk(directory), founding, randomId(systemEntropy));
+    if (copy === OTHER_CLUSTER || copy === PREDECESSOR) {
+      const id = clusterIdOf(founding).slice(0, 8);
+      const lines = [
+        `cannot back up cluster ${cluster} (ID ${id}) to ${directory}: ${copy}. Nothing was changed.`,
+        `  To back up cluster ${cluster}, keep that directory and use a new one:`,
+        `      ${hints.command("backup NEW-DIR")}`,
+        "  If you meant the cluster that the directory belongs to, name it:",
+        `      ${hints.executable} backup ${shellQuote(directory)} --cluster NAME`,
+      ];
+      throw new CommandError(lines.join("\n"), 8);
+    }
     if (typeof copy === "string") throw new CommandError(`${directory}: ${copy}. ${ANOTHER}`, 8);
     return await copyLog(copy, client, sources, context);
   } catch (thrown) {
@@ -109,12 +122,24 @@ async function copyLog(
     terminal.progress("");
   }
   const there = `entries ${copy.firstIndex} to ${copy.lastIndex}`;
-  if (bytes === 0) return `nothing new: there are ${there}`;
+  if (bytes === 0) {
+    await checkLastEntry(copy, pagesOf(client, sources, lastIndex, signal));
+    return `nothing new: there are ${there}`;
+  }
   const [source] = sources;
   const from = source === undefined ? "the leader" : `node ${source}`;
   const how = `${sizeText(bytes)} from ${from} in ${spanText(clock.monotonicMs() - startedMs)}`;
   if (isNew) return `${there}, ${how}`;
   return `added ${lastIndex + 1} to ${copy.lastIndex}, ${how}. There are ${there} now`;
+}
+
+/** Compares the backup's last entry with the cluster's, because two clusters that were restored
+ *  from the same backup have different entries at the same indexes. */
+async function checkLastEntry(copy: BackupWriter, pages: AsyncIterable<Records>): Promise<void> {
+  for await (const page of pages) {
+    if (copy.matches(page)) return;
+    throw new CommandError(`the directory holds a backup of another cluster. ${ANOTHER}`, 8);
+  }
 }
 
 // ---------------------------------------------------------------------------------------------

@@ -200,6 +200,10 @@ const HARMLESS = [
   /^\.(nfs.*|smb.*|fuse_hidden.*|snapshots?|zfs|stfolder)$/,
 ];
 
+/** Reasons why `BackupWriter.open` rejects a directory that holds another cluster's backup. */
+export const OTHER_CLUSTER = "it is a backup of another cluster";
+export const PREDECESSOR = `${OTHER_CLUSTER}, from which this one was restored or recovered`;
+
 /** Another run of `raft backup` writes to the same directory, so this run must stop. */
 export class ConcurrentBackup extends DiskFailure {
   constructor() {
@@ -267,8 +271,19 @@ export class BackupWriter {
     }
     const there = ownerOf(disk);
     if (there?.incarnation !== BACKUP_INCARNATION) return "it holds a node's data";
-    if (there.clusterId !== owner.clusterId) return "it is a backup of another cluster";
-    return new BackupWriter(disk, owner, heldBy(disk, owner), runId);
+    if (there.clusterId !== owner.clusterId) return OTHER_CLUSTER;
+    const held = heldBy(disk, owner);
+    // A successor shares its predecessor's entries, so matching checksums do not prove that a
+    // backup of only those entries is its own.
+    const isInherited = held.lastIndex <= (founding.parent?.index ?? 0);
+    if (isInherited && !wasStartedBy(disk, founding)) return PREDECESSOR;
+    return new BackupWriter(disk, owner, held, runId);
+  }
+
+  /** Reports whether `page`, which starts with the record that contains `lastIndex`, shows the same
+   *  history as this backup. */
+  matches({ bytes }: LogRead): boolean {
+    return headsOf(bytes)[0]?.chain === this.#held.lastChain;
   }
 
   get firstIndex(): LogIndex {
@@ -403,6 +418,17 @@ export class BackupWriter {
     segment.offset += BATCH_HEAD_BYTES + records.length;
     segment.number += 1;
   }
+}
+
+/** Reports whether the given cluster wrote the first segment of a backup. That segment's header
+ *  records the initial members of the cluster, whose incarnations are unique. */
+function wasStartedBy(disk: Disk, { founders }: FoundingRecord): boolean {
+  const file = disk.open(segmentNames(disk)[0]!, false);
+  const head = readSegmentHead(file, true);
+  file.close();
+  const [initial] = typeof head === "string" ? [] : (head.derived?.configurations ?? []);
+  const incarnation = founders[0]?.incarnation;
+  return initial?.members.some((member) => member.incarnation === incarnation) ?? false;
 }
 
 function temporaryNames(disk: Disk): readonly string[] {

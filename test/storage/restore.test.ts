@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
-import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/backup.ts";
+import { BackupWriter, OfflineLog, PREDECESSOR, recover, restore } from "../../src/storage/backup.ts";
 import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
 import {
   type Disk,
@@ -254,16 +254,23 @@ describe("a log that is recovered", () => {
     }
   });
 
-  it("is backed up behind the parent's, unless that had more", async () => {
+  it("cannot extend the backup of its predecessor", async () => {
     const { copied } = await backup();
+    const identity = recovered((await parent()).disk, MEMBER);
+    expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR);
+    expect(BackupWriter.open(copied, FOUNDING)).toBeInstanceOf(BackupWriter);
+  });
+
+  it("continues its own backup that was interrupted within the inherited entries", async () => {
     const { disk } = await parent();
     const identity = recovered(disk, MEMBER);
     const log = opened(optionsOf(disk, identity));
-    const next = found(log, 32);
-    for (const problem of [null, "index 32 where 1000000001 belongs"]) {
-      const copy = BackupWriter.open(copied, foundingOf(identity));
-      expect(typeof copy === "string" || next === null ? copy : copy.add(next)).toBe(problem);
-      if (typeof copy !== "string") copy.close();
+    const copied = new MemoryDisk();
+    for (let next = 1; next <= log.lastIndex;) {
+      const copy = BackupWriter.open(copied, foundingOf(identity)) as BackupWriter;
+      expect(copy.add(found(log, next, 0)!)).toBeNull();
+      copy.close();
+      next = copy.lastIndex + 1;
     }
     log.close();
   });
