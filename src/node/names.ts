@@ -36,7 +36,13 @@ const WAIT_MS_MAX = 10_000;
 /** So many may wait at once; more are answered at once. */
 const WAITING_MAX = 10_000;
 
-type Parts = Pick<MemberParts, "options" | "core" | "log" | "reads" | "clock" | "append">;
+const PREDECESSOR_MAY_HOLD =
+  "this cluster was restored or recovered less than one TTL ago, and a client of the old cluster may still hold the lock";
+
+type Parts = Pick<
+  MemberParts,
+  "options" | "core" | "log" | "reads" | "clock" | "append" | "directory"
+>;
 
 /** Whoever wants what that token has. */
 interface Waiting {
@@ -160,6 +166,8 @@ export class Names {
       const isFull = isNew && log.names.isFull(change.kind);
       return isFull ? refusal("bad request", "there are too many names already") : null;
     }
+    if (change.type === "claim" && this.#mayBeHeldInPredecessor(change))
+      return refusal("busy", PREDECESSOR_MAY_HOLD);
     if (!log.acceptsEntries) return refusal("disk full");
     const index = append(RECORD_KIND[change.type], encode(nameChange, change));
     if (index === null) return refusal("busy");
@@ -169,6 +177,20 @@ export class Names {
       this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + change.periodMs);
     }
     return { index, response: this.#told([log.names.get(change.name)]) };
+  }
+
+  /**
+   * Reports whether a client of the cluster from which this one was restored or recovered may still
+   * rely on the lock. That cluster may have granted it in entries that this log lacks. The holder
+   * stops within its TTL, which is assumed to be the TTL that is requested now.
+   *
+   * This uses the wall clock, because the delay must not start again after a restart. The absolute
+   * value bounds the delay if the clock is behind.
+   */
+  #mayBeHeldInPredecessor({ kind, periodMs }: Extract<NameChange, { type: "claim" }>): boolean {
+    const { founding, foundedMs } = this.#parts.directory.identity;
+    if (kind === "once" || (founding?.parent ?? null) === null || foundedMs === null) return false;
+    return Math.abs(this.#parts.clock.wallMs() - foundedMs) < periodMs;
   }
 
   /** As they are committed. Null while the asker's release is in the log and not committed: it may

@@ -34,7 +34,9 @@ class Leader {
   readonly timings = { electionMaxMs: 400 };
   /** Its wall clock may be set. */
   wallMs = 2 * HOUR_MS;
+  readonly identity = { founding: { parent: null as object | null }, foundedMs: 2 * HOUR_MS };
   readonly names = new Names({
+    directory: { identity: this.identity },
     options: { timings: this.timings },
     core: this.core,
     log: this.log,
@@ -257,5 +259,27 @@ describe("a question", () => {
     leader.append(RECORD_KIND.release, encode(nameChange, release));
     expect(leader.holder).toBeUndefined();
     expect(leader.ask({ type: "look", name: null, token: 0 })).toMatchObject({ rows: [{}] });
+  });
+});
+
+describe("the leader of a restored cluster", () => {
+  function restoredLeader(ageMs: number): Leader {
+    const leader = new Leader();
+    leader.identity.founding.parent = {};
+    leader.wallMs = leader.identity.foundedMs + ageMs;
+    return leader;
+  }
+
+  it.each(["lock", "reader"] as const)("grants no %s until one TTL has passed", (kind) => {
+    expect(restoredLeader(T - 1).claim(ANA, kind)).toBe(0);
+    expect(restoredLeader(T).claim(ANA, kind)).toBe(11);
+  });
+
+  it("does not delay a run-once job", () => {
+    expect(restoredLeader(0).claim(ANA, "once")).toBe(11);
+  });
+
+  it("does not withhold locks for long if its clock is far behind", () => {
+    expect(restoredLeader(-HOUR_MS).claim(ANA)).toBe(11);
   });
 });
