@@ -34,7 +34,8 @@ export const backupCommand: RaftCommand = {
     "`raft log --offline DIR` reads it without a cluster, and `raft verify DIR` checks it.",
     "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive: a backup needs no locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or damage the newest file; `raft verify DIR` detects damage. If two backups write to DIR at the same time, one of them stops with exit code 4.",
     "A backup directory belongs to one cluster. A restored or recovered cluster is a new cluster, even under the same name, and needs a new directory.",
-    "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q . --cluster raft`. Without --cluster, the command backs up whichever cluster has a node running on this machine.",
+    "Every night at three, in a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
+    "Add --cluster NAME to that line if a node of another cluster, such as a trial restore, may run on the same machine. Otherwise the backup fails while that node runs.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { quiet: { ...FLAGS.quiet, description: "nothing when it went well" }, ...CLIENT_FLAGS },
@@ -103,6 +104,8 @@ async function copyLog(
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
       // Not before it is known where the copy begins: they must not be older than that.
       const names = isNew && bytes === 0 ? await client.names() : [];
+      if (isNew && bytes === 0 && page.firstIndex > 1)
+        copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
       const problem = copy.add(page, names);
       if (problem !== null && isNeed(problem))
         throw new CommandError(`the cluster's log cannot be copied: ${problem}`, 8);

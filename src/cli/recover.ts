@@ -35,6 +35,7 @@ import { absolutePath } from "./places.ts";
 import { FLAGS } from "./settings.ts";
 import { factLines } from "./status-table.ts";
 import { stopNode } from "./stop.ts";
+import { successorNotes } from "./successor-notes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 const RETURN =
@@ -49,6 +50,7 @@ export const recoverCommand: RaftCommand = {
     "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. But two clusters that are recovered or restored from the same one have the same numbers for different entries. What `raft keep` had ordered ends.",
     "The whole log is read first. With damaged entries in it nothing is founded, unless --damaged is typed.",
     RETURN,
+    ...successorNotes("this node's log"),
   ],
   words: { hint: "", min: 0, max: 0 },
   args: { yes: FLAGS.yes, damaged: FLAGS.damaged, ...CLIENT_FLAGS, "data-dir": FLAGS["data-dir"] },

@@ -13,6 +13,7 @@ import { dataOf, lockOn } from "./local-nodes.ts";
 import { openOffline, orPlace } from "./offline.ts";
 import { absolutePath, usualDirectory } from "./places.ts";
 import { FLAGS, parseNodeId, type SettingsReader } from "./settings.ts";
+import { successorNotes } from "./successor-notes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 /** What helps where a file of a backup is damaged or missing. */
@@ -25,6 +26,8 @@ export const restoreCommand: RaftCommand = {
   notes: [
     "This node is its only member; others are wiped, started and let in with `raft members add`: `raft help running`. New entries are numbered from the next thousand million on, so nothing that the cluster of the backup said means something else in it. But another cluster that was recovered or restored from that one, also after the backup was made, has the same numbers for other entries.",
     "All that the backup has is there. What `raft keep` had ordered in the old cluster ends.",
+    ...successorNotes("the backup"),
+    "Request IDs from before the end of the backup are remembered as the old cluster remembered them. The exceptions are IDs in files that you deleted from the backup, and IDs of entries that were trimmed before an older version of raft started the backup.",
   ],
   words: { hint: "DIR", min: 1, max: 1 },
   args: { id: FLAGS.id, "data-dir": FLAGS["data-dir"], ...CLIENT_FLAGS },

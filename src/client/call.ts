@@ -57,6 +57,7 @@ const ANSWERS = {
   keep: "kept",
   trim: "kept",
   names: "names",
+  sessions: "sessions",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type Answers = {

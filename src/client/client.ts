@@ -6,7 +6,7 @@ import type { RaftTimings } from "../raft/types.ts";
 import { sleep } from "../transport/clock.ts";
 import type { ReadRequest } from "../transport/requests.ts";
 import { Calls } from "./calls.ts";
-import { whomItMisses } from "./failures.ts";
+import { RefusedError, whomItMisses } from "./failures.ts";
 import { heardClusters } from "./finder.ts";
 import { AdminClient } from "./operator.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
@@ -128,6 +128,23 @@ export class RaftClient extends AdminClient {
    *  the first index of one; the other options that choose entries mean nothing here. */
   records(options: LogOptions = {}): AsyncGenerator<Records, void> {
     return readRecords((request) => this.#read(request, options), options);
+  }
+
+  /**
+   * Returns the leader's table of client sessions, encoded as in a segment header, for backups.
+   * The result is empty if the leader runs a version that cannot provide the table.
+   *
+   * @throws {RaftError} If no leader responds in time.
+   */
+  async sessionTable(): Promise<Uint8Array> {
+    try {
+      const { rows } = await this.calls.ask({ type: "sessions" }, "leader", this.endMs());
+      return rows;
+    } catch (error) {
+      if (error instanceof RefusedError && error.refusal.code === "bad request")
+        return new Uint8Array(0);
+      throw error;
+    }
   }
 
   /** That of the cluster which answers; null: nobody has told one yet. */

@@ -14,7 +14,7 @@ import type {
   WallMs,
 } from "../base/types.ts";
 import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
-import { Derived } from "./derived.ts";
+import { Derived, sessionsBefore } from "./derived.ts";
 import {
   type Disk,
   type DiskError,
@@ -218,7 +218,7 @@ interface Held {
   lastIndex: LogIndex;
   lastChain: number;
   lastTerm: Term;
-  readonly derived: Derived;
+  derived: Derived;
   /** Null: there is none yet. */
   newest: Pick<SegmentHead, "creation" | "firstIndex" | "logStart"> | null;
 }
@@ -243,6 +243,8 @@ export class BackupWriter {
   /** The temporary files that existed when this run started. */
   readonly #leftovers: readonly string[];
   #begun: Begun | null = null;
+  /** The sessions for the header of the first segment; null if there are none to add. */
+  #trimmedSessions: Uint8Array | null = null;
 
   private constructor(disk: Disk, owner: LogOwner, held: Held, runId: string) {
     this.#runId = runId;
@@ -293,6 +295,22 @@ export class BackupWriter {
   /** Below firstIndex: nothing is there yet. */
   get lastIndex(): LogIndex {
     return this.#held.lastIndex;
+  }
+
+  /**
+   * Stores the request IDs of entries that were trimmed before this backup was started. Call it
+   * before the first `add` to an empty backup.
+   *
+   * @param rows - The cluster's encoded session table; empty if it is not available.
+   * @param firstIndex - The index at which the backup starts.
+   */
+  keepTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
+    const head = this.#held.derived.headAt(firstIndex, 0);
+    // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
+    // must reject its retries instead of appending them again.
+    const summary = { ...head.summary, forgottenAt: firstIndex - 1 };
+    this.#held.derived = new Derived({ ...head, summary }, SESSIONS_MAX);
+    this.#trimmedSessions = sessionsBefore(rows, firstIndex);
   }
 
   /** Adds whole records, at least one. A string is the reason why they do not follow what is there;
@@ -368,6 +386,8 @@ export class BackupWriter {
     const creation = (newest?.creation ?? 0) + 1;
     // Files that were deleted here may still be in a copy, or come back.
     const logStart = newest?.logStart ?? firstIndex;
+    const state = derived.headAt(lastIndex + 1, newest?.firstIndex ?? 0);
+    const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
     const head = {
       segmentBytes: 0,
       creation,
@@ -379,7 +399,7 @@ export class BackupWriter {
       logStart,
       firstEntry: logStart,
       previous: newest?.creation ?? 0,
-      derived: derived.headAt(lastIndex + 1, newest?.firstIndex ?? 0),
+      derived: { ...state, sessions },
     };
     const name = preparingName(creation) + (this.#runId === "" ? "" : `.${this.#runId}`);
     if (this.#disk.exists(name)) this.#disk.remove(name);

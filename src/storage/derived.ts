@@ -211,6 +211,18 @@ export const SESSION_ROW_BYTES = 32;
 
 const NONE = -1;
 
+/** Returns the rows of an encoded session table whose last entry is before `index`. */
+export function sessionsBefore(rows: Uint8Array, index: LogIndex): Uint8Array {
+  const selected = new Uint8Array(rows.length);
+  let end = 0;
+  for (let at = 0; at + SESSION_ROW_BYTES <= rows.length; at += SESSION_ROW_BYTES) {
+    if (readU64(rows, at + 24) >= index) continue;
+    selected.set(rows.subarray(at, at + SESSION_ROW_BYTES), end);
+    end += SESSION_ROW_BYTES;
+  }
+  return selected.subarray(0, end);
+}
+
 /** What one append did to the table: enough to take it back. */
 interface SessionUndo {
   readonly clientId: string;

@@ -313,6 +313,11 @@ export class LogStore {
     return this.derived.sessions.get(clientId);
   }
 
+  /** Returns a copy of the session table, encoded as in a segment header; at most 2 MiB. */
+  encodeSessions(): Uint8Array {
+    return this.derived.sessions.encode(new Map());
+  }
+
   /** Who holds what, by this log. */
   get names(): NameTable {
     return this.derived.names;

@@ -145,6 +145,9 @@ export const requests = variants({
   names: [10, { ask: nameAsk }],
   /** An append that enters only while that token has that lock. */
   lockedAppend: [11, { ...append, lock: heldLock }],
+  /** Asks the leader for its table of client sessions, which a backup needs to remember the request
+   *  IDs of trimmed entries. */
+  sessions: [12, {}],
 });
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
@@ -341,6 +344,18 @@ export const responses = variants({
   names: [
     8,
     { rows: converted(bytes(ROWS_BYTES_MAX), decodeRows, encodeRows), commitIndex: count },
+  ],
+  /** The session table, encoded as in a segment header. */
+  sessions: [
+    9,
+    {
+      // Copied, because the datagram's memory is reused before the caller sees the response.
+      rows: converted(
+        bytes(ROWS_BYTES_MAX),
+        (rows): Uint8Array => new Uint8Array(rows),
+        (rows) => rows,
+      ),
+    },
   ],
 });
 export type Response = ValueOf<typeof responses>;

@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, refused } from "./harness.ts";
+import { cluster, parseLog, refused, until } from "./harness.ts";
 
 describe("a backup directory", () => {
   it("accepts only the cluster that it belongs to", async () => {
@@ -30,5 +30,50 @@ describe("a backup directory", () => {
     await refused(made, ["backup", ofTrial, "--cluster", "second-trial"], 8, /another cluster/);
     await refused(made, ["backup", ofTrial], 8, /another history/);
     expect(await made.must(["backup", ofTrial, "--cluster", "trial"])).toMatch(/^nothing new/);
+  });
+});
+
+describe("a restored cluster", () => {
+  it("remembers request IDs, including those of trimmed entries", async () => {
+    const made = await cluster(1);
+    const backup = join(made.directory, "backup");
+    const client = await made.client();
+    // Enough sessions that the table does not fit into one datagram.
+    const ids = Array.from({ length: 3_000 }, (_, at) => `trimmed-${at}`);
+    await Promise.all(ids.map((requestId) => client.send("old", { requestId, timeoutMs: 30_000 })));
+    const { index } = await client.send("kept", { requestId: "kept" });
+    await client.keepFrom(index);
+    await until("the log is trimmed", async () => (await client.kept()).firstIndex === index);
+    await made.must(["backup", backup]);
+    await client.send("later", { requestId: "later" });
+    await made.must(["backup", backup]);
+    await made.node(1).stop();
+    await made.must(["restore", backup, "--id", "2"]);
+    await made.up(2).ready();
+
+    for (const id of ["trimmed-0", "trimmed-2999"])
+      await refused(made, ["send", "old", "--request-id", id], 8, /already added/);
+    for (const id of ["kept", "later"]) await made.must(["send", id, "--request-id", id]);
+    // The ID of an unknown client that started before the backup's first entry.
+    await refused(made, ["send", "old", "--request-id", "0123456789abcdef-1-1"], 8, /forgotten/);
+    expect(await made.must(["log", "--raw"])).toBe("kept\nlater\n");
+  });
+
+  it("waits one TTL before it grants a lock that was acquired after the backup", async () => {
+    const made = await cluster(1);
+    const backup = join(made.directory, "backup");
+    await made.must(["backup", backup]);
+    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+    const old = await (await made.client()).claim("vip", "lock", holder);
+    await made.node(1).kill();
+    const lostMs = Date.now();
+    await made.must(["restore", backup, "--id", "2"]);
+    await made.up(2).ready();
+
+    await made.must(["lock", "vip", "--", "true"]);
+    const entries = parseLog(await made.must(["log", "--all", "--json"]));
+    const claim = entries.find(({ kind }) => kind === "claim");
+    expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.periodMs);
+    expect(claim?.index).toBeGreaterThan(old.row.token);
   });
 });

@@ -160,6 +160,7 @@ export const requests: readonly Request[] = [
   { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
   { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
+  { type: "sessions" },
 ];
 
 export const responses: readonly Response[] = [
@@ -194,6 +195,7 @@ export const responses: readonly Response[] = [
     ],
     commitIndex: 5,
   },
+  { type: "sessions", rows: bytes },
   { type: "refused", code: "stopping", text: "going", leader: null, number: 5 },
   {
     type: "refused",

@@ -4,7 +4,13 @@ import { describe, expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
-import { BackupWriter, OfflineLog, PREDECESSOR, recover, restore } from "../../src/storage/backup.ts";
+import {
+  BackupWriter,
+  OfflineLog,
+  PREDECESSOR,
+  recover,
+  restore,
+} from "../../src/storage/backup.ts";
 import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
 import {
   type Disk,
