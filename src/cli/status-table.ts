@@ -4,7 +4,7 @@
 import { addressText, isLoopback } from "../base/hosts.ts";
 import { nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
-import { lacksRoom, statusFacts } from "../client/status.ts";
+import { canStore, statusFacts } from "../client/status.ts";
 import type { ClusterStatus, StatusRow } from "../client/types.ts";
 import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -156,6 +156,7 @@ function verdictLine(status: ClusterStatus): string {
   }
   const colour = verdict === "healthy" ? "green" : "yellow";
   const since = status.leaderSinceMs === null ? "" : ` for ${roughSpanText(status.leaderSinceMs)}`;
-  const lose = lacksRoom(status) ? "takes no entries" : `can lose ${status.canLose || "none"}`;
+  const isWritable = votersThere(status).filter(canStore).length >= majorityOf(status.voters);
+  const lose = isWritable ? `can lose ${status.canLose || "none"}` : "takes no entries";
   return `${styleText(colour, `${verdict}:`)} ${cluster}, ${voters}, leader ${status.leader}${since}, ${lose}`;
 }

@@ -21,11 +21,12 @@ export const statusCommand: RaftCommand = {
   name: "status",
   summary: "shows every member, whether all is well, and how to bring back what is missing",
   notes: [
+    "The cluster is degraded if a voter is unreachable, may not vote, has a full disk or a corrupt log, or has had entries to store for 3 seconds and stored none. A follower that lags but makes progress is healthy.",
     "A terminal that is too narrow for all columns does without FSYNC, RTT, TERM, COMMIT, CONTACT and ADDRESS, in this order.",
   ],
   words: { hint: "", min: 0, max: 0 },
   args: { watch: FLAGS.watch, check: FLAGS.check, json: FLAGS.json, ...CLIENT_FLAGS },
-  json: "{cluster, auth, leader, term, healthy, voters, reachableVoters, canLose, founded, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, scrubbedMs}]}; stopped is true of a node that was stopped in order, which is unreachable; diskFull of one without room; scrubbedMs: when it had last read all old entries, in search of rot",
+  json: "{cluster, auth, leader, term, healthy, voters, reachableVoters, canLose, founded, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}]}; stopped is true of a node that was stopped in order, which is unreachable; diskFull of one without room; stalledMs is the time for which a node has made no progress, or null; corrupt is true until corruption in its log is repaired; scrubbedMs: when it had last read all old entries, in search of rot",
   examples: [
     ["status", "the table"],
     ["status -w", "the table, again every second"],

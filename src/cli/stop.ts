@@ -181,14 +181,17 @@ export interface Left {
   readonly takesMajority: boolean | null;
 }
 
-/** A voter that cannot vote helps a leader that stays, and elects none. */
+/** A voter that cannot vote helps a leader that stays, and elects none. A stalled voter does not
+ *  count at all. */
 export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
   if (before === null || !before.founded)
     return { votersLeft: null, votersNeeded: null, takesMajority: null };
   const there = votersThere(before);
   const rest = there.filter((row) => !ids.includes(row.id));
   const leaderStays = before.leader !== null && !ids.includes(before.leader);
-  const left = rest.filter(({ mute }) => mute === null || leaderStays).map(({ id }) => id);
+  const left = rest
+    .filter(({ mute, stalledMs }) => stalledMs === null && (mute === null || leaderStays))
+    .map(({ id }) => id);
   const needed = majorityOf(before.voters);
   const hadMajority = before.leader !== null && there.length >= needed;
   return {

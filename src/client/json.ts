@@ -71,6 +71,8 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       version: row.version,
       firstIndex: row.firstIndex,
       diskFull: row.diskFull,
+      stalledMs: row.stalledMs,
+      corrupt: row.corrupt,
       scrubbedMs: row.disk?.scrubbedMs ?? null,
     })),
   };

@@ -31,6 +31,10 @@ const CONTACT_MS = 2_000;
 /** Whoever waits, for the founding or outside, says little: a keep-alive, and some patience. */
 const STRANGER_MS = 10_000;
 
+/** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
+const STALLED_MS = 3_000;
+const SUPERSEDED = "a recovered or restored cluster has replaced this one";
+
 /** Merges what was heard. */
 export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterStatus {
   const reports = heard.map(({ report }) => report).toSorted((a, b) => a.id - b.id);
@@ -58,14 +62,14 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
   const voting = rows.filter(({ member }) => member === "voter");
   const reachable = voting.filter(
     ({ role, mute, cutOff }) => role !== "unreachable" && mute === null && cutOff === null,
-  ).length;
+  );
+  const dependable = reachable.filter((row) => canStore(row) && !row.corrupt).length;
   const renewed = voting.filter(
     ({ id, role }) => role === "unreachable" && strangers.some(({ report }) => report.id === id),
   );
   const isLost = leader === null && voting.length - renewed.length < majorityOf(voting.length);
   const isJoining = members.some(({ role }) => role === "joining");
-  const full = voting.filter(({ diskFull, mute }) => diskFull && mute === null).length;
-  const canLose = leader === null ? 0 : Math.max(0, reachable - majorityOf(voting.length) - full);
+  const canLose = leader === null ? 0 : Math.max(0, dependable - majorityOf(voting.length));
   return {
     cluster: key.cluster,
     auth: key.auth,
@@ -75,12 +79,11 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
     term: Math.max(0, ...reports.map(({ term }) => term)),
     healthy:
       leader !== null &&
-      reachable === voting.length &&
-      full === 0 &&
+      dependable === voting.length &&
       !isJoining &&
       votersMeant(voting.length, reports) === voting.length,
     voters: voting.length,
-    reachableVoters: reachable,
+    reachableVoters: reachable.length,
     canLose,
     waitingFor: founders.filter((id) =>
       rows.some((row) => row.id === id && row.role === "unheard"),
@@ -90,6 +93,11 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
     rows,
     reports,
   };
+}
+
+/** Returns false if a member's disk is full or its replication is stalled. */
+export function canStore({ diskFull, stalledMs }: StatusRow): boolean {
+  return !diskFull && stalledMs === null;
 }
 
 /** So many voters there are to be: those that there are; or, while none of them may fail, those of
@@ -174,6 +182,23 @@ function reachableRow(
     longestPauseMs: report.longestPauseMs,
     host: hostOf(report.userHost),
     diskFull: !report.acceptsEntries,
+    ...(isMember && healthOf(report, leader, withinMs)),
+  };
+}
+
+/** Combines a member's own account of its health with the leader's view of its progress. */
+function healthOf(
+  { id, health, mute, uptimeMs }: NodeReport,
+  leader: NodeReport | null,
+  withinMs: number,
+): Pick<StatusRow, "stalledMs" | "corrupt" | "mute"> {
+  const seenMs = leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
+  // The leader also counts the time before the member was restarted.
+  const stalledMs = Math.max(Math.min(seenMs, uptimeMs), health?.writePendingMs ?? 0);
+  return {
+    stalledMs: stalledMs < Math.max(STALLED_MS, withinMs) ? null : Math.round(stalledMs),
+    corrupt: health?.corrupt ?? false,
+    mute: mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED : null),
   };
 }
 
@@ -314,6 +339,8 @@ export function emptyRow(
     lostData: false,
     networkDisk: false,
     diskFull: false,
+    stalledMs: null,
+    corrupt: false,
     disk: null,
     dataDir: null,
   };
@@ -384,7 +411,7 @@ export function statusFacts(
     ];
   }
   const facts = [...dataGone(status), ...rows.flatMap((row) => rowFacts(row, status, suspended))];
-  facts.push(...diskFacts(status));
+  facts.push(...rows.flatMap((row) => storageFacts(row, status)), ...diskFacts(status));
   const meant = votersMeant(status.voters, status.reports);
   if (meant > status.voters) facts.push({ type: "fewer voters", voters: status.voters, meant });
   return [...facts, ...troubles(status)];
@@ -395,6 +422,40 @@ export function lacksRoom({ leader, rows, voters }: ClusterStatus): boolean {
   const there = rows.filter((row) => row.member === "voter" && row.there);
   const withRoom = there.filter(({ diskFull }) => !diskFull).length;
   return leader !== null && there.length >= majorityOf(voters) && withRoom < majorityOf(voters);
+}
+
+/** Explains why a member is stalled or corrupt, unless another fact already does. */
+function storageFacts(row: StatusRow, { leader, reports, rows }: ClusterStatus): readonly Fact[] {
+  const { id, stalledMs, corrupt, diskFull, cutOff, mute } = row;
+  const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
+    reports.find((report) => report.id === node && report.state === "member")?.health;
+  const own = healthOfNode(id);
+  const peer = nameOf(row);
+  // Deleting entries is the last resort, so it is not suggested while another copy may exist.
+  const mayHaveCopy = rows.some(
+    (other) =>
+      other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
+  );
+  const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
+  const facts: Fact[] = corrupt ? [{ type: "corrupt log", id, intactFrom }] : [];
+  if (stalledMs === null || diskFull) return facts;
+  if ((own?.writePendingMs ?? 0) >= STALLED_MS)
+    return [...facts, { type: "stalled", peer, stalledMs, cause: "disk" }];
+  if (cutOff !== null || mute !== null) return facts;
+  const cause = healthOfNode(leader)?.corrupt === true ? "leader's log" : "unknown";
+  return [...facts, { type: "stalled", peer, stalledMs, cause }];
+}
+
+/** Returns how a member gets its vote back. Without a leader there is no advice, because neither
+ *  remedy can be carried out and the member's data may be needed. */
+function voteRemedy(
+  { id, mute }: StatusRow,
+  leader: NodeId | null,
+  reports: readonly NodeReport[],
+): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
+  const health = reports.find((report) => report.id === id && report.mute !== null)?.health;
+  if (leader === null || mute === SUPERSEDED || health === undefined) return {};
+  return { remedy: health.diverged ? "replace" : "new term" };
 }
 
 /** Members without room on their disks; or, while all have some, the one that is full first. */
@@ -433,7 +494,10 @@ function rowFacts(
   }
   if (lost.includes(id)) return [];
   if (member === "none") return isForeign(row, leader, reports) ? [] : [strangerFact(row, rows)];
-  if (mute !== null) return [{ type: "does not vote", peer, reason: mute, lostData }];
+  if (mute !== null) {
+    const remedy = voteRemedy(row, leader, reports);
+    return [{ type: "does not vote", peer, reason: mute, lostData, ...remedy }];
+  }
   if (leader === null) return [];
   if (cutOff !== null)
     return [{ type: "cut off", id, leader, heardBy: cutOff.filter((other) => other !== leader) }];

@@ -160,6 +160,11 @@ export interface StatusRow {
   readonly networkDisk: boolean;
   /** It answers and votes, and holds no further entry: the majority does without it. */
   readonly diskFull: boolean;
+  /** For how long it has stored nothing although it has entries to store, in milliseconds. Null if
+   *  it makes progress, however far it lags. */
+  readonly stalledMs: number | null;
+  /** Whether its log has corruption that is not repaired yet. */
+  readonly corrupt: boolean;
   /** Null: it does not answer. */
   readonly disk: NodeReport["disk"] | null;
   /** Where its data is; null: in the usual place, or nobody knows. */
@@ -173,12 +178,13 @@ export interface ClusterStatus {
   readonly leader: NodeId | null;
   readonly leaderSinceMs: number | null;
   readonly term: Term;
-  /** A leader, and every voter reachable, also from there, voting, and with room on its disk; and
-   *  nobody who is still to become one. */
+  /** True if there is a leader, no member is still joining, and every voter is connected to the
+   *  leader, may vote, makes progress, and has an intact log and free disk space. */
   readonly healthy: boolean;
   readonly voters: number;
   readonly reachableVoters: number;
-  /** So many voters that have room on their disks. */
+  /** The number of voters that may fail without loss of quorum. Only voters that meet the
+   *  conditions of `healthy` count toward the quorum. */
   readonly canLose: number;
   /** Founders not yet met, before founding. */
   readonly waitingFor: readonly NodeId[];

@@ -93,8 +93,25 @@ export type Fact = Readonly<
       leftMs: number;
       keepBytes: number | null;
     }
-  /** `lostData`: its disk lost what it had acknowledged, so it must be replaced. */
-  | { type: "does not vote"; peer: PeerName; reason: string; lostData: boolean }
+  /** `lostData`: its disk lost what it had acknowledged, so it must be replaced. `remedy` applies
+   *  in the other cases, if one is known. */
+  | {
+      type: "does not vote";
+      peer: PeerName;
+      reason: string;
+      lostData: boolean;
+      remedy?: "replace" | "new term";
+    }
+  /** A running member has entries to store and has stored none for `stalledMs`. */
+  | {
+      type: "stalled";
+      peer: PeerName;
+      stalledMs: number;
+      cause: "disk" | "leader's log" | "unknown";
+    }
+  /** A member's log has corruption that is not repaired yet. `intactFrom` is the first index after
+   *  it, or null if deleting the entries before that index is not advisable. */
+  | { type: "corrupt log"; id: NodeId; intactFrom: LogIndex | null }
   /** Too few voters still have their data; so many of these would have to bring theirs back.
    *  `best`: who holds most; after a start without the others it does not know what is
    *  committed. */
@@ -324,9 +341,33 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     return `the log has ${sizeText(logBytes)}, and the disk of node ${peer.id} is full in about ${roughSpanText(leftMs)}: ${cure}`;
   },
 
-  "does not vote": ({ peer, reason, lostData }, { hints }) => {
+  stalled: ({ peer, stalledMs, cause }, { hints }) => {
+    const heading = `node ${peer.id} has made no progress for ${roughSpanText(stalledMs)}`;
+    if (cause === "disk")
+      return (
+        `${heading} because a write to its disk has not finished.\n` +
+        `Check the disk, its mount and its quota ${onHost(peer)}. The node continues as soon as the write finishes.`
+      );
+    const transfer = `To let another node send the entries:\n    ${hints.command("transfer")}`;
+    if (cause === "leader's log")
+      return `${heading}, and the leader's log is corrupt.\n${transfer}`;
+    return (
+      `${heading} although it is reachable.\n` +
+      `Its output ${onHost(peer)} says whether it rejects the leader's messages. Also check that the network delivers large UDP datagrams to it.\n${transfer}`
+    );
+  },
+
+  "corrupt log": ({ id, intactFrom }, { hints }) =>
+    `the log of node ${id} is corrupt. The node repairs it as soon as a member with an intact copy is running.` +
+    (intactFrom === null
+      ? ""
+      : `\nIf no member has a copy, delete all entries before index ${intactFrom}, including the intact ones:\n    ${hints.command(`keep --from ${intactFrom}`)}`),
+
+  "does not vote": ({ peer, reason, lostData, remedy }, { hints }) => {
     const heading = `node ${peer.id} does not vote: ${reason}`;
-    if (!lostData) return heading;
+    if (!lostData && remedy === "new term")
+      return `${heading}\nIt votes again once it is repaired, or has caught up with a newly elected leader. To elect one:\n    ${hints.command("transfer")}`;
+    if (!lostData && remedy === undefined) return heading;
     return block(
       heading,
       [`To let it back in, ${onHost(peer, false)}:`, renewText(peer, hints)],

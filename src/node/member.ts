@@ -28,10 +28,11 @@ import {
 } from "../storage/record.ts";
 import type { OpenStore } from "../storage/recovery.ts";
 import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type { KeepRequest } from "../transport/requests.ts";
+import type { KeepRequest, NodeHealth } from "../transport/requests.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { Keeping, type Pending } from "./keeping.ts";
+import { heirOf } from "./formation-record.ts";
 import { Machines } from "./machines.ts";
 import { Names } from "./names.ts";
 import { Reads } from "./reads.ts";
@@ -44,6 +45,7 @@ import {
   raftProblem,
   Replication,
 } from "./replication.ts";
+import { StallWatch } from "./stall-watch.ts";
 import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "./types.ts";
 
 /** What a member consists of, each part given some of those before it. */
@@ -86,6 +88,7 @@ export class Member {
   readonly #repair: Repair;
   #repairedEntries = 0;
   readonly #chainCheck: ChainCheck;
+  readonly #stallWatch: StallWatch;
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
@@ -137,6 +140,7 @@ export class Member {
     this.#repair = new Repair(log);
     this.scrub = new Scrub(log, clock);
     this.#chainCheck = new ChainCheck(this.core, log);
+    this.#stallWatch = new StallWatch(this.core);
   }
 
   get sizes(): MemberSizes {
@@ -288,6 +292,7 @@ export class Member {
     for (const { id } of this.core.configuration.members)
       this.#send(this.#connectionTo(id), this.#machines.own());
     if (this.core.role !== "leader") return;
+    this.#stallWatch.sample(nowMs);
     this.#maybeRaiseFormat(nowMs);
     this.#keeping.look(nowMs);
     for (const { to, frame } of this.#chainCheck.due()) this.#send(this.#connectionTo(to), frame);
@@ -318,6 +323,20 @@ export class Member {
     const keepFrom = isAlone ? this.log.soundFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
     return facts;
+  }
+
+  /** Reports the conditions that keep this member, or its followers, from counting toward fault
+   *  tolerance. */
+  health(nowMs: MonotonicMs): NodeHealth {
+    const { core, log } = this;
+    return {
+      writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
+      diverged: core.isDiverged,
+      superseded: heirOf(this.#parts.directory.identity.children) !== undefined,
+      corrupt: log.damage.length > 0,
+      intactFrom: log.soundFrom,
+      stalledPeers: this.#stallWatch.stalled(nowMs),
+    };
   }
 
   /** Term and vote start towards the disk. */

@@ -124,6 +124,7 @@ export class SelfDescription {
       mute: status?.mute ?? null,
       lostData: status?.lostData ?? false,
       peers: peerReports(this.#about, status),
+      health: member?.health(nowMs),
     };
   }
 

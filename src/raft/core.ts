@@ -110,6 +110,18 @@ export class Core {
     return this.#state.configurations.inForce;
   }
 
+  /** When the oldest unfinished write of the log or the hard state began, or Infinity if there is
+   *  none. */
+  get oldestWriteStartedMs(): MonotonicMs {
+    const { durability, hardWriteStartedMs } = this.#state;
+    return Math.min(durability.oldestStartedMs ?? Infinity, hardWriteStartedMs ?? Infinity);
+  }
+
+  /** Whether this log is known to differ from another member's at a committed index. */
+  get isDiverged(): boolean {
+    return this.#state.divergedAt !== null;
+  }
+
   /** False while damage hides entries: the terms of these are a guess then. */
   get termsKnown(): boolean {
     return this.#state.membersKnown;

@@ -223,6 +223,25 @@ const diskUse = record({
 const NO_DISK = { freeBytes: 0, diskBytes: 0, logBytes: 0, fullInMs: null, scrubbedMs: null };
 export const KEEPS_ALL = { index: 0, rule: { bytes: null, ageMs: null } };
 
+/** The conditions that keep a running member from counting toward fault tolerance. */
+const health = record({
+  /** The age of the oldest unfinished disk write, or 0 if there is none. */
+  writePendingMs: finite,
+  /** Whether its log differs from another member's at a committed index. */
+  diverged: flag,
+  /** Whether it withholds its vote because a recovered cluster has replaced its own. */
+  superseded: flag,
+  /** Whether its log has corruption that is not repaired yet. */
+  corrupt: flag,
+  /** The first index after all corrupt segments. Null if there are none or the active segment is
+   *  among them. */
+  intactFrom: maybe(count),
+  /** On the leader, the followers that lack entries, and for how long each has acknowledged
+   *  none. */
+  stalledPeers: list(record({ id: nodeId, stalledMs: finite }), MEMBERS_MAX),
+});
+export type NodeHealth = ValueOf<typeof health>;
+
 /** One node's own view of itself and of the others. It travels as JSON, whose unknown names are
  *  left out: a report from a newer node reads as far as this one understands it. */
 const report = record({
@@ -278,6 +297,8 @@ const report = record({
   /** What stands in its way and only it can see, in sentences. */
   troubles: since(list(lines, TROUBLES_MAX), []),
   peers: list(peerReport, PEERS_MAX),
+  /** Undefined if the node is not a member or runs an older release. */
+  health: since<NodeHealth | undefined>(health, undefined),
 });
 export type NodeReport = ValueOf<typeof report>;
 

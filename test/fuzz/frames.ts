@@ -245,6 +245,7 @@ export const REPORT: NodeReport = {
   foundedMs: 1_700_000_000_000,
   parent: null,
   parentVoters: 0,
+  health: undefined,
   id: 1,
   incarnation: hex16(1),
   bootId: hex16(1),

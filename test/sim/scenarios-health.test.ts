@@ -1,0 +1,98 @@
+/** What `raft status` reports about voters that run but cannot help, and whether its advice
+ *  works. */
+
+import { describe, expect, it } from "vitest";
+import { checkExitCode, renderStatus } from "../../src/cli/status-table.ts";
+import type { RaftClient } from "../../src/client/client.ts";
+import type { ClusterStatus } from "../../src/client/types.ts";
+import { Hints } from "../../src/explain/hints.ts";
+import { FAST_DISK, type Machine } from "./machine.ts";
+import { provenRecords } from "./nemesis/disks.ts";
+import { numbered, Stage } from "./stage.ts";
+
+async function startCluster() {
+  const stage = await Stage.founded();
+  const client = await stage.client(stage.machine(1).host);
+  await stage.send(client, "first");
+  const leader = stage.leader()!;
+  const [one, two] = stage.cluster.others(leader) as [Machine, Machine];
+  const passSeconds = (seconds: number) => stage.pass((seconds * 1_000) / stage.cluster.electionMs);
+  const status = () => stage.settled("a status", client.status());
+  return { stage, client, leader, one, two, passSeconds, status };
+}
+
+function textOf(status: ClusterStatus): string {
+  return renderStatus(status, new Hints("raft"));
+}
+
+function setSyncMs(machine: Machine, syncMs: number): void {
+  machine.diskQuality = { ...FAST_DISK, syncMinMs: syncMs, syncMaxMs: syncMs };
+}
+
+/** Corrupts the last byte of every record after `index` on a machine's disk. */
+function corruptAfter(stage: Stage, machine: Machine, index: number, count = Infinity): void {
+  const records = provenRecords(machine.disk, stage.cluster.plan.limits);
+  for (const { file, offset, bytes } of records.filter(({ to }) => to > index).slice(0, count))
+    machine.disk.flipBit(file, (offset + bytes - 1) * 8);
+}
+
+async function sendLarge(stage: Stage, client: RaftClient, count: number): Promise<void> {
+  for (const entry of numbered(1, count)) await stage.send(client, entry.padEnd(2_000, "."));
+}
+
+describe("cluster health", () => {
+  it("is degraded while a follower's disk hangs, and healthy when the write finishes", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    await passSeconds(1);
+    setSyncMs(one, 8_000);
+    await stage.send(client, "second");
+    await passSeconds(5);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(checkExitCode(degraded)).toBe(6);
+    expect(textOf(degraded)).toMatch(new RegExp(`node ${one.id} has made no progress .* its disk`));
+    one.diskQuality = FAST_DISK;
+    await passSeconds(4);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
+  it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    setSyncMs(one, 1_500);
+    for (const entry of numbered(1, 30)) {
+      await stage.send(client, entry);
+      expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+      await passSeconds(0.3);
+    }
+  });
+
+  it("stays healthy when the first entry follows a long idle period", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    await passSeconds(10);
+    setSyncMs(one, 2_000);
+    await stage.send(client, "second");
+    await passSeconds(1.5);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
+  it("is degraded while the only copies of a follower's missing entries are corrupt", async () => {
+    const { stage, client, leader, one, two, passSeconds, status } = await startCluster();
+    two.kill();
+    const common = stage.member(leader.id).log.lastIndex;
+    await sendLarge(stage, client, 60);
+    for (const machine of [leader, one]) corruptAfter(stage, machine, common + 2, 1);
+    two.start();
+    await passSeconds(12);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toContain(`node ${two.id} has made no progress`);
+    // The search for a copy made the other follower read its own corrupt record.
+    const advised = [...textOf(degraded).matchAll(/raft keep --from (\d+)/g)].map(
+      ([, from]) => from,
+    );
+    expect(advised).toHaveLength(2);
+    await stage.settled("a trim", client.keepFrom(Math.max(...advised.map(Number))));
+    await passSeconds(5);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+});
