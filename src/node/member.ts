@@ -95,6 +95,8 @@ export class Member {
   #catchUpOrders: SendOrder[] = [];
   /** What the core takes for damaged, until it is told of the repair. */
   #damage: "none" | "known members" | "unknown members";
+  /** The term in which that damage was found. No lost entry has a later term. */
+  #damageTerm: Term;
   /** Since when this leader cannot read entries that it has yet to commit. */
   #heldUpSinceMs: MonotonicMs = Infinity;
   readonly #handOver: HandOver;
@@ -113,6 +115,7 @@ export class Member {
     this.log = log;
     const damaged = log.derivedKnown ? "known members" : "unknown members";
     this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
+    this.#damageTerm = store.hardState.term;
     this.core = new Core({
       self,
       hardState: store.hardState,
@@ -466,6 +469,7 @@ export class Member {
   #lookAtDamage(nowMs: MonotonicMs): void {
     if (!this.log.derivedKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
+      this.#damageTerm = this.core.term;
       this.core.logDamaged(true);
     }
     // Nobody else may have what this leader cannot send, and its heartbeats keep others from
@@ -475,9 +479,11 @@ export class Member {
     this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
     if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#parts.options.timings.electionMaxMs) {
       this.#damage = "known members";
+      this.#damageTerm = this.core.term;
       this.core.logDamaged(false);
     }
     if (this.#damage !== "none") this.#noteRepaired();
+    if (this.#damage === "known members") this.#maybeForgetLostEntries();
     if (nowMs < this.#repair.nextDeadlineMs()) return;
     const { peers, endpoint } = this.#parts;
     const met = this.core.configuration.members.flatMap(
@@ -494,6 +500,22 @@ export class Member {
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
     this.#damage = isWhole ? "none" : "known members";
     this.core.logRepaired(runs, configurations, isWhole);
+  }
+
+  /**
+   * Restores the vote once a committed entry of a term after the damage is durable here.
+   *
+   * The leader of that term had every earlier entry that can ever be committed (§5.4.3), and this
+   * log matches the leader's up to that entry. The lost entries that are still missing were
+   * therefore never committed, and there is no need to wait until the log is as long as it was.
+   */
+  #maybeForgetLostEntries(): void {
+    const { core, log } = this;
+    const term = core.termAt(Math.min(core.commitIndex, core.durableIndex)) ?? 0;
+    if (term <= this.#damageTerm || log.isInstalling) return;
+    log.forgetLostEntries();
+    this.#damage = "none";
+    core.logRepaired(log.runs, log.configurations, true);
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for

@@ -244,6 +244,13 @@ export class LogStore {
     if (isWhole || this.committedIndex >= this.damagedTo) this.note.forget();
   }
 
+  /** Removes the note of how far the corrupt log reached. The caller must know that this log now
+   *  holds, durably, every lost entry that was or may still be committed. */
+  forgetLostEntries(): void {
+    this.heldTo = 0;
+    this.note.forget();
+  }
+
   private pendingBytes(): number {
     const { writtenIndex } = this.writer;
     if (writtenIndex >= this.lastIndex) return 0;

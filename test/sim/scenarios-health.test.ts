@@ -96,3 +96,50 @@ describe("cluster health", () => {
     expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
   });
 });
+
+describe("a former leader whose uncommitted entries are corrupt", () => {
+  /** Leaves the leader stopped with 200 entries that no other node has, the first one corrupt. */
+  async function loseUncommittedEntries() {
+    const cluster = await startCluster();
+    const { stage, client, leader, one, two } = cluster;
+    await stage.pass(2);
+    const common = stage.member(leader.id).log.lastIndex;
+    for (const machine of [one, two]) machine.kill();
+    client.send(numbered(1, 200)).catch(() => {});
+    await stage.pass(25);
+    leader.kill();
+    corruptAfter(stage, leader, common, 1);
+    for (const machine of [one, two]) machine.start();
+    await stage.until("a new leader", () => stage.leader() !== null);
+    return cluster;
+  }
+
+  it("votes again once it has caught up with the new leader", async () => {
+    const { stage, leader, passSeconds, status } = await loseUncommittedEntries();
+    leader.start();
+    await passSeconds(3);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(leader.disk.exists("damaged")).toBe(false);
+    stage.leader()!.kill();
+    await stage.until("the other two elect a leader", () => stage.leader() !== null);
+    await stage.sendAll(["second"]);
+    expect(stage.entries(leader.id)).toEqual(["first", "second"]);
+  });
+
+  it("needs the advised election if it restarted after it had learned of the new term", async () => {
+    const { stage, client, leader, passSeconds, status } = await loseUncommittedEntries();
+    const { term } = stage.member(stage.leader()!.id).core;
+    leader.start();
+    await stage.until("the new term", () => leader.process?.member?.core.term === term);
+    await stage.pass(0.001);
+    leader.kill();
+    leader.start();
+    await passSeconds(3);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer$/m);
+    await stage.settled("a transfer", client.transfer());
+    await passSeconds(1);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+});
