@@ -23,6 +23,7 @@ export {
   type LeaderAnswer,
   type LogEntry,
   type LogOptions,
+  type LogPage,
   type NobodyAnswers,
   type Receipt,
   type SendOptions,
@@ -32,7 +33,7 @@ export { openKey, parseKeyFile, renderKeyFile } from "./transport/key.ts";
 export type { ClusterKey } from "./transport/types.ts";
 export type { Address } from "./base/hosts.ts";
 export type { HeldLock, NameChange, NameKind, NameRow } from "./base/names.ts";
-export type { KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
+export type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
 export type { NodeReport, PeerReport } from "./transport/requests.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";

@@ -22,7 +22,6 @@ import {
   type Request,
 } from "../transport/requests.ts";
 import {
-  type ClusterKey,
   type Connection,
   type Frame,
   isNode,
@@ -30,10 +29,11 @@ import {
   type Remote,
 } from "../transport/types.ts";
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
+import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { callFailure, type Circumstances } from "./failures.ts";
-import { Finder, isSilent } from "./finder.ts";
-import { RaftError } from "./types.ts";
+import { Finder, type NodeFilter } from "./finder.ts";
+import { type ClientOptions, RaftError } from "./types.ts";
 import type { ClientWire, ClientEnvironment } from "./wire.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
@@ -57,6 +57,8 @@ const ASK_STATUS_MS = 750;
 const AGED_MS_MAX = 500;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
+/** How often all nodes are polled while the client is connected to more than one cluster. */
+const CONTESTED_POLL_INTERVAL_MS = 500;
 /** While a large request is on its way, a node that was not heard for so long is taken for gone. */
 const HEARD_MS = 1_000;
 /** A node answers whatever reaches it within 50 ms, if only that it did: one that is silent for so
@@ -84,6 +86,8 @@ export interface AskOptions {
 export class Calls {
   readonly clock: Clock;
   readonly finder: Finder;
+  readonly #binding: ClusterBinding;
+  readonly #isOwn: NodeFilter = (node) => this.#binding.isOwn(node);
   readonly #wire: ClientWire;
   readonly #retryTimes: RetryTimes;
   /** In the order of the calls: those of one session are redelivered in the order of their
@@ -103,12 +107,14 @@ export class Calls {
   #cancelWake: () => void = nothing;
   #closed = false;
 
-  constructor({ clock, entropy }: ClientEnvironment, wire: ClientWire, key: ClusterKey) {
+  constructor({ clock, entropy }: ClientEnvironment, wire: ClientWire, options: ClientOptions) {
+    const { key, clusterId = null } = options;
     this.clock = clock;
     // Each draw of entropy asks the system, so it gives the seed only.
     this.#retryTimes = new RetryTimes(seededRandom(readU32(entropy(4), 0)));
     this.#wire = wire;
-    this.finder = new Finder(wire, key, () => this.#routesChanged());
+    this.#binding = new ClusterBinding(wire, key.cluster, clusterId);
+    this.finder = new Finder(wire, key, this.#binding, () => this.#routesChanged());
     this.#keepMet();
   }
 
@@ -137,11 +143,24 @@ export class Calls {
     });
   }
 
-  /** Throws when nothing may be asked: after the end, and where two clusters answer to the name. */
+  /** Throws if no request may be sent: the client is closed, two clusters respond to the name, or
+   *  the client's cluster has been replaced. */
   check(): void {
     if (this.#closed) throw new RaftError("this client is closed", 4);
-    const conflict = this.finder.conflict();
-    if (conflict !== null) throw conflict;
+    if (!this.#binding.isContested) return;
+    const nowMs = this.clock.monotonicMs();
+    const conflict = this.#binding.conflict(nowMs);
+    if (conflict === null) return;
+    // The client's own cluster may come back.
+    this.finder.look(nowMs);
+    throw conflict;
+  }
+
+  /** Handles a completed handshake, or a node that is now reached at another address. */
+  handleConnected(): void {
+    const wasContested = this.#binding.isContested;
+    this.finder.met(this.clock.monotonicMs());
+    if (this.#binding.isContested && !wasContested && !this.#closed) this.#pollNodes();
   }
 
   /** By what a failure now is explained. */
@@ -219,7 +238,7 @@ export class Calls {
       return this.#handleBye(from.remote.identity.bootId, frame.reason, nowMs);
     if (frame.type !== "response") return;
     const response = decodeResponse(frame.body);
-    if (typeof response === "string") return;
+    if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
     this.finder.learn(from, response, nowMs);
     const copy = this.#copies.get(frame.requestId);
     if (copy === undefined) return;
@@ -254,7 +273,7 @@ export class Calls {
     if (next === "elsewhere") finder.deniesLeading(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
     if (refusal.code === "disk full") this.askWhy();
-    finder.heardLeader(refusal.leader, nowMs);
+    if (this.#isOwn(to)) finder.heardLeader(refusal.leader, nowMs);
     if (call.done) return;
     if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
       this.cancel(call);
@@ -276,7 +295,7 @@ export class Calls {
     if (call.done) return;
     const { finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
-    const route = finder.conflict() === null ? this.#route(call, nowMs) : null;
+    const route = this.#binding.conflict(nowMs) === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
     this.#search(call, call.body === null ? undefined : route?.to, nowMs);
     if (route === null || call.body === null) {
@@ -341,11 +360,11 @@ export class Calls {
     const { finder } = this;
     const { target } = call;
     if (typeof target === "number") {
-      const to = finder.connection(target);
+      const to = finder.connection(target, this.#eligibleFor(call, nowMs));
       return to === undefined ? null : { to, hops: 0 };
     }
     if (target === "any") {
-      const nodes = finder.nodes();
+      const nodes = finder.nodes(this.#eligibleFor(call, nowMs));
       const last = nodes.findIndex((node) => node === this.#served);
       const turn = Math.max(0, last) + call.refusals + call.unanswered;
       const to = nodes[turn % Math.max(1, nodes.length)];
@@ -353,14 +372,16 @@ export class Calls {
     }
     const { leader } = finder;
     if (leader === null) return null;
-    const direct = finder.connection(leader.id);
+    const direct = finder.connection(leader.id, this.#isOwn);
     // One that falls silent under this call gets its copies: to pass them on burdens two nodes.
     const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
     const isMissed = direct !== undefined && isSilent(direct, sinceMs);
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
-    const others = finder.nodes().filter((node) => node !== direct && !isSilent(node, nowMs));
+    const others = finder
+      .nodes(this.#isOwn)
+      .filter((node) => node !== direct && !isSilent(node, nowMs));
     // One that refused or brings nothing does not reach the leader either: the next one may.
     const turn = call.refusals + ((call.unanswered + 1) >> 1);
     const other = others[turn % Math.max(1, others.length)];
@@ -370,13 +391,26 @@ export class Calls {
     return lost ? { to: other, hops: 1 } : null;
   }
 
+  /** Which nodes may receive a request that is not for the leader; undefined means all. A read
+   *  binds an unbound client, so a superseded node gets one only if discovery finds no other. */
+  #eligibleFor({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
+    if (request.type !== "read") return undefined;
+    const isDiscovering = this.#binding.clusterId === null && nowMs - startedMs < LOOK_MS;
+    return (node) => !this.#binding.isForeign(node) && !(isDiscovering && isSuperseded(node));
+  }
+
   /** A client talks to the leader, and the others would forget it: then none of them could tell it
    *  of the next one. */
   #keepMet(): void {
-    this.#cancelKeepMet = this.clock.after(KEEP_MET_MS, () => {
-      this.#askAll(this.finder.nodes(), { type: "leader" });
-      this.#keepMet();
-    });
+    const delayMs = this.#binding.isContested ? CONTESTED_POLL_INTERVAL_MS : KEEP_MET_MS;
+    this.#cancelKeepMet = this.clock.after(delayMs, () => this.#pollNodes());
+  }
+
+  #pollNodes(): void {
+    this.#cancelKeepMet();
+    this.#binding.update(this.clock.monotonicMs());
+    this.#askAll(this.finder.all(), { type: "leader" });
+    this.#keepMet();
   }
 
   /** Since when the node that a call needs is silent, or not met. That outlasts calls: they may be
@@ -385,7 +419,7 @@ export class Calls {
     const { leader, leaderSinceMs } = this.finder;
     if (target !== "leader") return to?.unansweredMs ?? startedMs;
     if (leader === null) return Math.max(startedMs, leaderSinceMs);
-    return this.finder.connection(leader.id)?.unansweredMs ?? leaderSinceMs;
+    return this.finder.connection(leader.id, this.#isOwn)?.unansweredMs ?? leaderSinceMs;
   }
 
   /** Who is missed may have been started anew, have another address, or lead no more: the longer

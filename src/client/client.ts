@@ -1,7 +1,7 @@
 /** A client of one cluster: the public library's face. Its class is written in three parts, each in
  *  a file of its own: what sends and reads is here. */
 
-import type { FoundingRecord, NodeId } from "../base/types.ts";
+import type { ClusterId, FoundingRecord, NodeId } from "../base/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { sleep } from "../transport/clock.ts";
 import type { ReadRequest } from "../transport/requests.ts";
@@ -56,12 +56,12 @@ export class RaftClient extends AdminClient {
   ): Promise<RaftClient> {
     let calls: Calls | null = null;
     const wire = await env.openWire(options, {
-      onMet: () => calls?.finder.met(),
+      onMet: () => calls?.handleConnected(),
       onFrame: (connection, frame, nowMs) => calls?.takeFrame(connection, frame, nowMs),
       onHint: (hint) => calls?.finder.hinted(hint),
       onAddress: (address) => calls?.finder.addAddress(address),
     });
-    calls = new Calls(env, wire, options.key);
+    calls = new Calls(env, wire, options);
     calls.finder.look(env.clock.monotonicMs());
     return new RaftClient(options, env, wire, calls);
   }
@@ -147,10 +147,19 @@ export class RaftClient extends AdminClient {
     }
   }
 
-  /** That of the cluster which answers; null: nobody has told one yet. */
+  /**
+   * The ID of the cluster that this client belongs to (32 hex digits), or null until a cluster has
+   * responded. It never changes once it is set. If only another cluster of the same name responds,
+   * for example after `raft restore`, calls fail with `RaftError.isClusterReplaced`.
+   */
+  get clusterId(): ClusterId | null {
+    return this.calls.finder.binding.clusterId;
+  }
+
+  /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
   get founding(): FoundingRecord | null {
-    const told = this.calls.finder.nodes().map(({ remote }) => remote.hello.founding);
-    return told.find((founding) => founding !== null) ?? null;
+    const { finder } = this.calls;
+    return finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.founding ?? null;
   }
 
   /** Those of the nodes, which are the same everywhere; null: nobody has told them yet. */

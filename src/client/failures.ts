@@ -8,8 +8,9 @@ import { networkFacts } from "../explain/findings.ts";
 import { waitedText } from "../explain/wording.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { Request } from "../transport/requests.ts";
+import { isSilent } from "./binding.ts";
 import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { type Finder, heardClusters, isSilent } from "./finder.ts";
+import { type Finder, heardClusters } from "./finder.ts";
 import { sinceText } from "./names.ts";
 import { diskFacts, lacksRoom, mergeStatus, nameOf } from "./status.ts";
 import { type ClusterStatus, RaftError } from "./types.ts";
@@ -136,7 +137,7 @@ export function notDone(refusal: Refusal | null, target: Target, around: Circums
 
 /** Null: somebody answers, and one cluster only. */
 function noAnswer(around: Circumstances, name: string | null = null): RaftError | null {
-  const conflict = around.finder.conflict();
+  const conflict = around.finder.binding.conflict(around.nowMs);
   return conflict ?? (answering(around).length === 0 ? nobodyAnswers(around, name) : null);
 }
 
@@ -165,6 +166,10 @@ export function whomItMisses(id: NodeId | null, around: Circumstances): string |
 
 /** Why a certain node did not answer: it does not belong, or it is silent, and since when. */
 function whySilent(id: NodeId, around: Circumstances): string {
+  const { finder } = around;
+  const node = finder.connection(id);
+  if (node !== undefined && finder.binding.isForeign(node))
+    return `node ${id} belongs to another cluster named ${finder.key.cluster}`;
   if (answering(around).includes(id)) return `node ${id} is heard and did not answer in time`;
   const members = membersWithout(id, around);
   if (members !== null)
@@ -199,6 +204,11 @@ function unknown(
   around: Circumstances,
 ): RaftError {
   const { finder, nowMs, waitedMs } = around;
+  const conflict = finder.binding.conflict(nowMs);
+  if (conflict?.isClusterReplaced === true) {
+    const text = `unknown: node ${call.node} took ${what} and did not respond, and ${conflict.what}`;
+    return new RaftError(text, 5, { requestId, isClusterReplaced: true });
+  }
   const told = (how: string): RaftError =>
     new RaftError(`unknown: node ${call.node} took ${what} and ${how}`, 5, { requestId });
   if (waitedMs < HASTY_MS)

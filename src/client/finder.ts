@@ -5,7 +5,7 @@
  *  believed to lead that term again, whoever says so (two followers may name each other). */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
-import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import {
   ADDRESSES_MAX,
@@ -13,25 +13,24 @@ import {
   type Hint,
   relativeVersion,
 } from "../discovery/discovery.ts";
-import { commandVoice, sentenceOf } from "../explain/facts.ts";
-import type { PeerName } from "../explain/wording.ts";
-import { newerOf } from "../storage/child.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { LeaderHint, Response } from "../transport/requests.ts";
 import type { ClusterKey, Connection, NodeConnection } from "../transport/types.ts";
+import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { Heard } from "./status.ts";
-import { type HeardCluster, RaftError } from "./types.ts";
+import type { HeardCluster } from "./types.ts";
 import type { ClientWire } from "./wire.ts";
 
 /** The network is asked no more often than this. */
 const QUERY_EVERY_MS = 1_000;
 /** A denial of leadership is believed this long: a leader of that term may still be finding out. */
 const DENIAL_MS = 200;
-/** A node answers within half of this (WIRE.md, rule 9). */
-const ANSWERED_MS = 100;
+
+export type NodeFilter = (node: NodeConnection) => boolean;
 
 export class Finder {
   readonly key: ClusterKey;
+  readonly binding: ClusterBinding;
   readonly #wire: ClientWire;
   readonly #onChange: () => void;
   readonly #addresses: Address[] = [];
@@ -47,14 +46,12 @@ export class Finder {
   #forgottenAt: LogIndex = 0;
   /** What each node said of itself last. */
   readonly #heard = new Map<NodeId, Heard & { readonly atMs: MonotonicMs }>();
-  /** The cluster that all this was heard of. */
-  #clusterId: ClusterId | null = null;
   /** Addresses of this machine. */
   #ownHosts: ReadonlySet<string> = new Set();
-  #conflict: RaftError | null = null;
 
   /** `onChange`: a node was met, another leader is believed, or there is a `sessionStart` now. */
-  constructor(wire: ClientWire, key: ClusterKey, onChange: () => void) {
+  constructor(wire: ClientWire, key: ClusterKey, binding: ClusterBinding, onChange: () => void) {
+    this.binding = binding;
     this.#wire = wire;
     this.key = key;
     this.#onChange = onChange;
@@ -90,21 +87,23 @@ export class Finder {
     return this.#wire.nodes();
   }
 
-  /** Met nodes: this machine's first, then the nearest. */
-  nodes(): readonly NodeConnection[] {
+  /** Met nodes: this machine's first, then the nearest. With `isEligible`, only those that satisfy
+   *  it. Nodes in service in another cluster are never included. */
+  nodes(isEligible?: NodeFilter): readonly NodeConnection[] {
     const isOwn = ({ remote: { address } }: Connection): boolean =>
       isLoopback(address.host) || this.#ownHosts.has(address.host);
     return this.all()
-      .filter((node) => this.connection(node.remote.identity.id) === node)
+      .filter((node) => this.connection(node.remote.identity.id, isEligible) === node)
       .sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || (a.rttMs ?? 1e9) - (b.rttMs ?? 1e9));
   }
 
   /** Of two processes under one id the one that was heard last: the other has ended, or will be
    *  told so. One that waits for a new cluster counts only where there is no other. */
-  connection(id: NodeId): NodeConnection | undefined {
+  connection(id: NodeId, isEligible?: NodeFilter): NodeConnection | undefined {
     let latest: NodeConnection | undefined;
     for (const node of this.all()) {
-      if (node.remote.identity.id !== id) continue;
+      if (node.remote.identity.id !== id || isEligible?.(node) === false) continue;
+      if (this.binding.isForeign(node) && !isSuperseded(node)) continue;
       if (latest === undefined || isBefore(node, latest)) latest = node;
     }
     return latest;
@@ -129,9 +128,9 @@ export class Finder {
     this.#wire.dial(address);
   }
 
-  met(): void {
+  met(nowMs: MonotonicMs): void {
     this.#ownHosts = new Set(this.#wire.report().interfaces);
-    this.#lookAtClusters();
+    this.binding.update(nowMs);
     this.#onChange();
   }
 
@@ -141,13 +140,17 @@ export class Finder {
   }
 
   /** What any answer says of the cluster. */
-  learn({ remote, rttMs }: NodeConnection, response: Response, nowMs: MonotonicMs): void {
-    if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
-      const couldBegin = this.sessionStart !== null;
-      if (this.#conflict === null) this.#commitIndex = response.commitIndex;
-      if (!couldBegin && this.sessionStart !== null) this.#onChange();
+  learn(from: NodeConnection, response: Response, nowMs: MonotonicMs): void {
+    const { remote, rttMs } = from;
+    // Terms and indexes mean nothing outside their cluster.
+    if (this.binding.isOwn(from)) {
+      if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
+        const couldBegin = this.sessionStart !== null;
+        this.#commitIndex = response.commitIndex;
+        if (!couldBegin && this.sessionStart !== null) this.#onChange();
+      }
+      if (response.type === "leader") this.heardLeader(response.leader, nowMs);
     }
-    if (response.type === "leader") this.heardLeader(response.leader, nowMs);
     if (response.type !== "status") return;
     const { report } = response;
     const isOwn = remote.identity.id === report.id;
@@ -158,9 +161,9 @@ export class Finder {
     this.#heard.set(report.id, { report, atMs: nowMs, ...measured });
   }
 
-  /** A node said who leads. Of two clusters under one name neither is believed. */
+  /** A node said who leads. */
   heardLeader(hint: LeaderHint | null, nowMs: MonotonicMs): void {
-    if (hint === null || this.#conflict !== null) return;
+    if (hint === null) return;
     const known = this.#leader;
     const denied = this.#denied;
     if (denied?.id === hint.id && denied.term === hint.term && nowMs < denied.untilMs) return;
@@ -191,65 +194,17 @@ export class Finder {
 
   /** Whether a second cluster under this name says that it is there, and none of it was met yet. */
   hearsAnother(): boolean {
-    const met = this.nodes().map(({ remote }) => remote.hello.clusterId);
+    const met = this.all().map(({ remote }) => remote.hello.clusterId);
     return this.report().heard.some(({ beacon: { cluster, keyTag, clusterId } }) => {
       const isOurs = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
       return isOurs && clusterId !== null && !met.includes(clusterId);
     });
   }
-
-  /** Two clusters under one name: nothing may be asked of either (exit code 8). */
-  conflict(): RaftError | null {
-    if (this.#conflict !== null) this.#lookAtClusters();
-    return this.#conflict;
-  }
-
-  /** One cluster is entered, two are a conflict. A conflict is looked at again, because it ends
-   *  when one of them falls silent. */
-  #lookAtClusters(): void {
-    this.#conflict = null;
-    const firsts = new Map<ClusterId, NodeConnection>();
-    for (const node of this.nodes()) {
-      const { clusterId } = node.remote.hello;
-      if (waits(node)) continue;
-      if (clusterId !== null && !firsts.has(clusterId)) firsts.set(clusterId, node);
-    }
-    const [one, two] = [...firsts.values()];
-    if (one === undefined) return;
-    if (two === undefined) return this.#enter(one.remote.hello.clusterId);
-    const newer = newerOf(one.remote.hello.founding, two.remote.hello.founding);
-    const fact = { type: "two clusters", peers: [nameOf(one), nameOf(two)], newer } as const;
-    this.#conflict = new RaftError(sentenceOf(fact, commandVoice(this.key.cluster)), 8, { fact });
-  }
-
-  /** One that was founded anew under the same name has terms and indexes of its own. */
-  #enter(clusterId: ClusterId | null): void {
-    if (this.#clusterId !== null && this.#clusterId !== clusterId) {
-      this.#leader = null;
-      this.#denied = null;
-      this.#commitIndex = 0;
-      this.#forgottenAt = 0;
-    }
-    this.#clusterId = clusterId;
-  }
-}
-
-/** It was sent something, and should have answered by now, if only that it has got it. */
-export function isSilent({ unansweredMs, rttMs }: Connection, nowMs: MonotonicMs): boolean {
-  return nowMs - unansweredMs >= ANSWERED_MS + (rttMs ?? 0);
 }
 
 function isBefore(node: NodeConnection, other: NodeConnection): boolean {
-  return waits(node) === waits(other) ? node.lastHeardMs >= other.lastHeardMs : waits(other);
-}
-
-/** A member of a dead cluster. */
-function waits({ remote: { hello } }: NodeConnection): boolean {
-  return hello.children.some(({ outlived }) => !outlived);
-}
-
-function nameOf({ remote: { hello, address } }: NodeConnection): PeerName {
-  return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
+  if (isSuperseded(node) !== isSuperseded(other)) return isSuperseded(other);
+  return node.lastHeardMs >= other.lastHeardMs;
 }
 
 // ---------------------------------------------------------------------------------------------

@@ -79,7 +79,9 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
 }
 
 /** What a failure has beside its sentence. */
-export function failureJson({ nobody, lastIndex, first }: RaftError): Record<string, unknown> {
+export function failureJson(error: RaftError): Record<string, unknown> {
+  const { nobody, lastIndex, first, isClusterReplaced } = error;
+  if (isClusterReplaced) return { clusterReplaced: true };
   if (nobody !== null) return nobodyAnswersJson(nobody);
   return { ...(lastIndex !== null && { lastIndex }), ...(first !== null && { first }) };
 }

@@ -42,7 +42,7 @@ export class Cursor {
    *  `all` are. Throws when the page is damaged or contradicts what was read before. */
   take(page: Records, until: LogIndex = Infinity, all = false): LogPage {
     const parts: Part[] = [];
-    if (page.bytes.length === 0) return pageOf(page.bytes, parts);
+    if (page.bytes.length === 0) return pageOf(page.bytes, parts, this.next);
     const { firstIndex, prevChain } = page;
     if (firstIndex > this.next)
       throw new RaftError(`the log has a gap before ${firstIndex}: ${this.next} was asked for`, 7);
@@ -67,7 +67,7 @@ export class Cursor {
       }
       offset += head.bytes;
     }
-    return pageOf(page.bytes, parts);
+    return pageOf(page.bytes, parts, this.next);
   }
 }
 
@@ -81,7 +81,7 @@ interface Part {
 
 const NEWLINE = 10;
 
-function pageOf(bytes: Uint8Array, parts: readonly Part[]): LogPage {
+function pageOf(bytes: Uint8Array, parts: readonly Part[], next: LogIndex): LogPage {
   /** Where each entry lies. A record that covers a gap holds a single one, at its first index. */
   const walk = (tell: (head: RecordHead, index: LogIndex, from: number, to: number) => void) => {
     for (const { head, offset, from, end } of parts) {
@@ -94,6 +94,7 @@ function pageOf(bytes: Uint8Array, parts: readonly Part[]): LogPage {
     }
   };
   return {
+    next,
     entries() {
       const entries: LogEntry[] = [];
       // Of a Buffer a slice would be a view, which costs several times as much as a small copy.
@@ -152,7 +153,11 @@ export async function* readLog(
   let cursor = new Cursor(Math.max(1, from), options.from !== undefined);
   if (last !== undefined) {
     const tail = await readLast(reading, last);
-    yield { entries: () => tail.entries, lines: () => linesOf(tail.entries) };
+    yield {
+      next: tail.cursor.next,
+      entries: () => tail.entries,
+      lines: () => linesOf(tail.entries),
+    };
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }

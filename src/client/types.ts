@@ -3,7 +3,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { HeldLock, NameChange } from "../base/names.ts";
-import type { KeepRule, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
+import type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import type { Fact, FoundersSaid, JoiningFact } from "../explain/facts.ts";
 import type { Configuration, Member } from "../raft/types.ts";
@@ -12,6 +12,9 @@ import type { ClusterKey } from "../transport/types.ts";
 
 export interface ClientOptions {
   readonly key: ClusterKey;
+  /** The ID of the only cluster that this client may use: an earlier client's `clusterId`. Store it
+   *  with any index that you keep. Default: the first cluster that responds. */
+  readonly clusterId?: ClusterId;
   /** HOST, HOST:PORT or ID=HOST:PORT; [] = discovery only. */
   readonly peers?: readonly string[];
   /** Last good addresses, when known (from a data directory on this machine). */
@@ -77,6 +80,9 @@ export interface LogEntry {
 /** Many entries at once: a promise for each takes longer than to read a small one. It is there
  *  until the next page is asked for. */
 export interface LogPage {
+  /** The index at which to continue reading. Never compute it from an entry's index: the page may
+   *  end with internal entries, and indexes jump after a restore or recovery. */
+  readonly next: LogIndex;
   /** Theirs are copies; sometimes there are none. */
   entries(): readonly LogEntry[];
   /** Their bytes, a newline behind each. They lie where the page was, which is gone then. */
@@ -246,6 +252,10 @@ export class RaftError extends Error {
   readonly lastIndex: LogIndex | null;
   /** 8, because of `lock`: that token has it no more. */
   readonly isLockLost: boolean;
+  /** Whether only another cluster of this name responds, for example a restored or recovered one.
+   *  The client never uses that cluster; connect a new client to do so. The exit code is 5 if the
+   *  old cluster may have applied the request, and otherwise 8. */
+  readonly isClusterReplaced: boolean;
   /** 8, because entries were added under that request id before, and nobody knows where any
    *  more. */
   readonly wasAdded: boolean;
@@ -262,6 +272,7 @@ export class RaftError extends Error {
     this.leaderless = details.leaderless ?? null;
     this.lastIndex = details.lastIndex ?? null;
     this.isLockLost = details.isLockLost ?? false;
+    this.isClusterReplaced = details.isClusterReplaced ?? false;
     this.wasAdded = details.wasAdded ?? false;
     this.fact = details.fact ?? null;
     this.first = this.fact?.type === "let go" ? this.fact.first : null;

@@ -40,6 +40,8 @@ export interface ClientWire {
   nodes(): readonly NodeConnection[];
   /** Tries to meet a node there; repeating it is harmless. */
   dial(address: Address, triesMax?: number): void;
+  /** Drops the connection and dials its address again, to obtain the node's current hello. */
+  reconnect(connection: Connection): void;
   /** Leaves at the end of this turn, with everything else for the same node. */
   send(connection: Connection, frame: Frame): void;
   /** Whether that request is larger than a datagram and has not arrived whole, as far as is
@@ -140,6 +142,11 @@ async function openWire(
     nodes: () => endpoint.nodes(),
     dial(address, triesMax) {
       endpoint.dial(address, clock.monotonicMs(), triesMax);
+      pump.soon();
+    },
+    reconnect(connection) {
+      endpoint.drop(connection);
+      endpoint.dial(connection.remote.address, clock.monotonicMs());
       pump.soon();
     },
     send(connection, frame) {

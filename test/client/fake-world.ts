@@ -45,6 +45,8 @@ interface FakeNode {
   heardByClient: boolean;
   boot: number;
   clusterId: string | null;
+  /** Fields that replace those of its default hello. */
+  hello?: Partial<NodeHello>;
   /** What it believes; null: nothing. */
   leader: LeaderHint | null;
   /** Answers in place of the normal ones. */
@@ -208,6 +210,10 @@ export class FakeCluster {
           (one) => one.address.host === address.host && one.address.port === address.port,
         );
         if (node !== undefined) this.time.after(2 * this.latencyMs, () => this.#meet(node));
+      },
+      reconnect: (connection) => {
+        this.met = this.met.filter((other) => other !== connection);
+        this.#wire().dial(connection.remote.address);
       },
       send: (to, frame) => {
         Object.assign(to, { unansweredMs: Math.min(to.unansweredMs, this.time.nowMs) });
@@ -545,6 +551,7 @@ function helloOf(node: FakeNode): NodeHello {
     timings: { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 },
     addresses: [node.address],
     userHost: `ana@lab-0${node.id}`,
+    ...node.hello,
   };
 }
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
 import type { ClientEnvironment } from "../../src/client/wire.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { connected, connectedWith, FakeCluster, KEY } from "./fake-world.ts";
+import { connectedWith, FakeCluster, KEY } from "./fake-world.ts";
 
 /** Of the last request for an entry. */
 function lastBirth({ requests }: FakeCluster): number | undefined {
@@ -145,29 +145,6 @@ describe("a client whose leader has died", () => {
       expect(asked.length).toBeLessThan(10);
     }
     await client.close();
-  });
-});
-
-describe("a client whose cluster was founded anew under the same name", () => {
-  it("believes neither the old one's leader nor how far its log went", async () => {
-    const { cluster, client } = await connected();
-    for (let term = 1; term <= 9; term++) cluster.elect(1);
-    await cluster.time.settled(client.send("before"));
-    const { host } = cluster;
-    cluster.kill(1);
-    cluster.met = [];
-    Object.assign(host, { commitIndex: 0, term: 0 });
-    host.truncate(1);
-    for (const node of [cluster.node(2), cluster.node(3)]) {
-      cluster.kill(node.id);
-      Object.assign(node, { alive: true, clusterId: "77".repeat(16) });
-    }
-    cluster.elect(2);
-    expect(await cluster.time.settled(client.leader({ wait: true }))).toMatchObject({ id: 2 });
-    const sent = client.send("after", { requestId: "order 67" });
-    const { index } = await cluster.time.settled(sent);
-    expect(cluster.committed()).toEqual(["after"]);
-    expect(lastBirth(cluster)).toBe(index - 1);
   });
 });
 

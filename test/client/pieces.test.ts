@@ -3,6 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
+import { ClusterBinding } from "../../src/client/binding.ts";
 import { Finder, heardClusters } from "../../src/client/finder.ts";
 import { Call, type Refusal } from "../../src/client/call.ts";
 import { newClientId, parseRequestId, renderRequestId } from "../../src/client/session.ts";
@@ -120,7 +121,12 @@ it("asks an address once for each beacon that names it, and what was typed again
     dial: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
     query: () => undefined,
   } as unknown as ClientWire;
-  const finder = new Finder(wire, openKey("raft"), () => undefined);
+  const finder = new Finder(
+    wire,
+    openKey("raft"),
+    new ClusterBinding(wire, "raft", null),
+    () => undefined,
+  );
   const [typed, named] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
   finder.addAddress(typed!);
   const beacon = { cluster: "raft", bye: false };

@@ -9,7 +9,8 @@ const PAGE_ENTRIES = 700;
 
 /** Nobody asks these for lines. */
 export function pageOf(entries: readonly LogEntry[]): LogPage {
-  return { entries: () => entries, lines: () => new Uint8Array(0) };
+  const next = (entries.at(-1)?.index ?? 0) + 1;
+  return { next, entries: () => entries, lines: () => new Uint8Array(0) };
 }
 
 export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "status"> {

@@ -1,0 +1,164 @@
+/**
+ * Binds a client to one cluster ID, and decides what nodes of other clusters mean to it.
+ *
+ * A name and a key do not identify a cluster: `raft restore`, `raft recover` and a new bootstrap
+ * all create another cluster under the same name. The client binds to the first cluster that shows
+ * it a leader or a committed entry, and never changes. The cluster ID of a node comes from its
+ * hello, and a process keeps the ID once it has one, so checking the connection checks every
+ * request on it.
+ */
+
+import type { ClusterId, MonotonicMs } from "../base/types.ts";
+import { commandVoice, sentenceOf } from "../explain/facts.ts";
+import { type PeerName, peerText } from "../explain/wording.ts";
+import { newerOf } from "../storage/child.ts";
+import type { Response } from "../transport/requests.ts";
+import type { Connection, NodeConnection } from "../transport/types.ts";
+import { RaftError } from "./types.ts";
+import type { ClientWire } from "./wire.ts";
+
+/** A node answers within half of this (WIRE.md, rule 9). */
+const ANSWERED_MS = 100;
+/** Time that the client's own cluster has to respond after another cluster appears. */
+const REPLACEMENT_GRACE_MS = 500;
+
+export class ClusterBinding {
+  readonly #wire: ClientWire;
+  readonly #name: string;
+  #clusterId: ClusterId | null;
+  /** Since when the client is connected to a second cluster; null if it is not. */
+  #contestedSinceMs: MonotonicMs | null = null;
+
+  /** @param clusterId - The cluster to bind to, or null for the first one that responds. */
+  constructor(wire: ClientWire, name: string, clusterId: ClusterId | null) {
+    this.#wire = wire;
+    this.#name = name;
+    this.#clusterId = clusterId;
+  }
+
+  /** The ID of the client's cluster; null until the client is bound. */
+  get clusterId(): ClusterId | null {
+    return this.#clusterId;
+  }
+
+  /** Whether more than one cluster is in play. The caller must then poll all nodes, because
+   *  `conflict` depends on which of them still respond. */
+  get isContested(): boolean {
+    return this.#contestedSinceMs !== null;
+  }
+
+  /** Whether the node is known to belong to the client's cluster. */
+  isOwn(node: NodeConnection): boolean {
+    return this.#clusterId !== null && clusterOf(node) === this.#clusterId;
+  }
+
+  /** Whether the node is known to belong to another cluster. */
+  isForeign(node: NodeConnection): boolean {
+    return this.#clusterId !== null && clusterOf(node) !== null && !this.isOwn(node);
+  }
+
+  /** Updates `isContested` from the current connections. */
+  update(nowMs: MonotonicMs): void {
+    const ids = new Set([this.#clusterId, ...this.#activeNodes().map(clusterOf)]);
+    ids.delete(null);
+    this.#contestedSinceMs = ids.size > 1 ? (this.#contestedSinceMs ?? nowMs) : null;
+  }
+
+  /** Returns whether the client may use a response, and binds the client if it is the first one
+   *  that comes from a cluster's log. */
+  accept(from: NodeConnection, response: Response, nowMs: MonotonicMs): boolean {
+    if (this.#isHelloOutdated(from, response)) {
+      this.#wire.reconnect(from);
+      return false;
+    }
+    if (this.isOwn(from)) return true;
+    // Operators must be able to see and stop a superseded node through any client.
+    if (isSuperseded(from) && response.type !== "records") return true;
+    if (this.#clusterId !== null) return !this.isForeign(from);
+    if (!showsLog(from, response)) return true;
+    if (this.conflict(nowMs) !== null) return false;
+    this.#clusterId = clusterOf(from);
+    this.update(nowMs);
+    return true;
+  }
+
+  /** Returns the reason why no request may be sent (exit code 8): two clusters respond, or only
+   *  another cluster does. Returns null otherwise. Both conditions can end. */
+  conflict(nowMs: MonotonicMs): RaftError | null {
+    if (this.#contestedSinceMs === null) return null;
+    const responsive = this.#activeNodes().filter((node) => !isSilent(node, nowMs));
+    const one = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
+    if (one === undefined) return null;
+    if (this.isForeign(one))
+      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(one);
+    const two = responsive.find((node) => clusterOf(node) !== clusterOf(one));
+    if (two === undefined) return null;
+    const newer = newerOf(one.remote.hello.founding, two.remote.hello.founding);
+    const fact = { type: "two clusters", peers: [nameOf(one), nameOf(two)], newer } as const;
+    return new RaftError(sentenceOf(fact, commandVoice(this.#name)), 8, { fact });
+  }
+
+  /** Nodes that belong to a cluster which, as far as they know, has not been superseded. */
+  #activeNodes(): readonly NodeConnection[] {
+    return this.#wire.nodes().filter((node) => clusterOf(node) !== null && !isSuperseded(node));
+  }
+
+  /** A node sends a client its hello only in the handshake. This detects that the node has since
+   *  been bootstrapped, has stopped waiting for a successor, or may have begun to wait for one. */
+  #isHelloOutdated(node: NodeConnection, response: Response): boolean {
+    if (clusterOf(node) === null) return showsLog(node, response);
+    if (response.type !== "leader") return false;
+    if (response.leader !== null) return isSuperseded(node);
+    if (!this.isContested) return false;
+    const { founding, children } = node.remote.hello;
+    return this.#activeNodes().some(
+      (other) =>
+        newerOf(other.remote.hello.founding, founding) === 0 &&
+        !children.some(({ clusterId }) => clusterId === clusterOf(other)),
+    );
+  }
+
+  #replaced(other: NodeConnection): RaftError {
+    const [own, theirs] = [this.#clusterId, clusterOf(other)].map((id) => id?.slice(0, 8));
+    const what =
+      `cluster ${this.#name} has been replaced: this client belongs to cluster ID ${own}, but ` +
+      `only ${peerText(nameOf(other))} of cluster ID ${theirs} is in service. A cluster that ` +
+      "was restored, recovered or bootstrapped again may lack entries of the old one.";
+    const advice = "Check what its log contains, then restart this command or program to use it.";
+    return new RaftError(what, 8, { advice, isClusterReplaced: true });
+  }
+}
+
+/** It was sent something, and should have answered by now, if only that it has got it. */
+export function isSilent({ unansweredMs, rttMs }: Connection, nowMs: MonotonicMs): boolean {
+  return nowMs - unansweredMs >= ANSWERED_MS + (rttMs ?? 0);
+}
+
+/** Whether the node waits because a successor of its cluster has been restored or recovered. */
+export function isSuperseded({ remote: { hello } }: NodeConnection): boolean {
+  return hello.children.some(({ outlived }) => !outlived);
+}
+
+function clusterOf({ remote }: NodeConnection): ClusterId | null {
+  return remote.hello.clusterId;
+}
+
+/** Whether the response shows that its sender has a leader or a log. */
+function showsLog({ remote }: NodeConnection, response: Response): boolean {
+  switch (response.type) {
+    case "leader":
+      return response.leader !== null || response.commitIndex > 0;
+    case "status": {
+      const { id, leader, commitIndex } = response.report;
+      return id === remote.identity.id && (leader !== null || commitIndex > 0);
+    }
+    case "refused":
+      return response.leader !== null || response.code === "trimmed";
+    default:
+      return response.type !== "done";
+  }
+}
+
+function nameOf({ remote: { hello, address } }: NodeConnection): PeerName {
+  return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
+}
