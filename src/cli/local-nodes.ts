@@ -14,7 +14,7 @@ import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
 import { inspect, type Inspection } from "../storage/inspect.ts";
 import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
 import { checkAccess, listDirectories, machineBootId, openRealDisk } from "../storage/real-disk.ts";
-import { type Identity, orNull } from "../storage/types.ts";
+import { type Identity, orNull, toDiskError } from "../storage/types.ts";
 import { type Clock, hourAndMinute } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
@@ -118,14 +118,35 @@ export function nodesRunning(here: readonly NodeHere[], cluster: string): readon
   );
 }
 
-/** Ends the process of a node here that does not answer: in order, or `kill`: at once. One that may
- *  not be ended by this user goes on. */
-export function signalNode({ held }: NodeHere, kill: boolean): void {
-  const holder = held?.holder ?? null;
-  // Containers share the machine's boot id, and not their process ids.
-  if (holder === null || holder.host !== userAndHost(userAtHost()).host) return;
-  // It may have ended meanwhile, or be another user's.
-  orNull(() => process.kill(holder.pid, kill ? "SIGKILL" : "SIGTERM"));
+/**
+ * Sends SIGTERM, or SIGKILL if `kill` is set, to the process that holds a node's directory. The PID
+ * is looked up again here, because an earlier one may have been reused by now.
+ *
+ * @throws {CommandError} With exit code 4 if this process cannot signal the node.
+ */
+export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
+  const held = heldBy(directory);
+  if (held === null) return;
+  const failed = `not done: node ${id} does not respond, and`;
+  const pid = held.holder?.pid ?? null;
+  if (pid === null) {
+    throw new CommandError(
+      `${failed} its process cannot be identified from here, so no signal was sent.\n` +
+        "  If the node runs in a container, run this command in that container or on its host.",
+      4,
+    );
+  }
+  try {
+    process.kill(pid, kill ? "SIGKILL" : "SIGTERM");
+  } catch (error) {
+    // Any other error means that the process has exited in the meantime.
+    if (toDiskError(error, directory).code !== "EPERM") return;
+    throw new CommandError(
+      `${failed} its process belongs to another user. To stop it:\n` +
+        `    sudo kill ${kill ? "-9 " : ""}${pid}`,
+      4,
+    );
+  }
 }
 
 /** Waits until the process that holds a directory has let go of it; false: it did not in time. */
@@ -134,11 +155,11 @@ export async function hasEnded(
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const pid = held?.holder?.pid;
+  const sinceMs = held?.holder?.sinceMs;
   for (let waitedMs = 0; waitedMs < timeoutMs && !signal.aborted; waitedMs += ENDED_POLL_MS) {
     const now = heldBy(directory);
     // Whoever keeps nodes running may have started the next one.
-    if (now === null || (now.holder !== null && now.holder.pid !== pid)) return true;
+    if (now === null || (now.holder !== null && now.holder.sinceMs !== sinceMs)) return true;
     await pause(ENDED_POLL_MS, signal);
   }
   return false;
@@ -165,11 +186,10 @@ export function lockOn(directory: string, clock: Clock): DirectoryLock {
   const taken = acquireLock(directory, { ...own, ...now });
   if (taken.ok) return taken.lock;
   const { holder } = taken;
-  const by =
-    holder === null
-      ? "another process"
-      : `pid ${holder.pid} on ${holder.host}, since ${hourAndMinute(holder.sinceMs)}`;
-  throw new CommandError(`${directory} is in use by ${by}`, 8);
+  const pid = holder?.pid ?? null;
+  const by = pid === null ? "another process" : `pid ${pid}`;
+  const where = holder === null ? "" : ` on ${holder.host}, since ${hourAndMinute(holder.sinceMs)}`;
+  throw new CommandError(`${directory} is in use by ${by}${where}`, 8);
 }
 
 /** A CommandError (exit 8) with the sentence that `raft up` says when the directory is taken.

@@ -11,7 +11,7 @@ import { suspendedText } from "../explain/refusals.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { hasEnded, nodesNear, nodesRunning, type NodeHere, signalNode } from "./local-nodes.ts";
+import { hasEnded, heldBy, nodesNear, nodesRunning, type NodeHere, signalNode } from "./local-nodes.ts";
 import { FLAGS, parseIdOr } from "./settings.ts";
 import { factLines, NOTHING_LOST, votersThere } from "./status-table.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
@@ -137,8 +137,8 @@ export async function stopNode(
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
   const node = here.find((each) => each.id === id);
   if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
-  const pid = node.held?.holder?.pid;
-  const how = pid === undefined ? "" : ` as pid ${pid}: kill -9 ${pid}`;
+  const pid = heldBy(node.directory)?.holder?.pid ?? null;
+  const how = pid === null ? "" : ` as pid ${pid}: kill -9 ${pid}`;
   throw new CommandError(`not done: node ${id} was told to stop, and still runs here${how}`, 4);
 }
 

@@ -42,8 +42,9 @@ export function heldSentence(
   const suspended = suspendedText(holder);
   if (suspended !== null) return `${who} is ${suspended}`;
   const flag = clusterFlag(owner.cluster);
+  const where = pid === null ? "in another PID namespace, such as a container" : `pid ${pid}`;
   return (
-    `${who} already runs here: pid ${pid}, since ${hourAndMinute(sinceMs)}.    ` +
+    `${who} already runs here: ${where}, since ${hourAndMinute(sinceMs)}.    ` +
     `See it: ${hints.executable} status${flag}    Stop it: ${hints.executable} stop ${owner.id}${flag}`
   );
 }
@@ -56,8 +57,8 @@ export function isElsewhere({ machineBootId: theirs }: LockHolder): boolean {
 /** What a process is that was suspended here, and how it is woken; null: it was not, or nobody can
  *  tell. */
 export function suspendedText(holder: LockHolder | null): string | null {
-  if (holder === null || isElsewhere(holder) || !isSuspended(holder.pid)) return null;
-  const { pid } = holder;
+  const pid = holder?.pid ?? null;
+  if (pid === null || !isSuspended(pid)) return null;
   return `suspended (Ctrl-Z), pid ${pid}: type fg in its terminal, or kill -9 ${pid}`;
 }
 

@@ -4,11 +4,15 @@
  *  it names the holder. */
 
 import { Database } from "bun:sqlite";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { count, finite, fromJson, maybe, record, text, type ValueOf } from "../base/schema.ts";
 import { type Disk, DiskFailure, isFull, orNull } from "./types.ts";
 import {
   checkAccess,
+  fileIdentity,
+  lockOwnerPid,
+  machineBootId,
   makeDirectory,
   maybeRemoveDirectory,
   openRealDisk,
@@ -21,8 +25,9 @@ const LOCK_FILE = "lock";
 const HOLDER_FILE = "lock.holder";
 const HOLDER_BYTES_MAX = 4_096;
 
-/** Keeps the garbage collector from closing, and so unlocking, what is held. */
-const held = new Set<Database>();
+/** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
+ *  keeps the garbage collector from closing the database, which would release the lock. */
+const held = new Map<Database, string | null>();
 /** A command that only looks whether a node runs shares the lock for a moment, on a busy machine
  *  for longer. A start waits so long for it. */
 const LOOK_MS = 300;
@@ -32,12 +37,13 @@ const LOOKS_MAX = 20;
 /** So often the file may be removed while a start waits for it. */
 const FILES_MAX = 10;
 
-/** Who holds a directory, for people. Process ids mean something on the machine with this boot id
- *  only. */
+/** A description of the process that holds a directory. */
 const holderFields = record({
   user: text(HOLDER_BYTES_MAX),
   host: text(HOLDER_BYTES_MAX),
-  pid: count,
+  /** In the file, the holder's PID in its own PID namespace. In values that this module returns,
+   *  its PID in the caller's namespace, or null if the caller cannot address the process. */
+  pid: maybe(count),
   /** "10.0.0.7:7401", or "" before it is known. */
   address: text(HOLDER_BYTES_MAX),
   /** The machine's, not the process's; null where the system has none. */
@@ -70,7 +76,7 @@ export function acquireLock(
   for (const path of [directory, join(directory, LOCK_FILE)]) checkAccess(path, true);
   const database = lockedDatabase(directory);
   if (database === null) return { ok: false, holder: readHolder(directory) };
-  held.add(database);
+  held.set(database, fileIdentity(join(directory, LOCK_FILE)));
   // A crash leaves its text: on a full disk that would name a process that is not ours.
   removeHolder(directory);
   writeHolder(directory, holder);
@@ -201,5 +207,17 @@ function removeIfPossible(path: string): void {
 
 function readHolder(directory: string): LockHolder | null {
   const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), HOLDER_BYTES_MAX));
-  return (file && fromJson(holderFields, file.bytes)) ?? null;
+  const holder = (file && fromJson(holderFields, file.bytes)) ?? null;
+  return holder === null ? null : { ...holder, pid: localPid(directory, holder) };
+}
+
+/** Returns the PID by which this process can address the holder, or null if there is none. On Linux
+ *  the stored PID is never used, because it may name an unrelated process in this PID namespace. */
+function localPid(directory: string, stored: LockHolder): number | null {
+  // Some network file systems report the PID of a process on another machine.
+  if (stored.machineBootId !== null && stored.machineBootId !== machineBootId()) return null;
+  if (process.platform !== "linux") return stored.host === hostname() ? stored.pid : null;
+  const path = join(directory, LOCK_FILE);
+  const isOwnLock = [...held.values()].includes(fileIdentity(path));
+  return isOwnLock ? process.pid : lockOwnerPid(path);
 }

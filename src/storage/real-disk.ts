@@ -17,6 +17,10 @@ import {
 } from "./types.ts";
 
 const F_FULLFSYNC = 51;
+const F_GETLK = 5;
+/** The size of `struct flock` on 64-bit Linux and the offset of `l_pid`, in 32-bit words. */
+const FLOCK_WORDS = 8;
+const FLOCK_PID_WORD = 6;
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 /** The group or everybody may write there. */
@@ -649,6 +653,36 @@ export function isNetworkDisk(directory: string): boolean {
  *  cloned. */
 export function machineBootId(): string | null {
   return orNull(() => fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
+}
+
+/** Returns a string that is equal for two paths if they lead to the same file or directory, or null
+ *  if the path cannot be examined. Follows symbolic links. */
+export function fileIdentity(path: string): string | null {
+  const stat = orNull(() => fs.statSync(path, { bigint: true }));
+  return stat === null ? null : `${stat.dev}:${stat.ino}`;
+}
+
+/**
+ * Asks the Linux kernel which process holds a write lock (fcntl(2)) on a file.
+ *
+ * Do not call this function for a file that this process has locked, because closing any descriptor
+ * of a file releases all of the process's locks on it.
+ *
+ * @returns The PID in the caller's PID namespace. Null if the file is not locked, or if the holder
+ *   runs on another machine or in a PID namespace that the caller cannot see.
+ */
+export function lockOwnerPid(path: string): number | null {
+  const fcntl = { args: ["i32", "i32", "ptr"], returns: "i32" } as const;
+  const libc = orNull(() => dlopen("libc.so.6", { fcntl }));
+  if (libc === null) return null;
+  const fd = orNull(() => fs.openSync(path, "r"));
+  // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
+  const flock = new Int32Array(FLOCK_WORDS);
+  const isAnswered = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;
+  if (fd !== null) fs.closeSync(fd);
+  libc.close();
+  const pid = flock[FLOCK_PID_WORD] ?? 0;
+  return isAnswered && pid > 0 ? pid : null;
 }
 
 /** True when the process is suspended (Ctrl-Z); false when it is not, or nobody can tell. */

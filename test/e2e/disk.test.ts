@@ -101,8 +101,8 @@ describe.skipIf(!canMount)("a full disk", () => {
     if (crashed.ok) crashed.lock.release();
     writeFileSync(join(node, "lock.holder"), text);
     fill(disk);
-    const next = acquireLock(node, { ...who, pid: 2 });
-    expect(lockHolder(node)?.holder?.pid).not.toBe(1);
+    const next = acquireLock(node, { ...who, user: "bob", pid: 2 });
+    expect(lockHolder(node)?.holder?.user).not.toBe("ana");
     if (next.ok) next.lock.release();
   });
 

@@ -27,7 +27,7 @@ const WANTED = { cluster: "raft", id: 1, nowMs: 1_700_000_000_000, freshIncarnat
 const HOLDER: LockHolder = {
   user: "ana",
   host: "lab-07",
-  pid: 4_711,
+  pid: process.pid,
   address: "",
   machineBootId: null,
   sinceMs: 5,
