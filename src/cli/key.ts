@@ -2,7 +2,13 @@
 
 import { listOf } from "../base/lists.ts";
 import { DiskFailure } from "../storage/types.ts";
-import { fileBytes, writeFileAtomically, writeNewFile } from "../storage/real-disk.ts";
+import {
+  fileBytes,
+  fileIdentity,
+  rewriteKeyFile,
+  strangerAt,
+  writeNewFile,
+} from "../storage/real-disk.ts";
 import { systemEntropy } from "../transport/clock.ts";
 import {
   clientKey,
@@ -40,6 +46,7 @@ export const keyCommand: RaftCommand = {
     "A USB stick keeps no permissions: there a key is as private as the folder that it lies in.",
     "Where others may write to that folder, a raft.key of somebody else counts only when --key-file names it.",
     "Nodes that run without it are found by no command that has it. new --add changes the key of a cluster that runs, or gives an open one its first: the file then holds both, and says what to do with it.",
+    "new --add rewrites the file in place, so its owner, mode and links are preserved. During such a rotation, client updates a client.key that was derived from the previous key.",
   ],
   words: { hint: "new | client | show", min: 1, max: 1, firstOf: ["new", "client", "show"] },
   args: { add: FLAGS.add, yes: FLAGS.yes, ...TARGET_FLAGS },
@@ -112,8 +119,11 @@ async function addKey(
       8,
     );
   const key = newKey(former.cluster, systemEntropy);
-  const text = renderKeyFile(withFormer(key, former));
-  writeFileAtomically(path, new TextEncoder().encode(text));
+  const both = withFormer(key, former);
+  // Another user may have planted an empty file in order to read the key.
+  const isReusable = found !== null || (fileIdentity(path) !== null && strangerAt(path) === null);
+  if (isReusable) rewriteKeyFile(path, renderKeyFile(both));
+  else write(path, both, "name another with --key-file F");
   await terminal.out(`${path}\n`);
   terminal.say(
     [
@@ -122,6 +132,7 @@ async function addKey(
       `  2  restart one node after the other: ${executable} stop ID, and up again`,
       "  3  copy the file to whoever sends and reads, or make theirs with key client",
       '  4  remove the line "former" from each file and restart them again: the old key is over',
+      "Running clients (lock, each, log -f, send -, http) reload their key file and need no restart.",
     ].join("\n"),
   );
   return 0;
@@ -141,9 +152,11 @@ async function createClients(
   const path = join(dirname(found.path), CLIENTS_FILE_NAME);
   const key = clientKey(found.key);
   const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
-  if (there !== null && new TextDecoder().decode(there.bytes) !== renderKeyFile(key))
-    throw new CommandError(`${path} is not made of the key in force: move it away first`, 8);
-  write(path, key, "copy it as it is");
+  const holds = (source: ClusterKey | null): boolean =>
+    source !== null && new TextDecoder().decode(there?.bytes) === renderKeyFile(clientKey(source));
+  if (holds(found.key.former)) rewriteKeyFile(path, renderKeyFile(key));
+  else if (there === null || holds(key)) write(path, key, "copy it as it is", found.path);
+  else throw new CommandError(`${path} is not made of the key in force: move it away first`, 8);
   await terminal.out(`${path}\n`);
   terminal.say(
     `a key for sending to cluster ${found.key.cluster} and reading it. Copy it to their machines as raft.key, beside raft; whoever holds only this can be no node, stop none and change no members`,
@@ -151,10 +164,11 @@ async function createClients(
   return 0;
 }
 
-/** `otherwise`: what else can be done when there is a file already. */
-function write(path: string, key: ClusterKey, otherwise: string): void {
+/** `otherwise`: what else can be done when there is a file already. `model`: a file whose owner and
+ *  mode the new one gets. */
+function write(path: string, key: ClusterKey, otherwise: string, model?: string): void {
   try {
-    writeNewFile(path, new TextEncoder().encode(renderKeyFile(key)));
+    writeNewFile(path, new TextEncoder().encode(renderKeyFile(key)), model);
   } catch (thrown) {
     if (!(thrown instanceof DiskFailure) || thrown.code !== "EEXIST") throw thrown;
     throw new CommandError(

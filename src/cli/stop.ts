@@ -11,7 +11,14 @@ import { suspendedText } from "../explain/refusals.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { hasEnded, heldBy, nodesNear, nodesRunning, type NodeHere, signalNode } from "./local-nodes.ts";
+import {
+  hasEnded,
+  heldBy,
+  nodesNear,
+  nodesRunning,
+  type NodeHere,
+  signalNode,
+} from "./local-nodes.ts";
 import { FLAGS, parseIdOr } from "./settings.ts";
 import { factLines, NOTHING_LOST, votersThere } from "./status-table.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";

@@ -3,7 +3,7 @@
 
 import { dlopen } from "bun:ffi";
 import * as fs from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { shellQuote } from "../base/text.ts";
 import type { Enter } from "../base/types.ts";
 import {
@@ -126,11 +126,12 @@ class RealDisk implements Disk {
     return guarded(
       full,
       () => {
-        const { O_RDWR, O_CREAT, O_RDONLY } = fs.constants;
+        const { O_RDWR, O_RDONLY } = fs.constants;
         const { enter, isOffline } = this;
         // What lies on a read-only disk can still be verified.
-        const flags = create ? O_RDWR | O_CREAT : isOffline || isReadOnly(full) ? O_RDONLY : O_RDWR;
-        return new RealFile(path, full, fs.openSync(full, flags, FILE_MODE), enter, isOffline);
+        const flags = !create && (isOffline || isReadOnly(full)) ? O_RDONLY : O_RDWR;
+        const fd = create ? openOrCreate(full, flags) : fs.openSync(full, flags);
+        return new RealFile(path, full, fd, enter, isOffline);
       },
       this.directory,
     );
@@ -322,6 +323,62 @@ class RealFile implements DiskFile {
   }
 }
 
+/** The user and group that own a file. */
+interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** Returns the owner that new files in `directory` must be given, or null if they stay with their
+ *  creator. Files that root creates in another user's directory go to that user, whose node could
+ *  otherwise no longer open its data or its key. */
+function inheritedOwner(directory: string): Owner | null {
+  if (process.geteuid?.() !== 0) return null;
+  const stat = orNull(() => fs.statSync(directory));
+  return stat === null || stat.uid === 0 ? null : stat;
+}
+
+/** Changes the owner of an open file. Returns false if the caller may not, or if the file system
+ *  has no owners. */
+function maybeSetOwner(fd: number, owner: Owner | null): boolean {
+  if (owner === null) return false;
+  try {
+    fs.fchownSync(fd, owner.uid, owner.gid);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Opens a file, creating it with mode 0600 and the inherited owner if it is missing. */
+function openOrCreate(path: string, flags: number): number {
+  const { O_CREAT, O_EXCL, O_NOFOLLOW } = fs.constants;
+  const owner = inheritedOwner(dirname(path));
+  if (owner === null) return fs.openSync(path, flags | O_CREAT, FILE_MODE);
+  // The directory's owner may have planted a link, so root must neither write through a symbolic
+  // link nor give away a file that it did not create.
+  try {
+    const fd = fs.openSync(path, flags | O_CREAT | O_EXCL, FILE_MODE);
+    maybeSetOwner(fd, owner);
+    return fd;
+  } catch (thrown) {
+    if (toDiskError(thrown, path).code !== "EEXIST") throw thrown;
+    return fs.openSync(path, flags | O_NOFOLLOW);
+  }
+}
+
+/** Gives the new directories from `top` down to `directory` the owner inherited by `top`. */
+function setDirectoryOwners(top: string, directory: string): void {
+  const owner = inheritedOwner(dirname(top));
+  if (owner === null) return;
+  const { O_DIRECTORY, O_NOFOLLOW } = fs.constants;
+  for (let path = directory; path.length >= top.length; path = dirname(path)) {
+    const fd = fs.openSync(path, O_DIRECTORY | O_NOFOLLOW);
+    maybeSetOwner(fd, owner);
+    fs.closeSync(fd);
+  }
+}
+
 /** Renames or removes a file. Windows refuses that while a virus scanner or an indexer holds it,
  *  which both do with new files, mostly for some milliseconds. */
 export function whenFree(change: () => void, platform: string = process.platform): void {
@@ -476,7 +533,9 @@ function syncDirectoryAt(directory: string): void {
  *  there. Throws DiskFailure. */
 export function makeDirectory(directory: string): boolean {
   try {
-    return fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE }) !== undefined;
+    const top = fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
+    if (top !== undefined) setDirectoryOwners(resolve(top), resolve(directory));
+    return top !== undefined;
   } catch (thrown) {
     const file = fileOnTheWay(directory);
     if (file === null) throw explained(toDiskError(thrown, directory), directory, { isNew: true });
@@ -601,11 +660,15 @@ export function writeFileAtomically(path: string, bytes: Uint8Array): void {
 }
 
 /** Makes a private file (0600), durable on return. Throws DiskFailure, EEXIST where anything has
- *  that name: whoever laid it there could read what is written. */
-export function writeNewFile(path: string, bytes: Uint8Array): void {
+ *  that name: whoever laid it there could read what is written. If `model` names a file, the new
+ *  file gets its owner, group and mode, provided that the caller may assign that owner. */
+export function writeNewFile(path: string, bytes: Uint8Array, model?: string): void {
   guarded(path, () => {
+    const modelStat = model === undefined ? null : fs.statSync(model);
     const fd = fs.openSync(path, "wx", FILE_MODE);
     try {
+      const hasOwner = maybeSetOwner(fd, modelStat ?? inheritedOwner(dirname(path)));
+      if (hasOwner && modelStat !== null) orNull(() => fs.fchmodSync(fd, modelStat.mode & 0o660));
       for (let put = 0; put < bytes.length;) put += fs.writeSync(fd, bytes, put);
       fs.fsyncSync(fd);
       syncDirectoryAt(dirname(path));
@@ -614,6 +677,38 @@ export function writeNewFile(path: string, bytes: Uint8Array): void {
       throw thrown;
     } finally {
       fs.closeSync(fd);
+    }
+  });
+}
+
+/**
+ * Replaces the text of an existing key file in place, and syncs it. Unlike a rename, this preserves
+ * the owner, group, mode, access control list, symbolic and hard links, and bind mounts. Only the
+ * permissions of "others" are removed.
+ *
+ * After a crash the file holds the old or the new text, possibly followed by blank lines, because
+ * the text fits into one sector and is written only after the file has been extended.
+ *
+ * @throws {DiskFailure} If the file cannot be written.
+ */
+export function rewriteKeyFile(path: string, text: string): void {
+  guarded(path, () => {
+    const { mode, size } = fs.statSync(path);
+    // The owner may replace a read-only key. If chmod fails, opening the file reports the reason.
+    orNull(() => fs.chmodSync(path, (mode & 0o770) | 0o200));
+    try {
+      const file = new RealFile(path, path, fs.openSync(path, "r+"), (run) => run(), false);
+      try {
+        file.writeSync(size, Buffer.alloc(Math.max(0, text.length - size), "\n"));
+        file.syncNow();
+        file.writeSync(0, Buffer.from(text.padEnd(size, "\n")));
+        file.syncNow();
+        fs.truncateSync(path, text.length);
+      } finally {
+        file.close();
+      }
+    } finally {
+      orNull(() => fs.chmodSync(path, mode & 0o770));
     }
   });
 }
@@ -703,7 +798,7 @@ export function processStat(pid: number): readonly string[] | null {
 export function openAppend(path: string): number {
   const stranger = strangerAt(path);
   if (stranger !== null) throw new DiskFailure("EACCES", `${path}: it belongs to ${stranger}`);
-  return guarded(path, () => fs.openSync(path, "a", FILE_MODE));
+  return guarded(path, () => openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND));
 }
 
 /** Closes what `openAppend` opened. */

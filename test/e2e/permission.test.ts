@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { executable, refused, type RunOptions, world } from "./harness.ts";
+import { executable, mustRun, refused, type RunOptions, world } from "./harness.ts";
 
 const NOBODY = 65_534;
 const within = ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"];
@@ -66,7 +66,7 @@ describe.skipIf(!canDrop)("data of another user", () => {
   it.each([
     ["in an empty home", false],
     ["on data of one's own", true],
-  ])("of one start with sudo %s is given back by what the next one says", async (_, hasOwn) => {
+  ])("stays the user's after a start with sudo %s, or is given back", async (_, hasOwn) => {
     const made = openWorld();
     chownSync(made.directory, NOBODY, NOBODY);
     const env = { XDG_STATE_HOME: join(made.directory, "own", "state") };
@@ -78,6 +78,10 @@ describe.skipIf(!canDrop)("data of another user", () => {
     };
     if (hasOwn) await startAndStop({ env, within });
     await startAndStop({ env });
+    await startAndStop({ env, within });
+    // Earlier versions left what they had created to root.
+    const created = hasOwn ? `own/state/raft/${made.cluster}/1/identity` : "own";
+    mustRun("chown", ["-R", "0:0", join(made.directory, created)]);
     const own = "belongs to root: sudo chown";
     const said = await refused(made, up, 8, own, { env, within });
     expect(said).not.toContain("--data-dir");
