@@ -5,6 +5,7 @@ import { dirname } from "node:path";
 import { Hints } from "../explain/hints.ts";
 import { shellQuote } from "../explain/wording.ts";
 import { canChangeMode, isDirectory, readSmallFile, strangerAt } from "../storage/real-disk.ts";
+import { orNull } from "../storage/types.ts";
 import { openKey, parseKeyFile } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { CommandContext } from "./command.ts";
@@ -19,6 +20,8 @@ export const TARGET_FLAGS = flagsOf("cluster", "key-file", "verbose");
 export interface Target {
   readonly cluster: string;
   readonly key: ClusterKey;
+  /** Looks the key up again; see `ClientOptions.reloadKey`. */
+  readonly reloadKey: () => ClusterKey | null;
   readonly hints: Hints;
 }
 
@@ -45,7 +48,13 @@ export function readTarget(
     isFound ? "" : ` --cluster ${cluster}`,
     args.typed("key-file") ? ` --key-file ${keyFile}` : "",
   ];
-  return { cluster, key, hints: new Hints(executable, flags.join("")).with({ keyFile }) };
+  const reloadKey = (): ClusterKey | null => {
+    // A file that is missing or half written must not downgrade a client to an open cluster.
+    const latest = orNull(() => findKey(args.text("key-file"), machine))?.key;
+    return latest === undefined ? null : { ...latest, cluster };
+  };
+  const hints = new Hints(executable, flags.join("")).with({ keyFile });
+  return { cluster, key, reloadKey, hints };
 }
 
 /** The cluster that was typed, or the key file's; null when nothing was said. For commands about

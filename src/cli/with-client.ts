@@ -94,6 +94,7 @@ export async function withClient<Code extends number = ExitCode>(
   const { cluster, key } = target;
   const client = await RaftClient.connect({
     key,
+    reloadKey: target.reloadKey,
     peers,
     remembered: rememberedAddresses(nodesSeen(context.machine), ofAllClusters ? null : cluster),
     timeoutMs,

@@ -59,6 +59,9 @@ export class RaftClient extends AdminClient {
       onMet: () => calls?.handleConnected(),
       onFrame: (connection, frame, nowMs) => calls?.takeFrame(connection, frame, nowMs),
       onHint: (hint) => calls?.finder.hinted(hint),
+      onKey: (key) => {
+        if (calls !== null) calls.finder.key = key;
+      },
       onAddress: (address) => calls?.finder.addAddress(address),
     });
     calls = new Calls(env, wire, options);

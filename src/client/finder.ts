@@ -29,8 +29,9 @@ const DENIAL_MS = 200;
 export type NodeFilter = (node: NodeConnection) => boolean;
 
 export class Finder {
-  readonly key: ClusterKey;
   readonly binding: ClusterBinding;
+  /** The key in use, which changes during a key rotation. */
+  key: ClusterKey;
   readonly #wire: ClientWire;
   readonly #onChange: () => void;
   readonly #addresses: Address[] = [];

@@ -15,6 +15,13 @@ export interface ClientOptions {
   /** The ID of the only cluster that this client may use: an earlier client's `clusterId`. Store it
    *  with any index that you keep. Default: the first cluster that responds. */
   readonly clusterId?: ClusterId;
+  /**
+   * Returns the current key, typically by reading the key file again, or null if there is none.
+   * A long-running client needs this to follow a key rotation. The client switches to the returned
+   * key once a node of its cluster announces that key. The function is called at most five times a
+   * second, and must not throw.
+   */
+  readonly reloadKey?: () => ClusterKey | null;
   /** HOST, HOST:PORT or ID=HOST:PORT; [] = discovery only. */
   readonly peers?: readonly string[];
   /** Last good addresses, when known (from a data directory on this machine). */

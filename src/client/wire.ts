@@ -14,12 +14,13 @@ import {
 import { afterArrivals, type Clock, type Entropy, systemClock } from "../transport/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { datagramSizes } from "../transport/machine.ts";
-import type { Connection, Frame, NodeConnection } from "../transport/types.ts";
+import type { ClusterKey, Connection, Frame, NodeConnection } from "../transport/types.ts";
 import {
   type OpenUdpResult,
   openUdpSocket,
   type UdpSocketOptions,
 } from "../transport/udp-socket.ts";
+import { KeyReloader } from "./key-reloader.ts";
 import { type ClientOptions, RaftError } from "./types.ts";
 
 // ---------------------------------------------------------------------------------------------
@@ -32,6 +33,8 @@ export interface WireListener {
   /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
   readonly onHint: (hint: Hint) => void;
+  /** The wire has switched to a key from `ClientOptions.reloadKey`. */
+  readonly onKey: (key: ClusterKey) => void;
   /** One that was typed or is remembered; comes with the first `query` or after it. */
   readonly onAddress: (address: Address) => void;
 }
@@ -126,12 +129,21 @@ async function openWire(
     endpoint.receive(datagram, from, clock.monotonicMs());
     pump.later();
   };
+  const keys = new KeyReloader(options, clock.monotonicMs());
+  const onHint = (hint: Hint): void => {
+    const key = keys.handleBeacon(hint.beacon, hint.heardMs);
+    if (key !== null) {
+      endpoint.setKey(key);
+      listener.onKey(key);
+    }
+    listener.onHint(hint);
+  };
   const lookAround: DiscoveryOptions = {
     host,
     peers: options.peers ?? [],
     remembered: options.remembered ?? [],
     beacon: null,
-    onHint: listener.onHint,
+    onHint,
     onAddress: listener.onAddress,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,
     now: clock.monotonicMs,

@@ -19,6 +19,7 @@ import { Handshake, type Outlet, type Session } from "./handshake.ts";
 import { FlowControl } from "./flow-control.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
 import {
+  type ClusterKey,
   type Connection,
   type EndpointOptions,
   type Frame,
@@ -115,6 +116,12 @@ export class Endpoint {
     const there = this.#table.at(address);
     if (there !== undefined && nowMs - there.lastHeardMs < DIALED_MS) return;
     this.#handshake.ask(address, nowMs, triesMax, there?.inUse(nowMs));
+  }
+
+  /** Uses `key` for new connections. Existing ones last until they are renewed. For clients
+   *  only. */
+  setKey(key: ClusterKey): void {
+    this.#handshake.setKey(key);
   }
 
   /** Says it again to every met node, after something in it changed. */

@@ -117,7 +117,7 @@ export class Handshake {
   /** By this side's number. */
   readonly #sessions = new Map<number, Session>();
   readonly #options: HandshakeOptions;
-  readonly #keys: readonly ClusterKey[];
+  #keys: readonly ClusterKey[];
   readonly #attempts = new Map<number, Attempt>();
   readonly #counter = { last: 0 };
   #seasons: readonly Season[] = [];
@@ -125,6 +125,13 @@ export class Handshake {
   constructor(options: HandshakeOptions) {
     this.#options = options;
     this.#keys = keysOf(options.key);
+  }
+
+  /** Uses `key` for all further handshakes, and abandons those in progress. */
+  setKey(key: ClusterKey): void {
+    this.#keys = keysOf(key);
+    this.#seasons = [];
+    this.#attempts.clear();
   }
 
   /** Asks whoever is at that address so many times, unless it is being asked. `inUse`: the

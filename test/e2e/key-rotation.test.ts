@@ -1,0 +1,134 @@
+/** A key rotation preserves the key file's attributes and keeps long-running clients working. */
+import * as fs from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { freePorts } from "../bench/free-ports.ts";
+import { refused, until, world } from "./harness.ts";
+
+const isRoot = process.getuid?.() === 0;
+if (!isRoot) console.warn("skipped: files of another user (needs root)");
+
+const USER = 4_242;
+const GROUP = 4_343;
+
+function attributesOf(path: string): string {
+  const { uid, gid, mode } = fs.statSync(path);
+  return `${uid}:${gid} ${(mode & 0o777).toString(8)}`;
+}
+
+describe("key rotation", () => {
+  it("writes through symbolic and hard links, and preserves a read-only mode", async () => {
+    const machine = world();
+    const path = join(machine.directory, "raft.key");
+    await machine.must(["key", "new", "--key-file", path]);
+    fs.chmodSync(path, 0o440);
+    fs.symlinkSync(path, `${path}.symbolic`);
+    fs.linkSync(path, `${path}.hard`);
+    const before = attributesOf(path);
+    await machine.must(["key", "new", "--add", "--key-file", `${path}.symbolic`]);
+    expect(fs.lstatSync(`${path}.symbolic`).isSymbolicLink()).toBe(true);
+    expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nformer \w{64}\n$/);
+    expect(attributesOf(path)).toBe(before);
+  });
+
+  it("keeps clients running from an open cluster through two keys", async () => {
+    const machine = world();
+    const [nodes = "", clients = ""] = ["config", "clients"].map((name) => {
+      fs.mkdirSync(join(machine.directory, name, "raft"), { recursive: true });
+      return join(machine.directory, name, "raft");
+    });
+    const withClientKey = { env: { XDG_CONFIG_HOME: join(machine.directory, "clients") } };
+    await machine.founded(1);
+    const [port] = await freePorts(1);
+    const consumer = machine.start(["each", "consumer", "--", "cat"]);
+    const follower = machine.start(["log", "-f", "--raw"], withClientKey);
+    const sender = machine.start(["send", "--timeout", "30s", "-"], withClientKey);
+    machine.start(["http", String(port)], withClientKey);
+    const script = ["sh", "-c", "echo started; exec cat"];
+    const holder = machine.start(["lock", "--ttl", "120s", "service", "--", ...script]);
+    await holder.waitForLine(/^started$/);
+
+    const expectWorking = async (stage: string): Promise<void> => {
+      sender.write(`${stage} by send\n`);
+      const request = { method: "POST", body: `${stage} by http\n` };
+      const post = () => fetch(`http://127.0.0.1:${port}/log`, request).catch(() => null);
+      await until("the gateway appends", async () => (await post())?.ok);
+      for (const reader of [consumer, follower])
+        for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${stage} by ${via}`));
+    };
+    const restart = async (): Promise<void> => {
+      await machine.node(1).stop();
+      await machine.again(1).ready();
+    };
+    await expectWorking("open");
+    for (const stage of ["first key", "second key"]) {
+      const path = join(nodes, "raft.key");
+      await machine.must(["key", "new", "--add", "--key-file", path]);
+      await restart();
+      await machine.must(["key", "client"]);
+      fs.copyFileSync(join(nodes, "client.key"), join(clients, "raft.key"));
+      fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^former .*\n/m, ""));
+      await restart();
+      await expectWorking(stage);
+    }
+    // The holder can release its lock only if it has followed the rotations.
+    holder.end();
+    expect((await holder.exited).code).toBe(0);
+    await machine.must(["lock", "--no-wait", "service", "--", "true"]);
+  });
+});
+
+describe.skipIf(!isRoot)("commands run as root", () => {
+  it("preserve the owner of a key file, and give client.key the same one", async () => {
+    const machine = world();
+    const path = join(machine.directory, "raft.key");
+    const key = (...words: string[]) => machine.must(["key", ...words, "--key-file", path]);
+    await key("new");
+    fs.chownSync(path, USER, GROUP);
+    fs.chmodSync(path, 0o640);
+    await key("client");
+    await key("new", "--add");
+    await key("client");
+    for (const name of ["raft.key", "client.key"])
+      expect(attributesOf(join(machine.directory, name))).toBe(`${USER}:${GROUP} 640`);
+  });
+
+  it("leave no file of their own in another user's directory", async () => {
+    const machine = world();
+    const home = join(machine.directory, "home");
+    fs.mkdirSync(home);
+    fs.chownSync(home, USER, GROUP);
+    const data = ["--data-dir", join(home, "data", "1")];
+    const run = async (...words: string[]): Promise<void> => {
+      await machine.must(words);
+      const names = fs.readdirSync(home, { recursive: true, encoding: "utf8" });
+      const others = names.filter((name) => fs.statSync(join(home, name)).uid !== USER);
+      expect(others, words.join(" ")).toEqual([]);
+    };
+    await run("key", "new", "--key-file", join(home, "raft.key"));
+    await machine.founded(1, ...data);
+    await run("backup", join(home, "backups", "raft"));
+    await machine.node(1).stop();
+    await run("recover", "--yes", ...data);
+    await run("verify", ...data);
+    await run("wipe", "--yes", ...data);
+    await run("restore", join(home, "backups", "raft"), "--id", "1", ...data);
+  });
+
+  it("neither write a key into another user's empty file nor follow a planted link", async () => {
+    const machine = world();
+    fs.chmodSync(machine.directory, 0o1777);
+    const planted = join(machine.directory, "raft.key");
+    fs.writeFileSync(planted, "");
+    fs.chownSync(planted, USER, GROUP);
+    await refused(machine, ["key", "new", "--add", "--key-file", planted], 8, "exists already");
+
+    await machine.founded(1);
+    await machine.node(1).stop();
+    fs.chownSync(machine.dataOf(1), USER, GROUP);
+    const target = join(machine.directory, "target");
+    fs.symlinkSync(target, join(machine.dataOf(1), "wiping"));
+    await machine.run(["wipe", "--yes"]);
+    expect(fs.existsSync(target)).toBe(false);
+  });
+});
