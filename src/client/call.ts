@@ -92,8 +92,9 @@ export abstract class Call<R extends Request = Request> {
   lastRefusal: Refusal | null = null;
   /** What ended it, if it was refused for good. */
   endedBy: Refusal | null = null;
-  /** Whatever refuses it ends it, once no copy is open. */
-  isAbandoned = false;
+  /** Whether a retry of this or a later call may append its entries, whatever became of its own
+   *  copies. It then stays in its session and is never reported as safe to send again. */
+  isPinned = false;
   /** The highest term whose leader was tried: a redirect within it is followed only after a
    *  rest. */
   followedTerm = 0;
@@ -150,6 +151,6 @@ export abstract class Call<R extends Request = Request> {
   }
 
   get verdict(): Verdict {
-    return this.#settled || this.open.length === 0 ? "safe" : "unknown";
+    return this.#settled || (this.open.length === 0 && !this.isPinned) ? "safe" : "unknown";
   }
 }

@@ -275,7 +275,7 @@ export class Calls {
     if (refusal.code === "disk full") this.askWhy();
     if (this.#isOwn(to)) finder.heardLeader(refusal.leader, nowMs);
     if (call.done) return;
-    if (call.isEndedBy(refusal) || (call.isAbandoned && call.verdict === "safe")) {
+    if (call.isEndedBy(refusal)) {
       this.cancel(call);
       call.endedBy = refusal;
       call.node = from;

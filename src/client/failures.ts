@@ -22,6 +22,8 @@ const SAFE = "Safe to send again.";
 const FORGOTTEN =
   "not added now: the cluster has forgotten this request id since. If it was sent before, look in the log before sending it anew";
 const ADDED_BEFORE = "already added under this request id, at an index that is no longer known";
+const AFTER_GAP =
+  "an earlier call of the same session is not in the log. Retry the calls of a session in their original order";
 const SAFE_NAMED = "Safe to repeat under the same id: an earlier call may have added it.";
 
 export interface Circumstances {
@@ -82,6 +84,7 @@ export function sendFailure(
   if (refusal !== null) return refusedSend(refusal, name);
   const silence = noAnswer(around, name);
   if (silence !== null) return silence;
+  if (name !== null && call?.lastRefusal?.code === "expected") return notAdded(AFTER_GAP, name);
   const { why, details } = reasonOf(call?.lastRefusal ?? null, around);
   return notAdded(why, name, details);
 }
@@ -216,6 +219,7 @@ function unknown(
   const time = `(${(waitedMs / 1_000).toFixed(1)} s)`;
   const holder = finder.connection(call.node ?? 0);
   if (holder === undefined || isSilent(holder, nowMs)) return told(`fell silent ${time}`);
+  if (call.lastRefusal?.code === "expected") return told(`cannot append it yet: ${AFTER_GAP}`);
   // What was refused on the way to a leader says nothing of that one.
   const isExplained = finder.leader === null || lacksRoom(statusOf(around));
   return told(

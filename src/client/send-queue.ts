@@ -63,18 +63,8 @@ export class SendQueue {
 
   /** The calls of the next request: as many as fit together, or one that goes alone. */
   takeBatch(): Submission[] {
-    const batch: Submission[] = [];
-    let entries = 0;
-    let bytes = 0;
-    for (let next = this.first; next !== undefined; next = this.first) {
-      entries += next.payloads.length;
-      bytes += next.bytes;
-      const fits = entries <= MERGED_ENTRIES_MAX && bytes <= MERGED_BYTES_MAX && !isAlone(next);
-      if (batch.length > 0 && !(fits && isSameLock(next.lock, batch[0]!.lock))) break;
-      batch.push(next);
-      this.#from++;
-      if (isAlone(next)) break;
-    }
+    const batch = this.#list.slice(this.#from, this.#from + batchLength(this.#list, this.#from));
+    this.#from += batch.length;
     if (this.#from === this.#list.length) {
       this.#list.length = 0;
       this.#from = 0;
@@ -127,8 +117,28 @@ export class SendQueue {
   }
 }
 
+type Mergeable = Pick<Submission, "payloads" | "bytes" | "lock"> & Conditions;
+type Conditions = Partial<Pick<Submission, "name" | "ifLast">>;
+
+/** Returns how many calls from `calls[from]` on fit into one request: at least one. */
+export function batchLength(calls: readonly Mergeable[], from: number): number {
+  const first = calls[from]!;
+  if (isAlone(first)) return 1;
+  let entries = first.payloads.length;
+  let { bytes } = first;
+  let end = from + 1;
+  for (; end < calls.length; end++) {
+    const next = calls[end]!;
+    entries += next.payloads.length;
+    bytes += next.bytes;
+    const fits = entries <= MERGED_ENTRIES_MAX && bytes <= MERGED_BYTES_MAX;
+    if (!fits || isAlone(next) || !isSameLock(next.lock, first.lock)) break;
+  }
+  return end - from;
+}
+
 /** A request of its own: under a name, or compared with the last entry. */
-export function isAlone({ name, ifLast }: Submission): boolean {
+export function isAlone({ name = null, ifLast = null }: Conditions): boolean {
   return name !== null || ifLast !== null;
 }
 

@@ -3,13 +3,13 @@
  *  What one of them waits for holds up no other.
  *
  *  To the cluster a session is (client id, sequences from 1, bornAt). Calls of one turn, and
- *  whatever gathers while WINDOW requests are under way, become one request and so one record. A
- *  request that ends without an answer leaves a gap in its session: the session takes nothing new,
- *  what provably never entered the log moves to a fresh one, the rest ends by itself. */
+ *  whatever gathers while WINDOW requests are under way, become one request and so one record. If a
+ *  request ends without a response, the session takes nothing new. Requests that provably never
+ *  entered the log move to a fresh session. The others stay, and unknown-calls.ts fills the gap
+ *  before them. */
 
 import { createHash } from "node:crypto";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { encodePayloads } from "../storage/record.ts";
 import type { Entropy } from "../transport/clock.ts";
 import { hexOf } from "../transport/key.ts";
 import { type AppendRequest, encodeRequest } from "../transport/requests.ts";
@@ -19,6 +19,7 @@ import type { Calls } from "./calls.ts";
 import { notAdded, sendFailure } from "./failures.ts";
 import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.ts";
 import { RaftError, type Receipt, type SendOptions } from "./types.ts";
+import { appendRequest, UnknownCalls } from "./unknown-calls.ts";
 
 const SEND_TIMEOUT_MS = 5_000;
 const UTF8 = new TextEncoder();
@@ -123,11 +124,14 @@ export class Session {
     this.#pumpSoon = false;
     for (let next = this.#queue.first; next !== undefined; next = this.#queue.first) {
       if (isAlone(next) ? this.#requests.length >= REQUESTS_MAX : this.#windowIsFull()) return;
-      const request = this.#take(next);
-      this.#requests.push(request);
-      request.session.inflight++;
-      this.#shared.calls.start(request);
+      this.#start(this.#take(next), this.#requests.length);
     }
+  }
+
+  #start(request: AppendCall, at: number): void {
+    this.#requests.splice(at, 0, request);
+    request.session.inflight++;
+    this.#shared.calls.start(request);
   }
 
   /** Those left over in a broken session do not hold up the next one, unless they are about to move
@@ -144,9 +148,21 @@ export class Session {
     if (isAlone(next)) session = newSession(entropy, next.name);
     else if (session.broken) this.#session = session = newSession(entropy);
     const submissions = this.#queue.takeBatch();
-    const request = requestOf(session, next, submissions);
-    session.firstSequence += request.count;
-    return new AppendCall(request, session, submissions, this.#ended);
+    const request = this.#newRequest(session, session.firstSequence, submissions);
+    session.firstSequence += request.request.count;
+    return request;
+  }
+
+  #newRequest(
+    session: ClusterSession,
+    firstSequence: number,
+    submissions: readonly Submission[],
+  ): AppendCall {
+    const { clientId, bornAt } = session;
+    const { ifLast, lock } = submissions[0]!;
+    const position = { clientId, firstSequence, bornAt };
+    const request = appendRequest(position, entriesOf(submissions), ifLast, lock);
+    return new AppendCall(request, session, submissions, this.#ended, this.#shared.unknownCalls);
   }
 
   #landed(
@@ -174,6 +190,8 @@ export class Session {
 
   #refused(request: AppendCall, { code, number }: Refusal): void {
     const { session, name, verdict } = request;
+    if (code === "bad request" && request.submissions[0]!.settled && request.submissions.length > 1)
+      return this.#dropFirstCall(request);
     // In a session that was forgotten or has a gap, and nothing of this request is open.
     const isForgotten = code === "forgotten" && number === null;
     const moves = isForgotten || REFUSALS[code] !== "stop";
@@ -185,7 +203,23 @@ export class Session {
       this.#shared.calls.finder.forgot(session.bornAt);
       session.forgotten ||= !session.broken;
     }
-    this.#dissolve(request);
+    // These two refusals mean that its sequence numbers are in use, so it leaves no gap.
+    const isTaken = code === "bad request" || (code === "forgotten" && !isForgotten);
+    this.#dissolve(request, verdict === "safe" && !isTaken);
+  }
+
+  /** Continues a merged request without its first call, which a retry has appended separately. The
+   *  leader rejects a request that overlaps the log in part, so no copy of the old one can
+   *  enter. */
+  #dropFirstCall(request: AppendCall): void {
+    const rest = request.submissions.slice(1);
+    const { firstSequence } = request.positionOf(rest[0]!);
+    const shorter = this.#newRequest(request.session, firstSequence, rest);
+    shorter.isPinned = true;
+    shorter.node = request.node;
+    const at = this.#requests.indexOf(request);
+    this.#leave(request);
+    this.#start(shorter, at);
   }
 
   /** Some of its callers have waited long enough. */
@@ -195,23 +229,21 @@ export class Session {
     const waiting = request.submissions.filter(({ settled }) => !settled);
     if (waiting.length > 0 && request.verdict === "unknown") return firstDeadlineMs(waiting);
     // Those that were told "safe to send again" must not be added by this client any more.
-    this.#dissolve(request);
+    this.#dissolve(request, request.verdict === "safe");
   }
 
-  /** The session can take nothing more, and the later requests in it can no longer follow. Nothing
-   *  of this one is in the log, or nobody waits for it: whoever still waits goes back to its place
-   *  in the queue, for a fresh session, with those of the others that never entered. */
-  #dissolve(request: AppendCall): void {
+  /** Removes a request from its session, which then takes nothing new. If a request leaves a gap
+   *  that nothing will fill, no later one can enter the log either: their callers go back to the
+   *  queue for a fresh session. Later requests that certainly have not entered move for the same
+   *  reason, so that they do not depend on a request whose outcome is unknown. */
+  #dissolve(request: AppendCall, leavesGap: boolean): void {
     const { session } = request;
-    const moving = [request];
-    if (!session.broken) {
-      session.broken = true;
-      for (const other of this.#requests) {
-        if (other.session !== session || other === request) continue;
-        if (other.verdict === "safe") moving.push(other);
-        else other.isAbandoned = true;
-      }
-    }
+    session.broken = true;
+    const later = this.#requests
+      .slice(this.#requests.indexOf(request) + 1)
+      .filter((other) => other.session === session);
+    const firstMoving = leavesGap ? 0 : later.findIndex(({ verdict }) => verdict === "safe");
+    const moving = [request, ...(firstMoving < 0 ? [] : later.slice(firstMoving))];
     for (const one of moving) {
       this.#shared.calls.cancel(one);
       this.#leave(one);
@@ -240,8 +272,19 @@ export class Session {
     if (submission.settled) return;
     this.#settle(submission);
     const requestId = request?.idOf(submission) ?? null;
+    if (request?.verdict === "unknown" && !isAlone(submission)) this.#pin(request, submission);
     const around = this.#shared.calls.around(submission.startedMs);
     submission.reject(sendFailure(request, submission.name, requestId, around));
+  }
+
+  /** Ensures that a retry under the request ID of `submission` can finish: all earlier sequence
+   *  numbers of its session must reach the log. */
+  #pin(request: AppendCall, submission: Submission): void {
+    this.#shared.unknownCalls.add(request.positionOf(submission), submission);
+    for (const earlier of this.#requests) {
+      if (earlier.session === request.session) earlier.isPinned = true;
+      if (earlier === request) return;
+    }
   }
 }
 
@@ -289,17 +332,20 @@ class AppendCall extends Call<AppendRequest> {
   readonly session: ClusterSession;
   readonly submissions: readonly Submission[];
   readonly #ended: Ended;
+  readonly #unknownCalls: UnknownCalls;
 
   constructor(
     request: AppendRequest,
     session: ClusterSession,
     submissions: readonly Submission[],
     ended: Ended,
+    unknownCalls: UnknownCalls,
   ) {
     super(request, "leader", firstDeadlineMs(submissions));
     this.session = session;
     this.submissions = submissions;
     this.#ended = ended;
+    this.#unknownCalls = unknownCalls;
   }
 
   /** As its caller wrote it; null: it has none. */
@@ -327,34 +373,31 @@ class AppendCall extends Call<AppendRequest> {
     return super.isEndedBy(refusal) && (!isOwn || this.verdict === "safe");
   }
 
+  override refused(copy: number, refusal: Refusal): void {
+    super.refused(copy, refusal);
+    if (refusal.code !== "expected" || refusal.number === null) return;
+    const position = this.positionOf(this.submissions[0]!);
+    this.#unknownCalls.maybeFillGap(position, refusal.number, this.deadlineMs);
+  }
+
   ended(answer: Appended | null, nowMs: MonotonicMs): MonotonicMs | void {
     return this.#ended(this, answer, nowMs);
   }
 
   /** Under which the entries of one of its calls can be repeated. */
   idOf(submission: Submission): string {
-    if (submission.name !== null) return submission.name;
+    return submission.name ?? renderRequestId(this.positionOf(submission));
+  }
+
+  /** Returns the position of one of its calls in the session. */
+  positionOf(submission: Submission): RequestId {
     let { firstSequence } = this.request;
     for (const before of this.submissions) {
       if (before === submission) break;
       firstSequence += before.payloads.length;
     }
-    return renderRequestId({ ...this.session, firstSequence });
+    return { clientId: this.session.clientId, firstSequence, bornAt: this.session.bornAt };
   }
-}
-
-/** One request for the entries of all these calls. */
-function requestOf(
-  { clientId, firstSequence, bornAt }: RequestId,
-  { ifLast, lock }: Submission,
-  submissions: readonly Submission[],
-): AppendRequest {
-  const all = entriesOf(submissions);
-  const payloads = encodePayloads(all);
-  const count = all.length;
-  const type = "append" as const;
-  const append = { type, clientId, firstSequence, bornAt, count, ifLast, payloads };
-  return lock === null ? append : { ...append, type: "lockedAppend", lock };
 }
 
 function entriesOf(submissions: readonly Submission[]): readonly Uint8Array[] {
@@ -367,7 +410,8 @@ function entriesOf(submissions: readonly Submission[]): readonly Uint8Array[] {
 
 function firstDeadlineMs(submissions: readonly Submission[]): MonotonicMs {
   let firstMs = Infinity;
-  for (const { deadlineMs } of submissions) firstMs = Math.min(firstMs, deadlineMs);
+  for (const { deadlineMs, settled } of submissions)
+    if (!settled) firstMs = Math.min(firstMs, deadlineMs);
   return firstMs;
 }
 
@@ -384,6 +428,7 @@ export class Sessions {
   readonly entropy: Entropy;
   /** Of one call, ms. */
   readonly timeoutMs: number;
+  readonly unknownCalls: UnknownCalls;
   /** Those that are not closed. */
   readonly open = new Set<Session>();
   #afterTurn: (() => void)[] = [];
@@ -394,6 +439,7 @@ export class Sessions {
   constructor(calls: Calls, entropy: Entropy, timeoutMs = SEND_TIMEOUT_MS) {
     this.calls = calls;
     this.entropy = entropy;
+    this.unknownCalls = new UnknownCalls(calls);
     this.timeoutMs = timeoutMs;
   }
 

@@ -217,7 +217,9 @@ export class FakeCluster {
       },
       send: (to, frame) => {
         Object.assign(to, { unansweredMs: Math.min(to.unansweredMs, this.time.nowMs) });
-        this.#deliver(() => this.#arrive(to, frame));
+        // Like the real wire, this copies the body: the client frees it when the call ends.
+        const sent = frame.type === "request" ? { ...frame, body: frame.body.slice() } : frame;
+        this.#deliver(() => this.#arrive(to, sent));
       },
       isSending: (_, requestId) => this.isSending(requestId),
       query: () => {

@@ -1,0 +1,93 @@
+/**
+ * Keeps the entries of calls that failed with an unknown outcome, because later calls may need
+ * them.
+ *
+ * A leader appends the requests of a session in the order of their sequence numbers. If the request
+ * of a failed call was lost, it leaves a gap that blocks every later call of that session, and
+ * every retry of one. When the leader reports such a gap, the client fills it by sending the
+ * missing entries again under their original sequence numbers, so they are still appended at most
+ * once.
+ */
+
+import type { HeldLock } from "../base/names.ts";
+import type { MonotonicMs } from "../base/types.ts";
+import { encodePayloads } from "../storage/record.ts";
+import type { AppendRequest } from "../transport/requests.ts";
+import type { Calls } from "./calls.ts";
+import { batchLength, type Submission } from "./send-queue.ts";
+
+/** Beyond either limit the oldest calls are dropped, and only their own retries can fill a gap. */
+const ENTRIES_MAX = 100_000;
+const BYTES_MAX = 16 << 20;
+
+type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
+type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "bornAt">;
+
+export class UnknownCalls {
+  readonly #calls: Calls;
+  /** Keyed by `keyOf`, oldest first. */
+  readonly #kept = new Map<string, UnknownCall>();
+  /** Client IDs of the sessions for which a request to fill a gap is in flight. */
+  readonly #filling = new Set<string>();
+  #entries = 0;
+  #bytes = 0;
+
+  constructor(calls: Calls) {
+    this.#calls = calls;
+  }
+
+  /** Keeps a copy of the call's entries, because its caller may now reuse the buffers. */
+  add({ clientId, firstSequence }: Position, { payloads, bytes, lock }: UnknownCall): void {
+    const copies = payloads.map((payload) => new Uint8Array(payload));
+    this.#kept.set(keyOf(clientId, firstSequence), { payloads: copies, bytes, lock });
+    this.#entries += payloads.length;
+    this.#bytes += bytes;
+    for (const [key, oldest] of this.#kept) {
+      if (this.#entries <= ENTRIES_MAX && this.#bytes <= BYTES_MAX) break;
+      this.#kept.delete(key);
+      this.#entries -= oldest.payloads.length;
+      this.#bytes -= oldest.bytes;
+    }
+  }
+
+  /** Sends one request with the kept entries that lie between the sequence number that the leader
+   *  expects and a blocked request. Does nothing if the expected entry is not kept. */
+  maybeFillGap(blocked: Position, expected: number, deadlineMs: MonotonicMs): void {
+    const { clientId } = blocked;
+    if (this.#filling.has(clientId)) return;
+    const missing: UnknownCall[] = [];
+    for (let sequence = expected; sequence < blocked.firstSequence;) {
+      const call = this.#kept.get(keyOf(clientId, sequence));
+      if (call === undefined) break;
+      missing.push(call);
+      sequence += call.payloads.length;
+    }
+    const [first] = missing;
+    if (first === undefined) return;
+    const entries = missing.slice(0, batchLength(missing, 0)).flatMap(({ payloads }) => payloads);
+    const position = { ...blocked, firstSequence: expected };
+    const request = appendRequest(position, entries, null, first.lock);
+    this.#filling.add(clientId);
+    // The blocked request finds out whether this succeeded when it is retransmitted.
+    const finish = (): void => void this.#filling.delete(clientId);
+    this.#calls.ask(request, "leader", deadlineMs).then(finish, finish);
+  }
+}
+
+/** Builds the request that appends `entries` at a position in a session. */
+export function appendRequest(
+  { clientId, firstSequence, bornAt }: Position,
+  entries: readonly Uint8Array[],
+  ifLast: AppendRequest["ifLast"],
+  lock: HeldLock | null,
+): AppendRequest {
+  const payloads = encodePayloads(entries);
+  const count = entries.length;
+  const type = "append" as const;
+  const append = { type, clientId, firstSequence, bornAt, count, ifLast, payloads };
+  return lock === null ? append : { ...append, type: "lockedAppend", lock };
+}
+
+function keyOf(clientId: string, sequence: number): string {
+  return `${clientId} ${sequence}`;
+}
