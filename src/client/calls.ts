@@ -12,7 +12,7 @@
 import { type Random, seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { readU32 } from "../storage/bytes.ts";
-import { afterArrivals, type Clock } from "../transport/clock.ts";
+import type { Clock } from "../transport/clock.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import { UNASKED_BYTES } from "../transport/flow-control.ts";
 import {
@@ -483,20 +483,28 @@ export class Calls {
     this.#cancelWake();
     this.#wakeMs = ms;
     const delayMs = Math.max(0, ms - this.clock.monotonicMs());
-    // A program that was busy must not take for lost what waits in its socket.
-    this.#cancelWake = afterArrivals(this.clock, delayMs, () =>
-      this.clock.soon(() => this.#wakeMs === ms && this.#wake()),
-    );
+    this.#cancelWake = this.clock.after(delayMs, () => {
+      // A timer can fire a fraction of a millisecond early.
+      const firedMs = Math.max(ms, this.clock.monotonicMs());
+      // The runtime reads its sockets between two rounds of immediate callbacks.
+      this.clock.soon(() => this.clock.soon(() => this.#wakeMs === ms && this.#wake(firedMs)));
+    });
   }
 
-  #wake(): void {
-    // A timer may come a fraction early, and stands for its time all the same.
-    const nowMs = Math.max(this.#wakeMs, this.clock.monotonicMs());
+  /**
+   * Expires and retransmits the calls that were due at `firedMs`.
+   *
+   * The socket has been read since `firedMs`, but not necessarily since any later time, because the
+   * program that uses this client can block the event loop at any point. A call that became due
+   * after `firedMs` may have its response waiting in the socket, so it is left for the next timer.
+   */
+  #wake(firedMs: MonotonicMs): void {
+    const nowMs = Math.max(firedMs, this.clock.monotonicMs());
     this.#wakeMs = Infinity;
     let nextMs = Infinity;
     for (const call of this.#calls) {
-      if (call.deadlineMs <= nowMs) this.#late(call, nowMs);
-      if (call.attemptMs <= nowMs) this.#attempt(call, nowMs);
+      if (call.deadlineMs <= firedMs) this.#late(call, firedMs);
+      if (call.attemptMs <= firedMs && nowMs < call.deadlineMs) this.#attempt(call, nowMs);
       if (!call.done) nextMs = Math.min(nextMs, call.deadlineMs, call.attemptMs);
     }
     this.#wakeBy(nextMs);
