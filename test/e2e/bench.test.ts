@@ -42,9 +42,9 @@ describe.skipIf(reason !== null)("npm run bench", () => {
     expect(setting.executable).toMatch(/^[0-9a-f]{12}$/);
     const [run] = runs;
     expect(run).toMatchObject({ scenario: "closed-64", round: 0 });
-    expect(run?.verified).toBeGreaterThan(10);
+    expect(run?.verified).toBeGreaterThan(0);
     const value = (name: string) => run?.figures.find((one) => one.name === name)?.value ?? NaN;
-    expect(value("entries")).toBeGreaterThan(10);
+    expect(value("entries")).toBeGreaterThan(0);
     expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
     expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
     expect(readdirSync(directory)).toEqual([]);

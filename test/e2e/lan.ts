@@ -121,14 +121,18 @@ export class Machine extends World {
       }`);
   }
 
-  /** Knows these names, and for each other one asks a name server that never answers, for four
-   *  seconds; to be called before anything runs here, and again when names change. */
-  know(addresses: Readonly<Record<string, string>>): void {
+  /**
+   * Sets the host names that this machine can resolve. A lookup of any other name goes to a name
+   * server that never responds, and fails after `lookupSeconds` (1 to 30).
+   *
+   * Call this before starting a process on the machine, and again when the names change.
+   */
+  know(addresses: Readonly<Record<string, string>>, lookupSeconds = 4): void {
     const folder = namesOf(this.#namespace);
     mkdirSync(folder, { recursive: true });
     writeFileSync(
       join(folder, "resolv.conf"),
-      "nameserver 127.0.0.1\noptions timeout:4 attempts:1\n",
+      `nameserver 127.0.0.1\noptions timeout:${lookupSeconds} attempts:1\n`,
     );
     const lines = Object.entries(addresses).map(([name, address]) => `${address} ${name}\n`);
     writeFileSync(join(folder, "hosts"), lines.join(""));

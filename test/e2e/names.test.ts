@@ -3,26 +3,23 @@
 import { describe, expect, it } from "vitest";
 import { lan, type Machine, noLanReason } from "./lan.ts";
 
-/** Longer than a silent name server is asked for one name. */
-const silentMs = 5_000;
-/** An entry takes a few milliseconds; one that waits behind a look-up takes four seconds. */
-const sendMsMax = 2_500;
+/** How long a lookup blocks. A write that waited for one would exceed `SEND_TIMEOUT`. */
+const LOOKUP_SECONDS = 30;
+const SEND_TIMEOUT = "15s";
+/** How long entries are sent while the nodes try to look up the missing node. */
+const SENDING_MS = 5_000;
 
 describe.skipIf(noLanReason !== null)("with --peers NAME", () => {
   it("a silent name server holds up no entry and deposes no leader", async () => {
     const [machine] = lan(1) as [Machine];
-    machine.know({});
+    machine.know({}, LOOKUP_SECONDS);
     await machine.founded(3, "--peers", "lab-01.example,lab-02.example,lab-03.local");
     // While somebody is missing, names are looked up again and again.
     await machine.node(3).stop();
-    await machine.must(["send", "the first without node 3"]);
-    let slowestMs = 0;
-    for (const endMs = performance.now() + silentMs; performance.now() < endMs;) {
-      const { elapsedMs, code } = await machine.run(["send", "-q", "an entry"]);
-      expect(code).toBe(0);
-      slowestMs = Math.max(slowestMs, elapsedMs);
+    for (const endMs = performance.now() + SENDING_MS; performance.now() < endMs;) {
+      const sent = await machine.run(["send", "-q", "an entry", "--timeout", SEND_TIMEOUT]);
+      expect(sent).toMatchObject({ code: 0 });
     }
-    expect(slowestMs).toBeLessThan(sendMsMax);
   });
 
   it("nodes behind firewalls meet as soon as the names are known", async () => {

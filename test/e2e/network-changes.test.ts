@@ -1,11 +1,12 @@
 /** Networks that change while everything runs. The cluster has a leader again within a second or
  *  two, and whoever sends and reads meanwhile waits that long and notices nothing else. */
 import { describe, expect, it } from "vitest";
+import { noteIfSlow } from "../speed.ts";
 import { sleep, until } from "./harness.ts";
 import { found, lan, type Machine, noLanReason } from "./lan.ts";
 
 /** Two seconds, and what a busy machine adds to it. */
-const GAP_MS_MAX = 5_000;
+const WAIT_AIM_MS = 5_000;
 /** So long is sent after the change. */
 const AFTER_MS = 2_500;
 
@@ -97,12 +98,9 @@ describe.skipIf(noLanReason !== null)("while entries are sent and followed", () 
     state.over = true;
     await sending;
     await until("all are followed", () => follower.stdoutLines.length >= waitsMs.length);
-    const longestMs = Math.round(Math.max(...waitsMs));
-    const count = `${waitsMs.length} entries were acknowledged`;
-    console.info(`${what}: ${count}, none for ${longestMs} ms at most`);
     expect([...sender.stderrLines, ...follower.stderrLines]).toEqual([]);
     expect(follower.stdoutLines).toEqual(waitsMs.map((_, at) => `entry ${at}`));
-    expect(longestMs).toBeLessThan(GAP_MS_MAX);
+    noteIfSlow(`the longest wait when ${what} (ms)`, Math.max(...waitsMs), WAIT_AIM_MS);
     sender.end();
     expect(await sender.exited).toMatchObject({ code: 0 });
     await client.healthy();

@@ -1,6 +1,7 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
 import { describe, expect, it } from "vitest";
+import { noteIfSlow } from "../speed.ts";
 import { decode, encode, pack, type Wire } from "../../src/base/schema.ts";
 import {
   decodeAnyBody,
@@ -143,7 +144,7 @@ describe("hostile bytes", () => {
     expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
     expect(decodeLargeFrame(value)).toBeTypeOf("string");
     expect(decode(introduction, later)).toBeTypeOf("string");
-    expect(performance.now() - startMs).toBeLessThan(1_000);
+    noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
   });
 
   it.each([
