@@ -33,7 +33,7 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
 ];
 
 /** So many clusters, each with a client of its own. */
-export async function askLiars(clusters: number): Promise<void> {
+export async function askLiars(clusters: number, seed?: number): Promise<void> {
   const asked = fc.asyncProperty(fc.nat(), async (entropy) => {
     const rolls = new Rolls(entropy);
     const cluster = new FakeCluster(3, entropy);
@@ -50,7 +50,7 @@ export async function askLiars(clusters: number): Promise<void> {
     }
     await cluster.time.settled(client.close());
   });
-  await fc.assert(asked, { numRuns: clusters });
+  await fc.assert(asked, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
 }
 
 /** The cluster's world, with half of its answers spoilt on the way. */

@@ -28,10 +28,10 @@ export function isFound({ findings }: Row): boolean {
 
 /** Two bugs at a time: most suites keep one core busy. */
 const JOBS = 2;
-/** For the simulator, which goes on until a seed breaks. */
-const SIMULATED_SECONDS = 120;
-/** For a measure on real processes. */
-const MEASURED_SECONDS = 60;
+/** The number of seeds within which the simulator must find a bug. It stops at the first. */
+const SIMULATED_SEEDS = 60;
+/** The runs within which a campaign on real processes must find a bug, because timing varies. */
+const CAMPAIGN_ATTEMPTS = 3;
 /** A suite that takes longer hangs. */
 const SECONDS_MAX = 240;
 
@@ -75,7 +75,10 @@ async function show(bug: Bug): Promise<readonly Finding[]> {
     }
     const findings: Finding[] = [];
     for (const suite of bug.foundBy) {
-      const finding = await ask(directory, suite);
+      const attempts = isTestFile(suite) || isSimulator(suite) ? 1 : CAMPAIGN_ATTEMPTS;
+      let finding = await ask(directory, suite);
+      for (let attempt = 1; attempt < attempts && finding?.by === null; attempt++)
+        finding = await ask(directory, suite);
       if (finding !== null) findings.push(finding);
     }
     return findings;
@@ -100,7 +103,14 @@ async function ask(directory: string, suite: string): Promise<Finding | null> {
   for (const command of commandsOf(suite)) {
     const child = Bun.spawn([process.execPath, ...command], {
       cwd: directory,
-      env: { ...process.env, NO_COLOR: "1", TMPDIR: temporary, RAFT_EXECUTABLE: undefined },
+      // Without CI, a suite does not retry after the failure that is expected here.
+      env: {
+        ...process.env,
+        CI: undefined,
+        NO_COLOR: "1",
+        TMPDIR: temporary,
+        RAFT_EXECUTABLE: undefined,
+      },
       stdio: ["ignore", "pipe", "ignore"],
       timeout: SECONDS_MAX * 1_000,
       killSignal: "SIGKILL",
@@ -118,12 +128,15 @@ function commandsOf(suite: string): readonly (readonly string[])[] {
     const flags = ["--config", "test/vitest.config.ts", "--reporter", "tap-flat", "--bail", "1"];
     return [[...vitest, ...flags, suite]];
   }
-  if (suite.startsWith("simulator")) {
-    const flags = ["--first", "--seconds", String(SIMULATED_SECONDS), "--elections", "25"];
+  if (isSimulator(suite)) {
+    const flags = ["--first", "--seeds", String(SIMULATED_SEEDS), "--elections", "25"];
     return [["test/sim/run.ts", ...flags, ...(suite === "simulator" ? ["--quiet"] : [])]];
   }
-  const flags = ["--ci", "--seconds", String(MEASURED_SECONDS), "--seed", "1"];
-  return [["build/build.ts"], ["test/prove/prove.ts", "--only", suite, ...flags]];
+  return [["build/build.ts"], ["test/prove/prove.ts", "--only", suite, "--ci"]];
+}
+
+function isSimulator(suite: string): boolean {
+  return suite.startsWith("simulator");
 }
 
 function isTestFile(suite: string): boolean {

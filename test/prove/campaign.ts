@@ -38,7 +38,7 @@ interface CampaignPlan<Tally> extends Omit<Measure, "run"> {
 }
 
 export function campaign<Tally>(plan: CampaignPlan<Tally>): Measure {
-  return { ...plan, run: (budget) => run(plan, budget) };
+  return { ...plan, isEndToEnd: true, run: (budget) => run(plan, budget) };
 }
 
 async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Figure> {
@@ -49,6 +49,7 @@ async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Fi
   const violations: string[] = [];
   const sums = { operations: 0, entries: 0, unknown: 0, reads: 0 };
   let done = 0;
+  let isUnsafe = false;
   const isOver = () => done >= target || performance.now() >= untilMs;
   const round = async (seed: number): Promise<void> => {
     const homes = plan.homes?.(seed);
@@ -68,6 +69,7 @@ async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Fi
         }
       });
       violations.push(...report.violations);
+      isUnsafe ||= report.isUnsafe;
       const { counts, operations, entriesAcknowledged } = report.recorder;
       sums.operations += operations;
       sums.entries += entriesAcknowledged;
@@ -93,6 +95,7 @@ async function run<Tally>(plan: CampaignPlan<Tally>, budget: Budget): Promise<Fi
   return {
     done,
     bad: broken,
+    isUnsafe,
     text: plan.text({ ...told, done: grouped(done), broken } as Sums, tally),
     fallsShort: broken === 0 && missed.length > 0,
     failures: [...violations.map((each) => each + replay(name, budget.seed)), ...missed],

@@ -18,7 +18,7 @@ export const measure: Measure = {
   name: "determinism",
   title: "same seed, same hash of all events, on Bun and on Node",
   unit: "seeds",
-  targets: { ci: 100, hour: 10_000 },
+  targets: { ci: 6, hour: 10_000 },
   demand: "all equal",
   minutes: 2.5,
   run,

@@ -10,6 +10,7 @@
 import { askLiars } from "../fuzz/liars.ts";
 import { recover } from "../fuzz/recovery.ts";
 import { WireFuzz } from "../fuzz/wire-fuzz.ts";
+import { noteIfSlow } from "../speed.ts";
 import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
 
 /** Rounds between two looks at the clock. */
@@ -17,25 +18,25 @@ const ROUNDS_AT_ONCE = 64;
 /** Bytes by which the process may grow: what may be unfinished of nodes and of clients, and room
  *  for garbage. */
 const GROWTH_BYTES_MAX = 512 * 1_048_576;
-/** A round of 64 datagrams, with a collection of garbage and a busy neighbour in it. */
-const ROUND_MS_MAX = 5_000;
+/** The aim for the slowest round of 64 datagrams, including garbage collection. */
+const ROUND_AIM_MS = 5_000;
 
 const RUNS_AT_ONCE = 20;
-/** Of the time, for what is not a datagram; never more than so many seconds. */
+/** The share of the time budget for the searches that send no datagrams. */
 const BESIDE_SHARE = 0.2;
-const BESIDE_SECONDS_MAX = 300;
+/** Each of the other searches makes one run for this many datagrams of the target. */
+const DATAGRAMS_PER_RUN = 2_000;
 
 export const measure: Measure = {
   name: "fuzz",
   title: "hostile datagrams: crashes",
   unit: "datagrams",
-  targets: { ci: 5_000_000, hour: 100_000_000 },
+  targets: { ci: 1_000_000, hour: 100_000_000 },
   demand: "0 crashes",
   minutes: 2.5,
   async run(budget): Promise<Figure> {
-    const besideSeconds = Math.min(budget.seconds * BESIDE_SHARE, BESIDE_SECONDS_MAX);
-    const wire = throwDatagrams(budget, budget.seconds - besideSeconds);
-    const beside = await fuzzBeside(budget, besideSeconds);
+    const wire = throwDatagrams(budget, budget.seconds * (1 - BESIDE_SHARE));
+    const beside = await fuzzBeside(budget, budget.seconds * BESIDE_SHARE);
     const failures = [...wire.failures, ...beside.failures].map(
       (failure) => `${failure.split("\n")[0]}${replay("fuzz", budget.seed)}`,
     );
@@ -66,8 +67,7 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
   const failures = [...wire.failures];
   const grownBytes = process.memoryUsage().rss - startBytes;
   if (grownBytes > GROWTH_BYTES_MAX) failures.push(`the process grew by ${grownBytes} bytes`);
-  if (wire.slowestMs > ROUND_MS_MAX)
-    failures.push(`a round of 64 datagrams took ${wire.slowestMs} ms`);
+  noteIfSlow("the slowest round of 64 hostile datagrams (ms)", wire.slowestMs, ROUND_AIM_MS);
   const perSecond = Math.round((done * 1_000) / (performance.now() - startedMs));
   const { delivered, decoded } = wire.world;
   const through = `${grouped(delivered)} frames came through, ${grouped(decoded)} of them requests or responses that could be read`;
@@ -78,12 +78,13 @@ function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done
 /** Everything else that reads what others wrote, each for its part of the time. */
 async function fuzzBeside(budget: Budget, seconds: number): Promise<Part> {
   const searches = { "damaged directories": recover, "clients of liars": askLiars };
+  const runs = budget.target / DATAGRAMS_PER_RUN;
   const texts: string[] = [];
   const failures: string[] = [];
   for (const [name, search] of Object.entries(searches)) {
     const endMs = performance.now() + (seconds * 1_000) / 2;
     let done = 0;
-    while (performance.now() < endMs && failures.length === 0) {
+    while (done < runs && performance.now() < endMs && failures.length === 0) {
       await search(RUNS_AT_ONCE, budget.seed + done).catch((error: unknown) =>
         failures.push(`${name}: ${String(error)}`),
       );

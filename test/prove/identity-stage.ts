@@ -3,6 +3,7 @@
 import { rmSync } from "node:fs";
 import type { NodeId } from "../../src/index.ts";
 import { type Running, World } from "../e2e/world.ts";
+import { SafetyViolation } from "./measure.ts";
 
 const SEND_TIMEOUT = "20s";
 /** Who became a member says so with the first digits of the cluster's id. */
@@ -45,9 +46,11 @@ export class Stage extends World {
     for (const [entry, index] of this.#acknowledged) {
       const at = (places.get(entry) ?? []).map((one) => one.index);
       if (at.join() !== String(index))
-        throw new Error(`"${entry}" was acknowledged at ${index} and is at [${at.join()}]`);
+        throw new SafetyViolation(
+          `"${entry}" was acknowledged at ${index} and is at [${at.join()}]`,
+        );
     }
-    if (places.size < log.length) throw new Error(`entries are doubled:\n${text}`);
+    if (places.size < log.length) throw new SafetyViolation(`entries are doubled:\n${text}`);
     this.checkOneCluster();
   }
 
@@ -59,7 +62,8 @@ export class Stage extends World {
   }
 
   checkOneCluster(): void {
-    if (this.clusterIds.length > 1) throw new Error(`a split: ${this.clusterIds.join(" and ")}`);
+    if (this.clusterIds.length > 1)
+      throw new SafetyViolation(`a split: ${this.clusterIds.join(" and ")}`);
   }
 }
 

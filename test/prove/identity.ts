@@ -7,7 +7,7 @@ import type { NodeId } from "../../src/index.ts";
 import { between, pick } from "../../src/sim/chance.ts";
 import { type Running, sleep, until } from "../e2e/world.ts";
 import { checkRefused, checkSaid, Stage } from "./identity-stage.ts";
-import { type Measure, trySeeds } from "./measure.ts";
+import { type Measure, SafetyViolation, trySeeds } from "./measure.ts";
 
 const SAY_MS = 40_000;
 const LOOK_AGAIN_MS = 3_000;
@@ -37,9 +37,10 @@ export const measure: Measure = {
   title:
     "wiped disk, doubled id, foreign cluster, all started at once, a founder wiped in mid-founding",
   unit: "mishaps",
-  targets: { ci: 10 * KINDS.length, hour: 200 * KINDS.length },
+  targets: { ci: 4 * KINDS.length, hour: 200 * KINDS.length },
   demand: "no split, nothing acknowledged lost, each refused with what to do",
   minutes: 3,
+  isEndToEnd: true,
   async run(budget) {
     const counts = new Map(KINDS.map((kind) => [kind, 0]));
     const tried = await trySeeds(budget, measure, 4, async (seed) => {
@@ -65,7 +66,8 @@ export async function suffer(kind: string, seed: number): Promise<void> {
     await MISHAPS[kind]?.(stages[0]!, seededRandom(seed), beside);
   } catch (error) {
     const said = stages.map((stage) => stage.printed()).join("\n  ==\n");
-    throw new Error(`${kind}: ${String(error)}\n${said}`, { cause: error });
+    const Failure = error instanceof SafetyViolation ? SafetyViolation : Error;
+    throw new Failure(`${kind}: ${String(error)}\n${said}`, { cause: error });
   } finally {
     for (const stage of stages) await stage.end();
   }

@@ -6,7 +6,7 @@ import { pick } from "../../src/sim/chance.ts";
 import { signalAt, startWriter, tokensOf } from "../e2e/lock-writer.ts";
 import { lastLeader, type Running, sleep, until } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
-import { grouped } from "./measure.ts";
+import { grouped, SafetyViolation } from "./measure.ts";
 import { nowNs } from "./recorder.ts";
 import { GOES_ON_MS_MAX, mustGoOn, repeat } from "./round.ts";
 
@@ -48,14 +48,15 @@ export const measure = campaign({
     defer(async () => {
       const written = tokens();
       const fallen = written.find((token, at) => token < (written[at - 1] ?? 0));
-      if (fallen !== undefined) throw new Error(`${fallen} wrote beside a later holder`);
+      if (fallen !== undefined) throw new SafetyViolation(`${fallen} wrote beside a later holder`);
       tally.holders += new Set(written).size;
       let held = 0;
       for await (const entry of client.log({ all: true, timeoutMs: GOES_ON_MS_MAX })) {
         if (entry.change !== undefined) held = entry.change.type === "claim" ? entry.index : 0;
         const [, token] = /^under (\d+):/.exec(new TextDecoder().decode(entry.bytes)) ?? [];
         if (token === undefined) continue;
-        if (Number(token) !== held) throw new Error(`entry ${entry.index} is under a lost lock`);
+        if (Number(token) !== held)
+          throw new SafetyViolation(`entry ${entry.index} is under a lost lock`);
         tally.entries++;
       }
     });

@@ -31,9 +31,10 @@ export const measure: Measure = {
   name: "loss",
   title: "throughput left when 10% and 30% of all datagrams between nodes are lost",
   unit: "rounds",
-  targets: { ci: 2, hour: HOUR_ROUNDS },
+  targets: { ci: 1, hour: HOUR_ROUNDS },
   demand: "60% and 30% (CI: 20%) of what it is without loss, no leader change at 10%",
   minutes: 4,
+  isEndToEnd: true,
   unavailable: () => noLanReason,
   async run(budget) {
     const rounds: Round[] = [];

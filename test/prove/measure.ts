@@ -5,7 +5,7 @@
 export interface Budget {
   /** How many of the measure's units are wanted (cluster-hours, kills, datagrams...). */
   readonly target: number;
-  /** Wall time, seconds. A measure never takes more than a few seconds beyond it. */
+  /** The time budget in seconds, or Infinity. A measure exceeds it by a few seconds at most. */
   readonly seconds: number;
   /** Every random choice follows from it. */
   readonly seed: number;
@@ -25,6 +25,8 @@ export interface Figure {
   /** Nothing broke, but a time or a rate missed its demand. Such a figure depends on the machine
    *  and its neighbours, so it is shown and fails nothing. */
   readonly fallsShort?: boolean;
+  /** True if a checker found a safety violation, such as a lost entry or two lock holders. */
+  readonly isUnsafe?: boolean;
   /** One line for each bad thing: what, the seed, and the command that replays it. */
   readonly failures: readonly string[];
 }
@@ -42,9 +44,22 @@ export interface Measure {
   readonly demand: string;
   /** How much of an hour it gets; of a shorter run the same share. */
   readonly minutes: number;
+  /** True if it runs real processes, so that its seed does not determine the result. */
+  readonly isEndToEnd?: boolean;
   /** Why it cannot run on this machine ("needs root", "apt-get install strace"), or null. */
   readonly unavailable?: () => string | null;
   readonly run: (budget: Budget) => Promise<Figure>;
+}
+
+/** An error that reports a safety violation, as opposed to a lack of progress. */
+export class SafetyViolation extends Error {}
+
+/**
+ * Reports whether CI may run a failed measure once more. A safety violation is a bug however rarely
+ * it occurs, and a deterministic measure would only fail again.
+ */
+export function mayRetry(measure: Measure, figure: Figure): boolean {
+  return figure.bad > 0 && measure.isEndToEnd === true && figure.isUnsafe !== true;
 }
 
 /** 12345 as "12,345". */
@@ -59,21 +74,26 @@ export async function trySeeds(
   { name, unit }: Pick<Measure, "name" | "unit">,
   lanes: number,
   attempt: (seed: number, lane: number) => Promise<string | null>,
-): Promise<Pick<Figure, "done" | "bad" | "failures">> {
+): Promise<Pick<Figure, "done" | "bad" | "failures" | "isUnsafe">> {
   const endMs = performance.now() + seconds * 1_000;
   const failures: string[] = [];
   let [begun, done] = [0, 0];
+  let isUnsafe = false;
+  const describe = (error: unknown): string => {
+    isUnsafe ||= error instanceof SafetyViolation;
+    return String(error);
+  };
   const work = async (lane: number): Promise<void> => {
     while (begun < target && (begun === 0 || performance.now() < endMs)) {
       const seed = first + begun++;
-      const broken = await attempt(seed, lane).catch((error: unknown) => String(error));
+      const broken = await attempt(seed, lane).catch(describe);
       done++;
       if (broken !== null) failures.push(`seed ${seed}: ${broken}${replay(name, seed)}`);
       progress(() => `${done} ${unit}, ${failures.length} broken`);
     }
   };
   await Promise.all(Array.from({ length: Math.min(lanes, target) }, (_, lane) => work(lane)));
-  return { done, bad: failures.length, failures };
+  return { done, bad: failures.length, failures, isUnsafe };
 }
 
 /** How a failure is seen again. */

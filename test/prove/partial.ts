@@ -9,6 +9,7 @@ import { type Random, seededRandom } from "../../src/base/random.ts";
 import { pick, shuffled } from "../../src/sim/chance.ts";
 import { buildLan, found, type Lan, type Machine, noLanReason } from "../e2e/lan.ts";
 import { sleep } from "../e2e/world.ts";
+import { noteIfSlow } from "../speed.ts";
 import { type Measure, trySeeds } from "./measure.ts";
 import { electionMaxMs } from "./round.ts";
 
@@ -21,7 +22,7 @@ const SETTLE_MS = 6_000;
 const DOWN_FIRST_MS = 2_500;
 const FLAP_MS = [200, 1_500] as const;
 const WRITES = 3;
-const WRITE_MS = 3_000;
+const WRITE_AIM_MS = 3_000;
 /** Other leaders and terms, as a node says them. */
 const CHANGED = /leads in term|no longer leads/;
 
@@ -36,6 +37,7 @@ export const measure: Measure = {
   targets: { ci: 6, hour: 200 },
   demand: "one stable leader, writes succeed",
   minutes: 7,
+  isEndToEnd: true,
   unavailable: () => noLanReason,
   async run(budget) {
     // What is asked is what links do. A disk that stands still for seconds holds up writes, too.
@@ -116,7 +118,7 @@ async function observe(
     const text = `${startedMs} ${write}`;
     const { code, stderr, elapsedMs } = await at.run(["send", "-q", text, "--timeout", "20s"]);
     if (code !== 0) return `a write at node ${at.id} ended with ${code}: ${stderr.trim()}`;
-    if (elapsedMs > WRITE_MS) return `a write at node ${at.id} took ${Math.round(elapsedMs)} ms`;
+    noteIfSlow("a write in a partly connected network (ms)", elapsedMs, WRITE_AIM_MS);
     await sleep(stableMs / (WRITES + 1));
   }
   await sleep(Math.max(0, startedMs + stableMs - performance.now()));

@@ -4,10 +4,6 @@ import { BUGS } from "../planted/bugs.ts";
 import { type Finding, isFound, type Row, showAll } from "../planted/suites.ts";
 import type { Figure, Measure } from "./measure.ts";
 
-/** A run of some other day has a seed so much larger, and begins one bug further on: one that is
- *  too short for all shows others each day. */
-const DAY_SEEDS = 1_000_000;
-
 export const measure: Measure = {
   name: "planted",
   title: "planted bugs, found by the tests",
@@ -15,10 +11,8 @@ export const measure: Measure = {
   targets: { ci: BUGS.length, hour: BUGS.length },
   demand: "each is found by all suites that must find it",
   minutes: 5,
-  run: async ({ seconds, seed, progress }) => {
-    const from = Math.floor(seed / DAY_SEEDS) % BUGS.length;
-    const bugs = [...BUGS.slice(from), ...BUGS.slice(0, from)];
-    const rows = await showAll(bugs, seconds, (row) => progress(() => rowText(row).slice(0, 100)));
+  run: async ({ seconds, progress }) => {
+    const rows = await showAll(BUGS, seconds, (row) => progress(() => rowText(row).slice(0, 100)));
     return plantedFigure(rows);
   },
 };

@@ -57,10 +57,17 @@ describe("prove", () => {
       expect(out).toContain(`--${flag}`);
   });
 
+  it("--ci does a fixed amount of work from a fixed seed, without a time budget", async () => {
+    const running = start([PROVE, "--ci", "--only", "founding"]);
+    const [firstLine] = await running.waitForLine(/^measures: .*/);
+    await running.stop("SIGINT", 30_000);
+    expect(firstLine).toBe("measures: 1; no time budget; seed: 1");
+  });
+
   it("says after Ctrl-C how far it got, and leaves nothing", async () => {
     const place = temporaryFolder("typed");
     const asked = ["--only", "founding,kill", "--seconds", "120"];
-    const running = start([PROVE, ...asked], { TMPDIR: place });
+    const running = start([PROVE, ...asked], { TMPDIR: place, CI: "" });
     await running.waitForLine(/^ {2}kill: /, 60_000);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
     const said = running.stdoutLines.join("\n");

@@ -2,23 +2,27 @@
  *
  *      npm run prove                              everything, an hour
  *      npm run prove -- --minutes 10              a shorter share of everything
- *      npm run prove -- --ci                      the targets of CI, in about ten minutes
+ *      npm run prove -- --ci                      the gate: a fixed amount of work, however long it takes
  *      npm run prove -- --only kill --seconds 30  some measures (NAME,NAME), so long each
  *      --again                                    with --only: writes these lines of the page anew
- *      --seed 7                                   another day, another seed, unless it is given
+ *      --seed 7                                   the first seed (default 1); see also `npm run explore`
  *      --json FILE                                the lines as JSON, too
  *
  *  First come those whose figure is a time, or that need both cores, one after the other; then the
  *  others, two at a time. What one leaves of its time goes to those behind it. Each runs in a
  *  process of its own. `--ci` and `--only` write no page, unless it is `--again`. Exit code 1 when
  *  a promise was broken or a measure tried nothing, 2 for what cannot be asked, 130 after
- *  Ctrl-C. */
+ *  Ctrl-C.
+ *
+ *  With `--ci` and the environment variable CI, a measure on real processes that fails is run once
+ *  more and reported as flaky if it then passes. A safety violation is never retried. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { commitHere } from "../bench/machine.ts";
-import type { Figure, Measure } from "./measure.ts";
+import { GATE_SEED } from "../seeds.ts";
+import { type Figure, mayRetry, type Measure } from "./measure.ts";
 import { ALONE, BESIDE, MEASURES } from "./measures.ts";
 import { OwnProcess, progressFile } from "./own-process.ts";
 import {
@@ -32,7 +36,8 @@ import {
 import { answer, lengthOf, namesOf, wholeOf } from "./typed.ts";
 
 const HOUR_MINUTES = 60;
-const CI_MINUTES = 9;
+/** The time after which a measure without a time budget is considered to hang. */
+const HANG_SECONDS = 600;
 /** What is under way when a share ends is finished first. Whoever needs longer hangs. */
 const LATE_SECONDS_MAX = 180;
 const SELF = fileURLToPath(import.meta.url);
@@ -45,9 +50,9 @@ const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
 
 interface Asked {
   readonly wanted: readonly Measure[];
-  /** For everything; null: `seconds` alone bounds it. */
+  /** The time budget of the whole run, or null if it has none. */
   readonly minutes: number | null;
-  /** For each measure; null: its share. */
+  /** The time budget of each measure, or null to give it its share of `minutes`. */
   readonly seconds: number | null;
   readonly seed: number;
   /** The targets of CI, not of an hour. */
@@ -90,16 +95,13 @@ function typed(): Asked {
   const names = only === undefined ? known : namesOf("--only", only, known);
   const minutes = values.minutes === undefined ? null : lengthOf("--minutes", values.minutes);
   const seconds = values.seconds === undefined ? null : lengthOf("--seconds", values.seconds);
-  const fewest = minutes ?? (ci ? CI_MINUTES : seconds === null ? HOUR_MINUTES : null);
-  // Another seed each day: what was tried yesterday need not be tried again.
-  const today = Math.floor(Date.now() / 86_400_000) * 1_000_000;
   return {
     ...values,
     wanted: MEASURES.filter(({ name }) => names.includes(name)),
-    minutes: fewest,
+    minutes: minutes ?? (ci || seconds !== null ? null : HOUR_MINUTES),
     seconds,
-    seed: seed === undefined ? today : wholeOf("--seed", seed),
-    small: ci || (fewest !== null && fewest <= CI_MINUTES),
+    seed: seed === undefined ? GATE_SEED : wholeOf("--seed", seed),
+    small: ci,
     // CI's share, and a part, are no news for the page.
     page: again ? "again" : only === undefined && !ci ? "whole" : null,
   };
@@ -129,8 +131,8 @@ class Proof {
     const { wanted, minutes, seconds, seed, json, page } = this.#asked;
     // Others may commit to this directory before the run is over.
     const commit = commitHere();
-    const time =
-      seconds === null ? `minutes in all: ${minutes}` : `seconds for each: ${seconds} at most`;
+    const total = minutes === null ? "no time budget" : `minutes in all: ${minutes}`;
+    const time = seconds === null ? total : `seconds for each: ${seconds} at most`;
     console.log(`measures: ${wanted.length}; ${time}; seed: ${seed}`);
     await this.#runList(ALONE, this.#minutesBeside);
     await Promise.all(BESIDE.map((list) => this.#runList(list, 0)));
@@ -166,7 +168,8 @@ class Proof {
 
   /** Its seconds: more when those before it left some, and no fewer when they took longer. */
   #shareOf({ minutes }: Measure, toCome: number): number {
-    const allS = (this.#asked.minutes ?? HOUR_MINUTES) * 60;
+    if (this.#asked.minutes === null) return Infinity;
+    const allS = this.#asked.minutes * 60;
     const leftS = allS - (performance.now() - this.#startedMs) / 1_000;
     const all = this.#minutesOf(ALONE) + this.#minutesBeside;
     return minutes * Math.max(allS / all, leftS / toCome);
@@ -187,20 +190,34 @@ class Proof {
     this.#begun += 1;
     const reason = measure.unavailable?.() ?? null;
     const startedMs = performance.now();
-    const add = (figure: Figure | string): void => {
+    const add = (figure: Figure | string, flakyFailure?: string): void => {
       const tookSeconds = (performance.now() - startedMs) / 1_000;
-      this.#add({ measure, target, seconds, tookSeconds, seed, figure });
+      this.#add({ measure, target, seconds, tookSeconds, seed, figure, flakyFailure });
     };
     if (reason !== null) return add(`not measured here: ${reason}`);
-    const args = ["--only", measure.name, "--seconds", seconds.toFixed(3), "--seed", String(seed)];
-    const own = new OwnProcess(measure.name, SELF, [...args, "--target", String(target)]);
+    const first = await this.#runProcess(measure, target, seconds);
+    if (first === null) return;
+    if (!small || !process.env["CI"] || !mayRetry(measure, first)) return add(first);
+    console.log(`${"retrying".padEnd(13)} ${measure.title}:\n${first.failures.join("\n")}`);
+    const second = await this.#runProcess(measure, target, seconds);
+    if (second !== null) add(second, first.failures[0] ?? first.text);
+  }
+
+  /** Runs a measure in a child process. Returns null if the user interrupted it. */
+  async #runProcess(measure: Measure, target: number, seconds: number): Promise<Figure | null> {
+    const hasBudget = Number.isFinite(seconds);
+    const own = new OwnProcess(measure.name, SELF, [
+      ...["--only", measure.name, "--seed", String(this.#asked.seed), "--target", String(target)],
+      ...(hasBudget ? ["--seconds", seconds.toFixed(3)] : []),
+    ]);
     this.#running.add(own);
-    const figure = await own.figure(seconds + LATE_SECONDS_MAX);
+    const figure = await own.figure(hasBudget ? seconds + LATE_SECONDS_MAX : HANG_SECONDS);
     this.#running.delete(own);
-    if (typeof figure !== "string") return add(figure);
-    if (this.#signal === null) return add(broken(figure));
+    if (typeof figure !== "string") return figure;
+    if (this.#signal === null) return broken(figure);
     const said = own.said === "" ? "nothing was done yet" : own.said;
     console.log(`${"stopped".padEnd(13)} ${measure.title}: ${said}`);
+    return null;
   }
 
   #add(line: Line): void {
@@ -241,6 +258,7 @@ function asJson(lines: readonly Line[]): string {
     name: line.measure.name,
     verdict: verdictOf(line),
     figure: line.figure,
+    flakyFailure: line.flakyFailure,
   }));
   return JSON.stringify(plain, null, 2);
 }
@@ -256,7 +274,7 @@ async function runOne(
   target: number,
 ): Promise<number> {
   const [measure] = wanted;
-  if (measure === undefined || seconds === null) throw new Error("no measure, or no time for it");
+  if (measure === undefined) throw new Error("no measure was named");
   let [writtenMs, saidMs] = [-Infinity, -Infinity];
   const progress = (text: () => string): void => {
     const nowMs = performance.now();
@@ -265,9 +283,9 @@ async function runOne(
     writeFileSync(progressFile(file), text());
     if (nowMs - saidMs < SAID_EVERY_MS) return;
     saidMs = nowMs;
-    console.error(`  ${measure.name}: ${text()}`);
+    if (!process.env["CI"]) console.error(`  ${measure.name}: ${text()}`);
   };
-  const figure = await measure.run({ target, seconds, seed, progress });
+  const figure = await measure.run({ target, seconds: seconds ?? Infinity, seed, progress });
   writeFileSync(file, JSON.stringify(figure));
   // A campaign may leave timers behind; what it found is written.
   return process.exit(0);

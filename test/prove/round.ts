@@ -9,6 +9,7 @@ import { DEFAULT_TIMINGS, type NodeId, type RaftClient } from "../../src/index.t
 import { checkHistoryText } from "../sim/linearizability.ts";
 import { sleep, World } from "../e2e/world.ts";
 import { independentVerdict } from "./check-history.ts";
+import { SafetyViolation } from "./measure.ts";
 import { Recorder } from "./recorder.ts";
 import { type Load, Workload } from "./workload.ts";
 
@@ -28,6 +29,15 @@ export interface RoundPlan {
   readonly home?: Home;
   /** How nodes may end that nobody told to. */
   readonly excused?: RegExp;
+}
+
+/** The result of a round. */
+interface RoundReport {
+  readonly recorder: Recorder;
+  /** Every failed check, including missed deadlines and unexpected exits. */
+  readonly violations: readonly string[];
+  /** True if any of them is a safety violation. */
+  readonly isUnsafe: boolean;
 }
 
 /** What trouble has to work with. */
@@ -61,7 +71,7 @@ const READ_ATTEMPT_MS = 5_000;
 export async function runRound(
   plan: RoundPlan,
   trouble: (troubled: Troubled) => Promise<void>,
-): Promise<{ readonly recorder: Recorder; readonly violations: readonly string[] }> {
+): Promise<RoundReport> {
   const { title, seed, flags, load, home, excused = /$^/ } = plan;
   const nodes = new World();
   try {
@@ -76,7 +86,11 @@ export async function runRound(
     const violations: string[] = [];
     const ends: (() => unknown)[] = [];
     const defer = (end: () => unknown) => void ends.unshift(end);
-    const note = (error: unknown) => void violations.push(String(error));
+    let isUnsafe = false;
+    const note = (error: unknown): void => {
+      violations.push(String(error));
+      isUnsafe ||= error instanceof SafetyViolation;
+    };
     await trouble({ nodes, recorder, random: seededRandom(seed), defer }).catch(note);
     for (const end of ends) await (async () => end())().catch(note);
     for (const id of nodes.ids) {
@@ -84,13 +98,15 @@ export async function runRound(
       if (!nodes.node(id).isRunning) nodes.again(id);
     }
     await workload.stop();
-    violations.push(...(await readAll(nodes, recorder)), ...(await verify(nodes)));
+    violations.push(...(await readAll(nodes, recorder)));
+    const unsafe = [...(await verify(nodes)), ...judge(recorder.text())];
+    isUnsafe ||= unsafe.length > 0;
     const accidents = nodes.starts.flatMap(({ id, running: { accident } }) =>
       accident === null || excused.test(accident) ? [] : [`node ${id} ${accident}`],
     );
-    violations.push(...recorder.surprises, ...accidents, ...judge(recorder.text()));
+    violations.push(...recorder.surprises, ...accidents, ...unsafe);
     const kept = violations.length === 0 ? "" : ` (kept in ${keep(nodes)})`;
-    return { recorder, violations: violations.map((each) => `${title}: ${each}${kept}`) };
+    return { recorder, isUnsafe, violations: violations.map((each) => `${title}: ${each}${kept}`) };
   } finally {
     await nodes.end();
   }

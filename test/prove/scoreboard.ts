@@ -15,6 +15,8 @@ export interface Line {
   readonly seed: number;
   /** A string is the reason why it was not measured. */
   readonly figure: Figure | string;
+  /** The failure of the first attempt, if the measure was run twice. */
+  readonly flakyFailure?: string | undefined;
 }
 
 export interface Scoreboard {

@@ -14,8 +14,8 @@ import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "./
 import { MEASURES } from "./measures.ts";
 import { hold, partialLan } from "./partial.ts";
 
-/** So much of a measure breaks no promise. Most of them reach their targets long before. */
-async function expectKept(name: string, target: number, seconds = 30): Promise<void> {
+/** So much of a measure breaks no promise. */
+async function expectKept(name: string, target: number, seconds = Infinity): Promise<void> {
   const measure = MEASURES.find((each) => each.name === name)!;
   const why = measure.unavailable?.() ?? null;
   if (why !== null) return console.warn(`skipped: ${measure.title} (${why})`);

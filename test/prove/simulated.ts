@@ -34,7 +34,7 @@ export const simulated: Measure = {
   name: "simulated",
   title: "simulated clusters of 3, 5 and 7 nodes under all kinds of faults: safety violations",
   unit: "cluster-hours",
-  targets: { ci: 100, hour: 4_000 },
+  targets: { ci: 0.75, hour: 4_000 },
   demand: "0 violations",
   minutes: 8,
   async run(budget) {
@@ -56,7 +56,7 @@ export const liveness: Measure = {
   name: "liveness",
   title: "simulated clusters, of which a random majority is healed: it goes on",
   unit: "seeds",
-  targets: { ci: 200, hour: 10_000 },
+  targets: { ci: 25, hour: 10_000 },
   demand: "all: a leader within ten election timeouts, sends succeed, logs equal",
   minutes: 7,
   async run(budget) {

@@ -2,7 +2,7 @@
  *
  *      npx bun test/sim/run.ts --seconds 60        seeds from 1 on; 60 seconds unless it is said
  *      npx bun test/sim/run.ts --seed 4711         that one alone, whatever time it takes
- *      --from 100 --seeds 20                       seeds 100 to 119
+ *      --from 100 --seeds 20                       seeds 100 to 119, however long they take
  *      --nodes 5                                   so many in every seed, else 3, 5 or 7 by the seed
  *      --elections 40                              faults strike for so many election timeouts
  *      --strikes 6                                 so many times as often as usual
@@ -21,6 +21,9 @@ import { answer, lengthOf, wholeOf } from "../prove/typed.ts";
 import type { RunWatcher } from "./simulation.ts";
 import { runSeed, Tally } from "./swarm.ts";
 
+/** The time budget of a run that is given neither a number of seeds nor a time. */
+const DEFAULT_SECONDS = 60;
+
 const TELLING: RunWatcher = {
   onEvent: ({ id }, event, nowMs) =>
     console.log(nowMs.toFixed(2), id, JSON.stringify(event).slice(0, 300)),
@@ -33,7 +36,7 @@ await answer(import.meta.url, async () => {
       seed: { type: "string" },
       from: { type: "string", default: "1" },
       seeds: { type: "string" },
-      seconds: { type: "string", default: "60" },
+      seconds: { type: "string" },
       nodes: { type: "string" },
       elections: { type: "string" },
       strikes: { type: "string" },
@@ -49,7 +52,10 @@ await answer(import.meta.url, async () => {
     values[name] === undefined ? undefined : wholeOf(`--${name}`, values[name], 1);
   const first = seed === undefined ? wholeOf("--from", values.from) : wholeOf("--seed", seed);
   const count = seed === undefined ? (countOf("seeds") ?? Infinity) : 1;
-  const endMs = performance.now() + lengthOf("--seconds", values.seconds) * 1_000;
+  const defaultSeconds = count === Infinity ? DEFAULT_SECONDS : Infinity;
+  const seconds =
+    values.seconds === undefined ? defaultSeconds : lengthOf("--seconds", values.seconds);
+  const endMs = performance.now() + seconds * 1_000;
   const [nodes, elections, strikes] = [countOf("nodes"), countOf("elections"), countOf("strikes")];
   const wish = { nodes, elections, strikes, verbose, quiet };
   const startedMs = performance.now();

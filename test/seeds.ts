@@ -1,0 +1,30 @@
+/**
+ * The seeds of the gate, that is, of `npm test` and `npm run test:full`.
+ *
+ * The gate always uses the same seeds, so that a change fails it only because of what it changed.
+ * `npm run explore` tries new seeds. If one of them finds a bug, fix the bug and add the seed to
+ * `REGRESSION_SEEDS`.
+ */
+
+/** The seed of every property test, and the first seed of every campaign in `prove/`. */
+export const GATE_SEED = 1;
+
+/** The environment variable that replaces `GATE_SEED` in the property tests. */
+export const PROPERTY_SEED_VARIABLE = "RAFT_PROPERTY_SEED";
+
+/** A seed that once found a bug. */
+export interface RegressionSeed {
+  /** A test file with property tests (`test/…/NAME.test.ts`), or the name of a campaign. */
+  readonly suite: string;
+  readonly seed: number;
+  /** The bug that the seed found, in one sentence. */
+  readonly bug: string;
+}
+
+/**
+ * Seeds that `npm run test:full` runs in addition to `GATE_SEED`.
+ *
+ * A seed reproduces its bug only while the generator stays the same, so the bug also needs a test
+ * that does not depend on a seed.
+ */
+export const REGRESSION_SEEDS: readonly RegressionSeed[] = [];
