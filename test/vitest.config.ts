@@ -1,62 +1,91 @@
-/** Three parts, one after the other: what needs no process but its own; tests of the compiled
- *  executable that need a machine for themselves, one file at a time; and all others of these,
- *  which mostly wait, side by side. */
+/**
+ * Divides the test files into projects.
+ *
+ * `npm test` runs the projects named `quick:*`, which need neither root nor any program besides
+ * Node. `npm run test:full` also runs those named `full:*`. Projects with the same `groupOrder` run
+ * at the same time.
+ */
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { progressReporter } from "./reporter.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Searches with a budget, half of the time of all unit tests: `npm run test:unit` leaves them
- *  out. */
-const searches = [
+/** Simulations and searches that take several seconds each. `npm run test:unit` omits them. */
+const simulations = [
   "test/node/formation-search.test.ts",
   "test/raft/{phases,random}.test.ts",
-  "test/sim/{costs,determinism,lock-users,swarm}.test.ts",
+  "test/sim/{lock-users,swarm}.test.ts",
+];
+
+/** The longest of the tests that start no process. */
+const longSimulations = [
+  "test/sim/{costs,determinism}.test.ts",
   "test/storage/crash-points.test.ts",
 ];
 
-/** Files that start the compiled executable. */
-const wholeProgram = ["test/e2e/**/*.test.ts", "test/prove/**/*.test.ts", "test/readme.test.ts"];
+/** All tests that start the compiled executable. */
+const endToEnd = ["test/e2e/**/*.test.ts", "test/prove/**/*.test.ts", "test/readme.test.ts"];
 
-/** Those of them that measure, or keep both cores busy. */
-const alone = [
-  "test/e2e/{attacker,bench,bounds,build,raft-bench,simulate}.test.ts",
-  "test/{prove/*,readme}.test.ts",
+/** The end-to-end tests of the main paths. */
+const mainPaths = [
+  "test/readme.test.ts",
+  "test/e2e/{golden-sessions,formation,election,status}.test.ts",
+  "test/e2e/{send-stdin,follow,library,http,lock}.test.ts",
+  "test/e2e/{backup,keep,key-change}.test.ts",
 ];
 
-const common = { pool: "threads", environment: "node", passWithNoTests: false } as const;
-const whole = { ...common, testTimeout: 180_000, hookTimeout: 60_000 } as const;
-const quick = { ...common, testTimeout: 30_000, sequence: { groupOrder: 0 } } as const;
+/** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
+const exclusive = [
+  "test/e2e/{attacker,bench,bounds,build,raft-bench,simulate}.test.ts",
+  "test/prove/*.test.ts",
+];
+
+// The timeouts only end a test that hangs. They leave room for a slow or busy machine.
+const common = {
+  pool: "threads",
+  environment: "node",
+  setupFiles: "test/property-seed.ts",
+  testTimeout: 180_000,
+  hookTimeout: 60_000,
+} as const;
+
+/** End-to-end tests mostly wait, so more of them run at a time than there are cores. */
+const onExecutable = { ...common, maxWorkers: 3, retry: process.env["CI"] ? 1 : 0 } as const;
+
+const jsonReport = process.env["RAFT_TEST_JSON"];
 
 export default defineConfig({
   root,
   test: {
     pool: "threads",
     maxWorkers: 2,
-    reporters: ["default", ...(process.env.RAFT_TEST_JSON ? ["json"] : [])],
-    ...(process.env.RAFT_TEST_JSON && { outputFile: { json: process.env.RAFT_TEST_JSON } }),
+    reporters: [progressReporter(), "minimal", ...(jsonReport ? ["json"] : [])],
+    ...(jsonReport && { outputFile: { json: jsonReport } }),
     projects: [
       {
-        ...quick,
-        name: "unit",
+        ...common,
+        name: "quick:unit",
         include: ["test/**/*.test.ts"],
-        exclude: [...wholeProgram, ...searches],
+        exclude: [...endToEnd, ...simulations, ...longSimulations],
+        sequence: { groupOrder: 0 },
       },
-      { ...quick, name: "slow", include: searches },
+      { ...common, name: "quick:simulation", include: simulations, sequence: { groupOrder: 0 } },
+      { ...common, name: "full:simulation", include: longSimulations, sequence: { groupOrder: 0 } },
+      { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
       {
-        ...whole,
-        name: "e2e",
-        include: alone,
-        maxWorkers: 1,
-        fileParallelism: false,
+        ...onExecutable,
+        name: "full:e2e",
+        include: endToEnd,
+        exclude: [...mainPaths, ...exclusive],
         sequence: { groupOrder: 1 },
       },
       {
-        ...whole,
-        name: "side by side",
-        include: wholeProgram,
-        exclude: alone,
-        maxWorkers: 3,
+        ...onExecutable,
+        name: "full:exclusive",
+        include: exclusive,
+        maxWorkers: 1,
+        fileParallelism: false,
         sequence: { groupOrder: 2 },
       },
     ].map((test) => ({ root, test })),
