@@ -171,7 +171,7 @@ export async function* pagesOf(
   let next = from;
   for (let failures = 0; ;) {
     try {
-      for await (const page of client.records({ from: next, node: sources[0], signal })) {
+      for await (const page of client.records({ from: next ?? "oldest", node: sources[0], signal })) {
         yield page;
         next = page.lastIndex + 1;
         failures = 0;

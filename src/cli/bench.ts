@@ -104,7 +104,8 @@ async function bench(
   let failure: unknown = figures.failure;
   try {
     tell("reading back", context);
-    verdict = await load.written.verify(client.log({ from: lastIndex + 1 }));
+    const from = lastIndex === 0 ? "oldest" : lastIndex + 1;
+    verdict = await load.written.verify(client.log({ from }));
   } catch (error) {
     // A cluster that fell silent cannot be read either: why it did is the news.
     failure ??= error;

@@ -2,11 +2,11 @@
 
 import { printableJson } from "../base/text.ts";
 import { entryJson } from "../client/json.ts";
-import type { LogEntry, LogOptions, LogPage, RaftError } from "../client/types.ts";
+import type { FollowOptions, LogEntry, LogPage, RaftError } from "../client/types.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import type { ExitCode } from "./exit-codes.ts";
 import { entryLine } from "./receipts.ts";
-import { readOffline } from "./offline.ts";
+import { type LogSelection, readOffline } from "./offline.ts";
 import { flagsOf, parseIndex, parseNodeId, type SettingsReader } from "./settings.ts";
 import { sayByDay } from "./terminal.ts";
 import { timeOfDay } from "../transport/clock.ts";
@@ -20,6 +20,7 @@ export const logCommand: RaftCommand = {
   summary: "shows the entries, one a line: its index, then its text",
   notes: [
     "What it shows includes everything that was acknowledged before the question, except with --stale.",
+    "Without --from it starts at the oldest retained entry. A program that needs every entry should pass --from 1: the command then exits with 8 if any have been trimmed. --follow also exits with 8 if a trim overtakes it, or if the cluster is replaced by a restored or recovered one.",
     "--offline shows all that a node held when it stopped: the last entries may never have been acknowledged. Behind what is damaged it goes on with --from.",
   ],
   words: { hint: "", min: 0, max: 0 },
@@ -44,14 +45,15 @@ export const logCommand: RaftCommand = {
     const show = (session: ClientSession): Promise<ExitCode> => {
       const { client, timeoutMs } = session;
       const onSilence = silenceTeller(session, context);
-      const asked = { ...options, timeoutMs, signal: context.signal, onSilence };
+      const from = options.from ?? "oldest";
+      const asked: FollowOptions = { ...options, from, timeoutMs, signal: context.signal, onSilence };
       return print(client.pages(asked, args.on("follow")), args, context);
     };
     return withClient(args, context, show, { wanted: options.node ?? null });
   },
 };
 
-function readOptions(args: SettingsReader): LogOptions {
+function readOptions(args: SettingsReader): LogSelection {
   const from = args.read("from", parseIndex, undefined);
   const to = args.read("to", parseIndex, undefined);
   const last = args.whole("tail", "a number of entries", 0, Number.MAX_SAFE_INTEGER) ?? undefined;

@@ -14,6 +14,9 @@ import { CommandError, UsageError } from "./exit-codes.ts";
 import { takenError } from "./local-nodes.ts";
 import { nodesWithData } from "./verify.ts";
 
+/** The part of the log that the flags of `raft log` select. */
+export type LogSelection = LogOptions & { readonly from?: LogIndex };
+
 const NOTHING = new Uint8Array(0);
 
 /** The log of the stopped node or the backup in the directory that was typed, or in the only one
@@ -55,7 +58,7 @@ function damagedError(directory: string, { file, offset, message }: StorageDamag
 /** What is asked for of it; then, if more was there that is damaged, that. */
 export async function* readOffline(
   typed: string,
-  options: LogOptions,
+  options: LogSelection,
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOffline(typed, context, options.from);

@@ -148,9 +148,9 @@ export async function* readLog(
   options: LogOptions,
   waitMs = 0,
 ): AsyncGenerator<LogPage, void> {
-  const { from = 1, to = Infinity, last } = options;
+  const { to = Infinity, last } = options;
   const reading = { ...options, ask, waitMs };
-  let cursor = new Cursor(Math.max(1, from), options.from !== undefined);
+  let cursor = cursorAt(options.from);
   if (last !== undefined) {
     const tail = await readLast(reading, last);
     yield {
@@ -163,6 +163,10 @@ export async function* readLog(
   }
   for await (const { page, until } of pagesOf(reading, cursor, to))
     yield cursor.take(page, until, reading.all);
+}
+
+function cursorAt(from: LogOptions["from"] = "oldest"): Cursor {
+  return from === "oldest" ? new Cursor(1, false) : new Cursor(Math.max(1, from));
 }
 
 /** The entries of all pages, one by one. */
@@ -182,7 +186,7 @@ async function readLast(
   const once = { ...reading, waitMs: 0 };
   const { commitIndex } = await once.ask(requestOf(once, Number.MAX_SAFE_INTEGER));
   const to = Math.min(reading.to ?? Infinity, commitIndex);
-  const first = Math.max(1, reading.from ?? 1);
+  const { next: first, isFixed } = cursorAt(reading.from ?? "oldest");
   let start = Math.max(first, to + 1);
   /** Where the record of `start` begins: far before it where that stands for a gap. */
   let begin = start;
@@ -192,7 +196,7 @@ async function readLast(
   for (let back = count; entries.length < count && start > first; back *= 2) {
     start = Math.max(first, begin - back);
     begin = start;
-    cursor = new Cursor(start, reading.from !== undefined);
+    cursor = new Cursor(start, isFixed);
     entries = [];
     for await (const { page, until } of pagesOf(once, cursor, to)) {
       begin = Math.min(begin, page.firstIndex);
@@ -205,7 +209,7 @@ async function readLast(
 /** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the
  *  log. Throws where the log does not reach up to there. */
 export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerator<Records, void> {
-  const cursor = new Cursor(options.from ?? 1, options.from !== undefined);
+  const cursor = cursorAt(options.from);
   for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity)) {
     const other = `the log ends at ${page.commitIndex}, so a copy with more is of another history`;
     if (page.commitIndex < cursor.next - 1)
@@ -258,7 +262,7 @@ async function askNextPage(
   return ask(request);
 }
 
-/** Nobody skips what is gone: only where no index was named does the log begin where it begins. */
+/** Requests the first page. Only a cursor that starts at "oldest" may skip trimmed entries. */
 async function askFirstPage(reading: Reading, cursor: Cursor): Promise<Records> {
   for (;;) {
     try {

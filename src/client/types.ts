@@ -97,8 +97,9 @@ export interface LogPage {
 }
 
 export interface LogOptions {
-  /** First index; default 1. */
-  readonly from?: LogIndex;
+  /** The first index to read. If that entry has been trimmed, the read fails with `RaftError.first`
+   *  set; "oldest" starts at the oldest retained entry instead. Default: "oldest". */
+  readonly from?: LogIndex | "oldest";
   /** Last index, inclusive. */
   readonly to?: LogIndex;
   /** Only the last N of these entries. */

@@ -25,7 +25,7 @@ const readings: fc.Arbitrary<Reading> = fc.record({
   follows: fc.boolean(),
   options: fc.record(
     {
-      from: index,
+      from: fc.oneof({ weight: 5, arbitrary: index }, fc.constant("oldest" as const)),
       to: index,
       last: fc.integer({ min: 0, max: 40 }),
       all: fc.boolean(),
@@ -102,7 +102,8 @@ function shown(
       text: isUser ? `${head.firstIndex}+${at}` : "",
     }));
   });
-  const asked = wanted.filter(({ index }) => index >= from && index <= Math.min(to, end));
+  const first = from === "oldest" ? 1 : from;
+  const asked = wanted.filter(({ index }) => index >= first && index <= Math.min(to, end));
   const before = asked.filter(({ index }) => index <= moment).length;
   return asked.slice(Math.max(0, before - last)).map(({ index, text }) => `${index} ${text}`);
 }

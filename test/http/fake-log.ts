@@ -46,7 +46,7 @@ export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "
     this.#fail();
     this.reads += 1;
     const isWanted = ({ kind }: LogEntry) => options.all === true || kind === "entry";
-    let at = (options.from ?? 1) - 1;
+    let at = typeof options.from === "number" ? options.from - 1 : 0;
     if (options.last !== undefined)
       at = (this.entries.filter(isWanted).at(-options.last)?.index ?? 1) - 1;
     const end = Math.min(options.to ?? Infinity, follows ? Infinity : this.entries.length);
