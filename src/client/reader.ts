@@ -2,7 +2,13 @@
  *  repeated, whoever answers and however often the leader changes. */
 
 import type { LogIndex, Term } from "../base/types.ts";
-import { decisionOf, eachPayload, NO_DECISION, verifyRecords } from "../storage/record.ts";
+import {
+  decisionOf,
+  eachPayload,
+  isChildsFirst,
+  NO_DECISION,
+  verifyRecords,
+} from "../storage/record.ts";
 import { RECORD_KIND, type RecordHead } from "../storage/types.ts";
 import type { ReadRequest, Response } from "../transport/requests.ts";
 import { giveBackWireMemory } from "../transport/wire-memory.ts";
@@ -58,7 +64,8 @@ export class Cursor {
       if (head.term < this.#term && head.firstIndex >= this.next)
         throw contradiction(head.firstIndex);
       if (head.lastIndex >= this.next) {
-        const end = Math.min(head.lastIndex, until) + 1;
+        // The indexes of a gap hold no entries, so the cursor passes all of them at once.
+        const end = (isChildsFirst(head) ? head.lastIndex : Math.min(head.lastIndex, until)) + 1;
         if (all || head.kind === RECORD_KIND.user)
           parts.push({ head, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
