@@ -58,6 +58,7 @@ const ANSWERS = {
   trim: "kept",
   names: "names",
   sessions: "sessions",
+  readEntry: "entry",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type Answers = {

@@ -1,7 +1,7 @@
 /** A client of one cluster: the public library's face. Its class is written in three parts, each in
  *  a file of its own: what sends and reads is here. */
 
-import type { ClusterId, FoundingRecord, NodeId } from "../base/types.ts";
+import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { sleep } from "../transport/clock.ts";
 import type { ReadRequest } from "../transport/requests.ts";
@@ -21,6 +21,7 @@ import {
   RaftError,
   type Receipt,
   type SendOptions,
+  type TimeOptions,
 } from "./types.ts";
 import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./wire.ts";
 
@@ -84,6 +85,28 @@ export class RaftClient extends AdminClient {
   /** The committed entries as of the call, or the part that is asked for. */
   log(options: LogOptions = {}): AsyncGenerator<LogEntry, void> {
     return entriesOf(this.pages(options));
+  }
+
+  /**
+   * Reads one entry, linearizably. Unlike `log`, this transfers no other entries.
+   *
+   * @returns The entry's bytes, or null if `index` is beyond the end of the log, holds an internal
+   *   entry, or lies in the gap after a restore or recovery.
+   * @throws {RaftError} With `first` set if the entry has been trimmed.
+   *
+   * @example
+   * const bytes = await client.entry(42);
+   */
+  async entry(index: LogIndex, options: TimeOptions = {}): Promise<Uint8Array | null> {
+    try {
+      const request = { type: "readEntry", index } as const;
+      return (await this.calls.ask(request, "leader", this.endMs(options))).payload;
+    } catch (error) {
+      // A leader that runs an older version does not know the request.
+      if (!(error instanceof RefusedError) || error.refusal.code !== "bad request") throw error;
+      for await (const { bytes } of this.log({ ...options, from: index, to: index })) return bytes;
+      return null;
+    }
   }
 
   /** The committed entries, and then every one as it commits, until `signal` is aborted. */

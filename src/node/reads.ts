@@ -10,8 +10,8 @@
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { readHead } from "../storage/record.ts";
-import type { LogRead } from "../storage/types.ts";
+import { eachPayload, readHead } from "../storage/record.ts";
+import { type LogRead, RECORD_KIND } from "../storage/types.ts";
 import type { ReadRequest, Response } from "../transport/requests.ts";
 import type { MemberParts } from "./member.ts";
 import type { Asker } from "./outgoing.ts";
@@ -82,6 +82,18 @@ export class Reads {
       return answer(refused(core.leader === null ? "no leader" : "not leader"));
     this.#waiting.set(id, waiting);
     if (waiting.index !== null) this.#settle(id, waiting, nowMs);
+  }
+
+  /** Accepts a linearizable read of the entry at `index`, and responds with its payload alone. */
+  offerEntry(index: LogIndex, answer: Answer, nowMs: MonotonicMs): void {
+    const respond: Answer = (response) =>
+      answer(
+        response.type === "records"
+          ? { type: "entry", payload: userPayloadAt(response.bytes, index) }
+          : response,
+      );
+    const consistency = "linearizable";
+    this.offer({ type: "read", from: index, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
   }
 
   /** Another node leads. What waits for an index from the one before, which may be dead, asks
@@ -187,6 +199,18 @@ export class Reads {
     if (this.#parts.core.role === "leader") return 0;
     return this.leaderHeardMs === null ? null : nowMs - this.leaderHeardMs;
   }
+}
+
+/** Returns the user entry at `index` from the first record in `bytes`, or null if it has none. */
+function userPayloadAt(bytes: Uint8Array, index: LogIndex): Uint8Array | null {
+  const head = readHead(bytes, 0);
+  if (typeof head === "string" || head.kind !== RECORD_KIND.user) return null;
+  let payload: Uint8Array | null = null;
+  let current = head.firstIndex;
+  eachPayload(bytes, 0, (from, to) => {
+    if (current++ === index) payload = bytes.subarray(from, to);
+  });
+  return payload;
 }
 
 /** The leading records that are committed as a whole; mostly all are. */

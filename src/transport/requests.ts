@@ -4,6 +4,7 @@
 import { ID_BYTES, idAt, idBytes, writeId } from "../base/ids.ts";
 import {
   ENTRIES_PER_RECORD_MAX,
+  ENTRY_BYTES_MAX,
   MEMBERS_MAX,
   PAYLOADS_BYTES_MAX,
   NODE_ID_MAX,
@@ -148,6 +149,8 @@ export const requests = variants({
   /** Asks the leader for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
+  /** A linearizable read of one entry, without the rest of its record. */
+  readEntry: [14, { index: ordinal }],
 });
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
@@ -375,6 +378,19 @@ export const responses = variants({
         bytes(ROWS_BYTES_MAX),
         (rows): Uint8Array => new Uint8Array(rows),
         (rows) => rows,
+      ),
+    },
+  ],
+  entry: [
+    10,
+    {
+      /** Null if no user entry is committed at the index. Copied, like the rows of `sessions`. */
+      payload: maybe(
+        converted(
+          bytes(ENTRY_BYTES_MAX),
+          (payload): Uint8Array => new Uint8Array(payload),
+          (payload) => payload,
+        ),
       ),
     },
   ],
