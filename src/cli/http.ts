@@ -1,24 +1,32 @@
-/** `raft http PORT`: the log over HTTP, for programs on a machine without a node; and the same
- *  beside the nodes of `raft up --http`. */
+/** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
+ *  process (see gateway-process.ts). */
 
 import { once } from "node:events";
-import { type Address, addressText } from "../base/hosts.ts";
-import { RaftClient } from "../client/client.ts";
-import type { ClientOptions } from "../client/types.ts";
-import { type Gateway, openGateway } from "../http/gateway.ts";
-import type { Answering } from "../http/routes.ts";
-import { keepTrying, type Trying } from "../node/start.ts";
-import type { CommandContext, RaftCommand } from "./command.ts";
+import { type Address, addressText, isLoopback } from "../base/hosts.ts";
+import { shellQuote } from "../explain/wording.ts";
+import {
+  type Gateway,
+  type GatewayOptions,
+  MEMORY_BYTES_MAX,
+  openGateway,
+} from "../http/gateway.ts";
+import { ownHosts } from "../transport/machine.ts";
+import type { RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { CLIENT_TIMEOUT_MS, parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
+import { connectToParent } from "./gateway-process.ts";
+import { readTokenFile, type TokenFile } from "./http-token.ts";
+import { CLIENT_TIMEOUT_MS, flagsOf, parseHttp, SEND_TIMEOUT_MS } from "./settings.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 export const httpCommand: RaftCommand = {
   name: "http",
   summary: "gives the log over HTTP to programs on this machine, until Ctrl-C",
-  notes: ["Beside a node that runs here `raft up --http` does the same."],
+  notes: [
+    "Beside a node that runs here `raft up --http` does the same.",
+    "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if the cluster has a key.",
+  ],
   words: { hint: "[HOST:]PORT", min: 1, max: 1 },
-  args: CLIENT_FLAGS,
+  args: { ...flagsOf("http-token-file"), ...CLIENT_FLAGS },
   examples: [["http 8080", "then, for example: `curl http://127.0.0.1:8080/log`"]],
   exits: [8, 130],
   changes: true,
@@ -27,63 +35,93 @@ export const httpCommand: RaftCommand = {
     const address = args.word(args.words[0], parseHttp);
     args.check();
     if (address === null) return 2;
-    const { terminal, signal, version, clock } = context;
-    const answer = async ({ client, cluster, explain }: ClientSession): Promise<ExitCode> => {
-      const gateway = openOrSay(address, { client, node: null, version, clock });
-      if (typeof gateway === "string") throw new CommandError(gateway, 8);
-      terminal.say(`the log of cluster ${cluster} is at http://${addressText(address)}/log`);
-      // The name may be mistyped; or its nodes start later, so this is no reason to end.
-      void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
-        const failure = explain(error);
-        if (failure instanceof CommandError && !signal.aborted) terminal.say(failure.message);
-      });
-      if (!signal.aborted) await once(signal, "abort");
+    const { terminal, signal, version, clock, machine } = context;
+    const tokenFile = readTokenFile(args, machine);
+    const token = tokenFile?.token ?? null;
+    const parent = connectToParent(context);
+    const id = parent?.nodeId ?? null;
+    const node = parent === null || id === null ? null : { id, snapshot: parent.requestSnapshot };
+    const serve = async ({ client, cluster, auth, explain }: ClientSession): Promise<ExitCode> => {
+      const gateway = openOrExplain(address, { client, node, token, version, clock });
+      const subject = parent === null ? `the log of cluster ${cluster}` : "the log";
+      const lines = [
+        ...formatAddresses(subject, address, token !== null, ownHosts(false)),
+        ...formatWarnings(auth === "key", tokenFile),
+      ];
+      for (const line of lines) terminal.say(line);
+      if (parent !== null) parent.reportListening();
+      else {
+        // The name may be mistyped; or its nodes start later, so this is no reason to end.
+        void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
+          const failure = explain(error);
+          if (failure instanceof CommandError && !signal.aborted) terminal.say(failure.message);
+        });
+      }
+      const reason = await Promise.race([
+        signal.aborted ? null : once(signal, "abort"),
+        ...(parent === null ? [] : [parent.closed]),
+        gateway.outOfMemory.then(() => "out of memory" as const),
+      ]);
       await gateway.close();
-      return 0;
+      if (reason !== "out of memory") return 0;
+      throw new CommandError(
+        `the HTTP gateway stopped because it used more than ${MEMORY_BYTES_MAX >> 20} MiB of memory. Look for a client that opens very many connections to port ${address.port}`,
+        8,
+      );
     };
-    return withClient(args, context, answer, {
+    return withClient(args, context, serve, {
       usualTimeoutMs: SEND_TIMEOUT_MS,
       saysWait: false,
+      clusterId: parent?.clusterId ?? undefined,
     });
   },
 };
 
-/** For nodes that run here until `ended`: they need no gateway, so a port that is taken is said and
- *  tried again. */
-export async function answerBeside(
-  address: Address,
-  node: Answering["node"],
-  options: ClientOptions,
-  { version, clock }: CommandContext,
-  { ended, say }: Omit<Trying, "clock">,
-): Promise<void> {
-  let client: RaftClient | null = null;
-  let gateway: Gateway | string = "";
-  const attempt = async (): Promise<string | null> => {
-    if (typeof gateway !== "string") {
-      if (gateway.isOpen) return null;
-      gateway = "";
-      return `--http ${addressText(address)} had too many connections and ended all; it is tried again`;
-    }
-    try {
-      client ??= await RaftClient.connect({ ...options, timeoutMs: SEND_TIMEOUT_MS });
-    } catch (error) {
-      return `--http ${addressText(address)} does not answer: ${String(error)}; it is tried again`;
-    }
-    gateway = openOrSay(address, { client, node, version, clock });
-    return typeof gateway === "string" ? `--http ${gateway}; it is tried again` : null;
-  };
-  const place = `the log is at http://${addressText(address)}/log`;
-  await keepTrying({ ended, clock, say }, attempt, place, null);
-}
-
-/** The gateway, or why there is none. */
-function openOrSay(address: Address, answering: Answering): Gateway | string {
+/** Throws a CommandError (exit code 8) if the gateway cannot listen on `address`. */
+function openOrExplain(address: Address, options: GatewayOptions): Gateway {
   try {
-    return openGateway(address, answering);
+    return openGateway(address, options);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
     const hint = code === "EADDRINUSE" ? ", another program has that port" : "";
-    return `${addressText(address)} cannot be used (${code}${hint})`;
+    throw new CommandError(`${addressText(address)} cannot be used (${code}${hint})`, 8);
   }
+}
+
+/**
+ * Returns the startup lines, which name only URLs that the gateway will serve.
+ *
+ * @param machineHosts - The IPv4 addresses of this machine.
+ */
+export function formatAddresses(
+  subject: string,
+  { host, port }: Address,
+  hasToken: boolean,
+  machineHosts: readonly string[],
+): readonly string[] {
+  const hosts = host === "0.0.0.0" ? [...new Set(["127.0.0.1", ...machineHosts])] : [host];
+  const urls = (some: readonly string[], path: string): string =>
+    some.map((one) => `http://${one}:${port}${path}`).join(" and ");
+  if (hasToken) return [`${subject} is at ${urls(hosts, "/log")} (with the bearer token)`];
+  const local = hosts.filter(isLoopback);
+  const remote = hosts.filter((one) => !isLoopback(one));
+  const lines = local.length > 0 ? [`${subject} is at ${urls(local, "/log")}`] : [];
+  if (remote.length === 0) return lines;
+  return [
+    ...lines,
+    `metrics are at ${urls(remote, "/metrics")} (to serve the log there, add --http-token-file)`,
+  ];
+}
+
+function formatWarnings(isKeyed: boolean, tokenFile: TokenFile | null): readonly string[] {
+  if (tokenFile === null && isKeyed) {
+    return [
+      "warning: every user of this machine can read and write the log over HTTP without the cluster's key. To require a token, add --http-token-file FILE (see raft help http)",
+    ];
+  }
+  if (tokenFile?.isWorldReadable !== true) return [];
+  return [
+    "warning: every user of this machine can read the token file. To protect it:",
+    `    chmod 600 ${shellQuote(tokenFile.path)}`,
+  ];
 }

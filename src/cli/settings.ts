@@ -83,6 +83,10 @@ export const FLAGS = {
     "[HOST:]PORT",
     "the log over HTTP for programs on this machine (help http); with a HOST, states for monitors elsewhere too",
   ),
+  "http-token-file": value(
+    "F",
+    "require the bearer token in this file for the log over HTTP, and serve the log to other machines too",
+  ),
   detach: toggle(
     "run in the background; the log is beside the data, the process id is printed",
     "d",
@@ -190,7 +194,7 @@ export const FLAG_ENVIRONMENT: Readonly<Record<string, string>> = {
 /** Tests move the shared multicast port; people have no reason to. */
 const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
 /** Tests stay on this machine: "1" keeps nodes and clients on loopback. */
-const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
+export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
 
 export const DEFAULT_SIZE = 3;
 /** How long `send` waits unless told otherwise. */

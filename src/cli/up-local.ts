@@ -9,6 +9,7 @@ import { numberWord } from "../explain/wording.ts";
 import { type Clock, timeOfDay } from "../transport/clock.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { GatewayProcess } from "./gateway-process.ts";
 import { foundersIn, heldBy } from "./local-nodes.ts";
 import { sayByDay } from "./terminal.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./up-settings.ts";
@@ -23,8 +24,8 @@ const STOP_MS = 5_000;
 /** Starts the nodes that do not run yet; ends when all of them have ended. */
 export async function runLocal(settings: UpSettings, context: CommandContext): Promise<ExitCode> {
   const { terminal, signal, clock } = context;
-  const { nodes, hints, http } = settings;
-  const [{ key, multicastPort }] = nodes;
+  const { nodes, hints, gatewayArgs } = settings;
+  const [{ key }] = nodes;
   refuseOtherSize(settings);
   const missing = nodes.filter(({ dataDir }) => heldBy(dataDir) === null);
   if (missing.length === 0) {
@@ -35,23 +36,25 @@ export async function runLocal(settings: UpSettings, context: CommandContext): P
     return 0;
   }
   const tell = createTeller(sayByDay(terminal, clock), clock);
+  const log = (text: string): void => terminal.say(`${timeOfDay(clock.wallMs())}  ${text}`);
+  const gateway =
+    gatewayArgs &&
+    new GatewayProcess({ args: gatewayArgs, loopbackOnly: true }, null, context, log);
+  // The gateway must be listening when the nodes report that they are ready.
+  await gateway?.started;
   const children = missing.map(({ id }) => startChild(id, context, tell));
   const exits = Promise.all(children.map(({ exit }) => exit));
-  if (http !== null) {
-    const { answerBeside } = await import("./http.ts");
-    const say = (text: string): void => terminal.say(`${timeOfDay(clock.wallMs())}  ${text}`);
-    const options = { key, multicastPort, loopbackOnly: true };
-    void answerBeside(http, null, options, context, { ended: exits, say });
-  }
-  const stop = (): void => {
+  const stop = async (): Promise<void> => {
+    await gateway?.stop();
     for (const { process: child } of children) child.stdin?.end();
     clock.after(STOP_MS, () => {
       for (const { process: child } of children) child.kill("SIGKILL");
     });
   };
-  if (signal.aborted) stop();
-  signal.addEventListener("abort", stop, { once: true });
+  if (signal.aborted) void stop();
+  signal.addEventListener("abort", () => void stop(), { once: true });
   const codes = await exits;
+  await gateway?.stop();
   const failed = codes.find((code) => code !== 0);
   if (failed === undefined || signal.aborted) return 0;
   // The node itself has said why.

@@ -1,7 +1,7 @@
 /** Everything that was typed after `raft up`, checked as a whole. */
 
 import { shellQuote } from "../base/text.ts";
-import { type Address, isLoopback } from "../base/hosts.ts";
+import { type Address, addressText, isLoopback } from "../base/hosts.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";
 import type { NodeId } from "../base/types.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../node/types.ts";
@@ -10,7 +10,14 @@ import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
 import type { Hints } from "../explain/hints.ts";
-import { absolutePath, isUsualDirectory, pathRules, usualDirectory } from "./places.ts";
+import { readTokenFile } from "./http-token.ts";
+import {
+  absolutePath,
+  isUsualDirectory,
+  type Machine,
+  pathRules,
+  usualDirectory,
+} from "./places.ts";
 import {
   DEFAULT_SIZE,
   flagsOf,
@@ -19,14 +26,15 @@ import {
   parseNodeId,
   parsePeers,
   parseVoters,
+  SEND_TIMEOUT_MS,
   type SettingsReader,
 } from "./settings.ts";
 import { LOCAL_CLUSTER, readTarget } from "./target.ts";
 
 export const UP_FLAGS = flagsOf(
   ...(["id", "local", "size", "voters", "cluster", "peers", "data-dir", "key-file"] as const),
-  ...(["listen", "port", "http", "detach", "unit", "verbose", "mtu", "heartbeat"] as const),
-  "election",
+  ...(["listen", "port", "http", "http-token-file", "detach", "unit", "verbose"] as const),
+  ...(["mtu", "heartbeat", "election"] as const),
 );
 
 /** Set in the environment of the nodes of `--local`: each is a process of its own, and has in
@@ -53,8 +61,8 @@ export interface UpSettings {
   /** This is such a process. */
   readonly isChild: boolean;
   readonly hints: Hints;
-  /** Where the log is to be had over HTTP; null: nowhere. */
-  readonly http: Address | null;
+  /** The arguments of `raft http` for the gateway, except `--peers`; null without `--http`. */
+  readonly gatewayArgs: readonly string[] | null;
 }
 
 /** Throws one UsageError with every problem, or a CommandError about the key or the place of the
@@ -79,6 +87,8 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
   const founders = local === null ? readFounders(reader) : firstIds(local);
   const flags = readNodeFlags(reader);
   const http = reader.read("http", parseHttp, null);
+  if (reader.typed("http-token-file") && !reader.typed("http"))
+    reader.problems.push("--http-token-file has no effect without --http");
   // All problems of flags are said before any of files.
   reader.check();
   const { cluster, key, hints } = readTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
@@ -116,8 +126,27 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
       areElsewhere: isElsewhere,
       timingFlags: () => timingFlags(flags.timings),
     }),
-    http: isChild ? null : http,
+    gatewayArgs: isChild || http === null ? null : readGatewayArgs(reader, machine, http, cluster),
   };
+}
+
+/** Reads the token file here as well, so that an invalid one prevents the node from starting. */
+function readGatewayArgs(
+  reader: SettingsReader,
+  machine: Machine,
+  address: Address,
+  cluster: string,
+): readonly string[] {
+  const tokenFile = readTokenFile(reader, machine);
+  const keyFile = reader.text("key-file");
+  return [
+    addressText(address),
+    `--cluster=${cluster}`,
+    // Overrides RAFT_TIMEOUT, which `raft up` does not use.
+    `--timeout=${SEND_TIMEOUT_MS}ms`,
+    ...(keyFile === null ? [] : [`--key-file=${keyFile}`]),
+    ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
+  ];
 }
 
 /** What a node is told by flags alone. */

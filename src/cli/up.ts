@@ -21,6 +21,7 @@ import {
 import { userAtHost } from "../transport/machine.ts";
 import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, EXIT_MEANINGS, type ExitCode } from "./exit-codes.ts";
+import { GatewayProcess } from "./gateway-process.ts";
 import { heldBy, identityOf, nodeSeenIn, nodesNear, takenError } from "./local-nodes.ts";
 import { createNarrator } from "./narrate.ts";
 import { isUsualDirectory, type Machine, pathRules, placeWithoutSudo } from "./places.ts";
@@ -119,7 +120,7 @@ async function printUnit(
 
 /** Starts the node, tells what happens to it, and ends when it has ended. */
 async function runNode(
-  { nodes, hints, http, isChild }: UpSettings,
+  { nodes, hints, gatewayArgs, isChild }: UpSettings,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { terminal, signal, clock } = context;
@@ -130,7 +131,7 @@ async function runNode(
   // Days are said by whoever has the terminal.
   const say = isChild ? (line: string) => terminal.say(line) : sayByDay(terminal, clock);
   let isReported = !isDetached;
-  const onEvent: NodeEventListener = (event, wallMs) => {
+  const logEvent: NodeEventListener = (event, wallMs) => {
     const text = narrate(event, wallMs);
     if (text === null) return;
     say(text);
@@ -138,22 +139,29 @@ async function runNode(
     isReported = true;
     void terminal.out(`${event.type}\n`);
   };
-  const gateway = http === null ? null : await import("./http.ts");
-  const node = await startOrExplain({ ...options, onEvent }, context);
+  let gateway: GatewayProcess | null = null;
+  const onEvent: NodeEventListener = (event, wallMs) => {
+    if (event.type !== "ready" || gateway === null) return logEvent(event, wallMs);
+    // Scripts send their first HTTP request when they see this line.
+    void gateway.started.then(() => logEvent(event, clock.wallMs()));
+  };
+  const beforeStop = gatewayArgs === null ? undefined : async () => gateway?.stop();
+  const node = await startOrExplain({ ...options, onEvent, beforeStop }, context);
+  if (gatewayArgs !== null) {
+    const { peers, listen, loopbackOnly } = options;
+    const own = addressText({ host: listen ?? "127.0.0.1", port: node.address.port });
+    const args = [...gatewayArgs, `--peers=${[own, ...peers].join(",")}`];
+    const log = (text: string): void => logEvent({ type: "note", text }, clock.wallMs());
+    gateway = new GatewayProcess({ args, loopbackOnly }, node, context, log);
+  }
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });
   // However the parent ends, the pipe to this process ends then.
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
-  if (http !== null) {
-    const { key, peers, listen, loopbackOnly, multicastPort } = options;
-    const own = addressText({ host: listen ?? "127.0.0.1", port: node.address.port });
-    const client = { key, peers: [own, ...peers], loopbackOnly, multicastPort };
-    const told = (text: string): void => onEvent({ type: "note", text }, clock.wallMs());
-    const { ended } = node;
-    void gateway?.answerBeside(http, node, client, context, { ended, say: told });
-  }
-  return exitCodeOf(await node.ended);
+  const end = await node.ended;
+  if (end.type !== "killed") await gateway?.stop();
+  return exitCodeOf(end);
 }
 
 /** A node that cannot start says why in a sentence of its own. */

@@ -50,6 +50,8 @@ export const CLIENT_FLAGS = flagsOf("cluster", "key-file", "verbose", "peers", "
 export interface ClientSession {
   readonly client: RaftClient;
   readonly cluster: string;
+  /** Whether the cluster has a key. */
+  readonly auth: "open" | "key";
   readonly hints: Hints;
   /** How long one call may take. */
   readonly timeoutMs: number;
@@ -71,6 +73,8 @@ interface ClientUse {
   readonly running?: readonly string[] | undefined;
   /** A person waits for the answer, and is told for whom when that takes long. */
   readonly saysWait?: boolean;
+  /** The ID of the only cluster that the client may use; by default, the first that responds. */
+  readonly clusterId?: string | undefined;
 }
 
 /** Opens a client as the flags say, lets `use` work with it, closes it. A failure of the cluster
@@ -85,6 +89,7 @@ export async function withClient<Code extends number = ExitCode>(
     ofAllClusters = false,
     running,
     saysWait = !ofAllClusters,
+    clusterId,
   }: ClientUse = {},
 ): Promise<Code> {
   const timeoutMs = args.read("timeout", parseTimeout, usualTimeoutMs);
@@ -95,6 +100,7 @@ export async function withClient<Code extends number = ExitCode>(
   const client = await RaftClient.connect({
     key,
     reloadKey: target.reloadKey,
+    clusterId,
     peers,
     remembered: rememberedAddresses(nodesSeen(context.machine), ofAllClusters ? null : cluster),
     timeoutMs,
@@ -110,7 +116,7 @@ export async function withClient<Code extends number = ExitCode>(
   const timeoutGiven = args.text("timeout") !== null;
   const endWait = saysWait ? tellLongWait(client, wanted, context) : () => {};
   try {
-    return await use({ client, cluster, hints, timeoutMs, timeoutGiven, explain });
+    return await use({ client, cluster, auth: key.auth, hints, timeoutMs, timeoutGiven, explain });
   } catch (error) {
     throw explain(error);
   } finally {

@@ -1,109 +1,125 @@
-/** The socket of the gateway, and who may ask what: programs on this machine everything, anybody
- *  how this node is, web pages nothing else. */
+/** The gateway's listening socket: accepts requests, applies the rules common to all paths, and
+ *  drains pending responses at shutdown. */
 
 import { hostname } from "node:os";
-import { type Address, isIpv4, isLoopback } from "../base/hosts.ts";
-import { descriptorsMax, descriptorsUsed } from "../transport/machine.ts";
-import { Problem } from "./problem.ts";
-import { type Answering, createRoutes } from "./routes.ts";
+import { type Address, isLoopback } from "../base/hosts.ts";
+import type { RaftClient } from "../client/client.ts";
+import { sleep } from "../transport/clock.ts";
+import { type AccessPolicy, checkAccess } from "./access.ts";
+import { coalesce, type Exchange, IDLE_TIMEOUT_S, TransferBudget } from "./limits.ts";
+import { Problem, problemOf } from "./problem.ts";
+import { type Answering, createRoutes, pathOf } from "./routes.ts";
 
-/** A connection on which nothing comes and nothing goes is closed after this, seconds, unless it
- *  waits for entries. */
-const IDLE_S = 20;
-/** What anybody on the network may know. */
-const OPEN_PATHS: ReadonlySet<string> = new Set(["/livez", "/readyz", "/metrics", "/status"]);
+const CLUSTER_ID_HEADER = "raft-cluster-id";
 
-/** With more descriptors in use than these, or than half of what there may be, all connections are
- *  ended: nobody needs so many. */
-const DESCRIPTORS_MAX = 16_384;
-const COUNT_EVERY_MS = 50;
+/** At shutdown, the time in which pending requests may finish normally. */
+const DRAIN_TIMEOUT_MS = 1_000;
+/** The time after that in which the error responses to the remaining requests are sent. */
+const FLUSH_TIMEOUT_MS = 250;
+
+/** The limit on the resident memory of this process. `Bun.serve` cannot limit the number of
+ *  connections, so this is the only bound on what tens of thousands of them occupy. */
+export const MEMORY_BYTES_MAX = 1 << 30;
+const MEMORY_CHECK_INTERVAL_MS = 500;
+
+export interface GatewayOptions extends Answering {
+  readonly client: Answering["client"] & Pick<RaftClient, "clusterId" | "close">;
+  /** The bearer token that requests for the log need; null serves local programs without one. */
+  readonly token: string | null;
+}
 
 export interface Gateway {
-  /** False: there were too many connections, and all of them were ended. */
-  readonly isOpen: boolean;
-  /** Ends all connections. */
+  /** Resolves if this process exceeds `MEMORY_BYTES_MAX`. The caller should close and exit. */
+  readonly outOfMemory: Promise<void>;
+  /** Stops listening, responds to the pending requests and closes the client, within 1.25 s. */
   close(): Promise<void>;
 }
 
-/** Answers on `address`. Throws when that cannot be had. */
-export function openGateway({ host, port }: Address, answering: Answering): Gateway {
-  const routes = createRoutes(answering);
-  const ownName = hostname();
+/** Starts to serve on `address`. Throws the system's error if it cannot listen there. */
+export function openGateway({ host, port }: Address, options: GatewayOptions): Gateway {
+  const { client, clock } = options;
+  const budget = new TransferBudget();
+  const stopping = new AbortController();
+  const handle = createHandler(options, budget, stopping.signal);
   const server = Bun.serve({
     hostname: host,
     port,
     development: false,
     // Else two that serve different clusters could share a port, and each get half of what is sent.
     reusePort: false,
-    idleTimeout: IDLE_S,
-    // What this refuses is told no reason: routes.ts reads no more than it takes.
+    idleTimeout: IDLE_TIMEOUT_S,
+    // Bun would reject a large body without an explanation, so body.ts enforces the limit.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
     fetch(request, server) {
       // Nobody else comes to an address of loopback.
       const from = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
-      const refusal = refusalOf(request, from, ownName);
-      if (refusal !== null) return refusal.response();
-      return routes.fetch(request, {
-        allowSilence: (isAllowed) => server.timeout(request, isAllowed ? 0 : IDLE_S),
+      return handle(request, from, {
+        isActive: () => server.requestIP(request) !== null,
+        setIdleTimeout: (seconds) => server.timeout(request, seconds),
       });
     },
+    // Without this handler, Bun prints a stack trace.
+    error: (error) => problemOf(error).response(),
   });
-  let isOpen = true;
-  let cancel = (): void => {};
-  const close = (): Promise<void> => {
-    cancel();
-    isOpen = false;
-    return server.stop(true);
+  const outOfMemory = Promise.withResolvers<void>();
+  const checkMemory = (): void => {
+    budget.reclaim();
+    if (process.memoryUsage.rss() > MEMORY_BYTES_MAX) outOfMemory.resolve();
+    cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
   };
-  const most = Math.min(DESCRIPTORS_MAX, descriptorsMax() / 2);
-  const count = (): void => {
-    if (descriptorsUsed() > most) void close();
-    else cancel = answering.clock.after(COUNT_EVERY_MS, count);
-  };
-  // A node that can open no file any more ends.
-  if (answering.node !== null) count();
+  let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
   return {
-    close,
-    get isOpen() {
-      return isOpen;
+    outOfMemory: outOfMemory.promise,
+    async close() {
+      cancelCheck();
+      // Closes the idle connections now, and each of the others after its response.
+      const drained = server.stop();
+      stopping.abort();
+      await Promise.race([drained, sleep(clock, DRAIN_TIMEOUT_MS)]);
+      // Fails the remaining calls, so that their senders get 503 or 504.
+      await client.close();
+      await Promise.race([drained, sleep(clock, FLUSH_TIMEOUT_MS)]);
+      void server.stop(true);
     },
   };
 }
 
-/** Why a request is refused before anything is done; null: it is not. */
-export function refusalOf(
-  { url, headers }: Pick<Request, "url" | "headers">,
-  from: string,
-  ownName: string,
-): Problem | null {
-  const reason = whyNotAll(headers, from, ownName);
-  if (reason === null || OPEN_PATHS.has(new URL(url).pathname)) return null;
-  return new Problem(403, `${reason}. For everybody there are ${[...OPEN_PATHS].join(" ")}`);
-}
+/** Responds to one request from the IP address `from`. Never rejects. */
+type Handler = (request: Request, from: string, exchange: Exchange) => Promise<Response>;
 
-/** Why whoever asks may not know and change everything; null: it may. */
-function whyNotAll(headers: Headers, from: string, ownName: string): string | null {
-  const host = headers.get("host");
-  const origin = headers.get("origin");
-  if (!isLoopback(from))
-    return "only programs on this machine are given the log; on yours type  raft http PORT  and ask there";
-  if (!meansThisMachine(host, ownName))
-    return "ask by this machine's address, by its host name or as localhost: under any other name a foreign web page could ask";
-  if (origin !== null && origin !== `http://${host}`)
-    return "a web page from elsewhere asks, and this is for programs";
-  return null;
-}
-
-/** A foreign page can let its own name lead here, and a browser then gives it the answer (DNS
- *  rebinding). It cannot do that with an address, nor with a name that is not looked up at its
- *  name server. `host`: the header, which programs may leave out. */
-export function meansThisMachine(host: string | null, ownName: string): boolean {
-  const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
-  const own = ownName.toLowerCase();
-  const short = own.split(".")[0] ?? own;
-  return (
-    isIpv4(name) ||
-    name.startsWith("[") ||
-    ["localhost", own, short, `${short}.local`].includes(name)
-  );
+/** Creates the request handler. When `stopping` is aborted, waiting readers get an error. */
+export function createHandler(
+  options: GatewayOptions,
+  budget: TransferBudget,
+  stopping: AbortSignal,
+): Handler {
+  const { client, token, clock } = options;
+  const routes = createRoutes(options, budget, stopping);
+  const policy: AccessPolicy = { token, hostname: hostname() };
+  const contactCluster = coalesce(clock, () => client.leader());
+  const checkClusterId = async (expected: string): Promise<void> => {
+    if (client.clusterId === null) await contactCluster();
+    const { clusterId } = client;
+    if (expected.toLowerCase() === clusterId) return;
+    throw new Problem(
+      409,
+      `nothing was done: the request is for cluster ID ${expected}, but this gateway serves ${clusterId}. A restored or recovered cluster has a new ID, and it may lack entries of the old one`,
+      { clusterId },
+    );
+  };
+  return async (request, from, exchange) => {
+    let response: Response;
+    try {
+      const rejection = checkAccess(pathOf(request), request.headers, from, policy);
+      if (rejection !== null) throw rejection;
+      const expected = request.headers.get(CLUSTER_ID_HEADER);
+      if (expected !== null) await checkClusterId(expected);
+      response = await routes.fetch(request, exchange);
+    } catch (error) {
+      response = problemOf(error).response();
+    }
+    if (client.clusterId !== null) response.headers.set(CLUSTER_ID_HEADER, client.clusterId);
+    response.headers.set("cache-control", "no-store");
+    return response;
+  };
 }

@@ -1,13 +1,16 @@
-/** What monitors are told of the node that runs in this process: GET /status and GET /metrics, the
- *  latter as Prometheus reads it. */
+/** Formats the state of the node that started this gateway for GET /status and GET /metrics. */
 
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
 import { addressText } from "../base/hosts.ts";
-import type { RunningNode } from "../node/types.ts";
+import type { NodeMeasures } from "../node/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
 
-type OwnNode = Pick<RunningNode, "report" | "measures">;
+/** The state of a node at one moment. It travels as JSON, so its histograms have no methods. */
+export interface NodeSnapshot {
+  readonly report: NodeReport;
+  readonly measures: NodeMeasures;
+}
 
 const STATE = {
   leader: "Leader",
@@ -17,8 +20,7 @@ const STATE = {
 } as const;
 
 /** `id`, `state`, `term` and `voted_for` are named as in the older HTTP version of this program. */
-export function nodeJson(node: OwnNode): Record<string, unknown> {
-  const report = node.report();
+export function nodeJson({ report, measures }: NodeSnapshot): Record<string, unknown> {
   return {
     id: report.id,
     state: report.state === "member" ? STATE[report.role] : "Follower",
@@ -28,7 +30,7 @@ export function nodeJson(node: OwnNode): Record<string, unknown> {
     commit_index: report.commitIndex,
     last_index: report.lastIndex,
     // How near this follower came to an election in its leader's term.
-    longest_silence_ms: Math.round(node.measures().longestSilenceMs),
+    longest_silence_ms: Math.round(measures.longestSilenceMs),
     // How long this node kept the others waiting.
     longest_pause_ms: Math.round(report.longestPauseMs),
     cluster: report.cluster,
@@ -41,7 +43,7 @@ export function nodeJson(node: OwnNode): Record<string, unknown> {
 const REACHABLE_MS = 10_000;
 
 /** Without a node only what this program is. */
-export function metricsOf(node: OwnNode | null, version: string): Registry {
+export function metricsOf(node: NodeSnapshot | null, version: string): Registry {
   const registry = new Registry();
   const registers = [registry];
   const gauge = (name: string, help: string, value: number): void =>
@@ -52,8 +54,8 @@ export function metricsOf(node: OwnNode | null, version: string): Registry {
     1,
   );
   if (node === null) return registry;
-  const report = node.report();
-  const { leaderChanges, syncs, appends } = node.measures();
+  const { report } = node;
+  const { leaderChanges, syncs, appends } = node.measures;
   const { voters, reachable } = votersOf(report);
   gauge("term", "Term of leadership", report.term);
   gauge("is_leader", "1 while this node leads", report.role === "leader" ? 1 : 0);

@@ -5,11 +5,11 @@
  *         └──────an older one that somebody has come to ──────^ */
 
 import { printableJson } from "../base/text.ts";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { entryJson } from "../client/json.ts";
-import type { LogEntry, LogPage } from "../client/types.ts";
-import { type Clock, sleep } from "../transport/clock.ts";
+import { type LogEntry, type LogOptions, RaftError } from "../client/types.ts";
+import type { Semaphore } from "./limits.ts";
 
 /** How large a part is; one that holds a single entry may be larger. */
 interface Size {
@@ -23,13 +23,9 @@ const ANSWER: Size = { entries: 1_000, bytes: 1 << 20 };
 export const FOLLOWED: Size = { entries: 250, bytes: 64 << 10 };
 /** All parts in memory. Those that were read longest ago go first. */
 const PARTS_BYTES_MAX = 16 << 20;
+const PART_OVERHEAD_BYTES = 256;
 /** Older ones are read of so many entries at a time, or of so many bytes. */
 const OLDER: Size = { ...FOLLOWED, bytes: 1 << 20 };
-/** After new entries were handed out there is a rest of so many times as long: those who follow
- *  take a fifth of this process at most, in which a node may run. */
-const REST = 4;
-/** Less is not worth a rest. */
-const REST_FROM_MS = 1;
 
 export interface Part {
   /** The users' entries in it, one JSON object a line. */
@@ -42,20 +38,22 @@ type Source = Pick<RaftClient, "pages">;
 
 const UTF8 = new TextEncoder();
 
-/** As many of these entries as go into a part that begins at `from`. */
-function partOf(entries: readonly LogEntry[], from: LogIndex, size: Size): Part {
+/** Consecutive entries, and the reader's position after them. */
+interface Batch {
+  readonly entries: readonly LogEntry[];
+  readonly next: LogIndex;
+}
+
+/** Formats as many entries from the start of the batch as fit into one part. */
+function partOf({ entries, next }: Batch, size: Size): Part {
   let lines = "";
   let count = 0;
-  let next = from;
   for (const entry of entries) {
-    if (entry.kind === "entry") {
-      const line = `${printableJson(entryJson(entry, false))}\n`;
-      if (count > 0 && lines.length + line.length > size.bytes) break;
-      if (count === size.entries) break;
-      lines += line;
-      count += 1;
-    }
-    next = entry.index + 1;
+    const line = `${printableJson(entryJson(entry, false))}\n`;
+    const isFull = count === size.entries || lines.length + line.length > size.bytes;
+    if (count > 0 && isFull) return { lines: UTF8.encode(lines), next: entry.index };
+    lines += line;
+    count += 1;
   }
   return { lines: UTF8.encode(lines), next };
 }
@@ -69,113 +67,129 @@ export async function readPart(
   size = ANSWER,
 ): Promise<Part> {
   const to = from === undefined ? Infinity : from + size.entries - 1;
-  const entries = await gathered(client.pages({ from, to, all: true, signal }), size);
-  return partOf(entries, from ?? 1, size);
+  return partOf(await readBatch(client, { from, to, signal }, size), size);
 }
 
-/** The entries of the first pages that are as large as that together. */
-async function gathered(pages: AsyncIterable<LogPage>, size: Size): Promise<readonly LogEntry[]> {
-  const found: LogEntry[] = [];
+/** Reads pages until they reach `size` or the end of the range. */
+async function readBatch(
+  client: Source,
+  range: LogOptions & { readonly from: LogIndex | undefined },
+  size: Size,
+): Promise<Batch> {
+  const entries: LogEntry[] = [];
+  let next = range.from ?? 1;
   let bytes = 0;
-  for await (const page of pages) {
+  for await (const page of client.pages(range)) {
     for (const entry of page.entries()) {
-      found.push(entry);
+      entries.push(entry);
       bytes += entry.bytes.length;
     }
-    if (found.length >= size.entries || bytes >= size.bytes) break;
+    ({ next } = page);
+    if (entries.length >= size.entries || bytes >= size.bytes) break;
   }
-  return found;
+  return { entries, next };
 }
 
 /** What everybody who follows the log is given, read as long as anybody does. */
 export class Following {
   readonly #client: Source;
-  readonly #clock: Clock;
+  readonly #reads: Semaphore;
   /** By the index at which each begins; it ends where another one begins. */
   readonly #parts = new Map<LogIndex, Part>();
   #bytes = 0;
   /** Where the next new one will begin; 0: not known yet. */
   #next: LogIndex = 0;
   followers = 0;
-  /** Ends the reading. */
-  #over = new AbortController();
-  #failure: unknown = null;
-  readonly #waiting = new Set<() => void>();
-  /** Older parts are read one after the other: a node may run in this process. */
-  #reading: Promise<void> = Promise.resolve();
+  /** Stops the shared reader of new entries; null while none is running. */
+  #reader: AbortController | null = null;
+  /** The followers that wait for new entries. Each is woken with an error, or with null. */
+  readonly #waiting = new Set<(error: unknown) => void>();
+  /** The error that every follower gets after `close`. */
+  #closedBy: Error | null = null;
 
-  constructor(client: Source, clock: Clock) {
+  /** @param reads - Limits the concurrent reads of entries that are no longer in memory. */
+  constructor(client: Source, reads: Semaphore) {
     this.#client = client;
-    this.#clock = clock;
+    this.#reads = reads;
   }
 
-  /** Every part from `from` on, the later ones as they commit, until `signal` is aborted. */
+  /**
+   * Yields every part from `from` on, the later ones as they commit, until `signal` is aborted.
+   *
+   * @throws {RaftError} If the next entries have been trimmed, or the cluster is unavailable for
+   *   longer than the client's timeout.
+   */
   async *follow(from: LogIndex, signal: AbortSignal): AsyncGenerator<Part, void> {
-    if (++this.followers === 1) this.#begin();
+    this.followers += 1;
     try {
       for (let next = from; !signal.aborted;) {
+        if (this.#closedBy !== null) throw this.#closedBy;
         const part = this.#parts.get(next);
         if (part !== undefined) {
           yield part;
           ({ next } = part);
-        } else if (this.#failure !== null) throw this.#failure;
-        else if (next >= this.#next) await this.#more(signal);
-        else {
-          const reading = this.#reading.then(() => this.#readOlder(next));
-          this.#reading = reading.catch(() => undefined);
-          await reading;
-        }
+        } else if (next >= this.#next) await this.#more(signal);
+        else await this.#reads.run(() => this.#readOlder(next));
       }
     } finally {
-      if (--this.followers === 0) this.#end();
+      if (--this.followers === 0) this.#reset(null);
     }
   }
 
-  /** Resolves when there is more, when there will be none, and when `signal` is aborted. */
+  /** Fails all current and future followers with `error`. */
+  close(error: Error): void {
+    this.#closedBy = error;
+    this.#reset(error);
+  }
+
+  /** Resolves when there are new parts or `signal` is aborted; rejects if the reader fails. */
   #more(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
+    return new Promise((resolve, reject) => {
+      const abort = (): void => wake(null);
+      const wake = (error: unknown): void => {
         this.#waiting.delete(wake);
-        signal.removeEventListener("abort", wake);
-        resolve();
+        signal.removeEventListener("abort", abort);
+        if (error === null) resolve();
+        else reject(error);
       };
       this.#waiting.add(wake);
-      signal.addEventListener("abort", wake);
+      signal.addEventListener("abort", abort);
+      if (this.#reader === null) void this.#readNew();
     });
   }
 
-  #begin(): void {
-    this.#over = new AbortController();
-    void this.#readNew(this.#over.signal);
-  }
-
-  #end(): void {
-    this.#over.abort();
+  /** Stops the reader. Only the followers that are waiting now get the error; the next follower
+   *  that needs new entries starts another reader. */
+  #reset(error: unknown): void {
+    this.#reader?.abort();
+    this.#reader = null;
     this.#parts.clear();
     this.#bytes = 0;
     this.#next = 0;
-    this.#failure = null;
+    this.#wake(error);
   }
 
-  async #readNew(signal: AbortSignal): Promise<void> {
+  async #readNew(): Promise<void> {
+    this.#reader = new AbortController();
+    const { signal } = this.#reader;
+    const onSilence = (reason: RaftError | null): void => {
+      if (reason !== null && !signal.aborted) this.#reset(reason);
+    };
     try {
       // The last entry tells where the log ends now.
-      for await (const page of this.#client.pages({ last: 1, all: true, signal }, true)) {
-        const entries = page.entries();
-        const [first] = entries;
+      const options = { last: 1, all: true, signal, onSilence };
+      for await (const page of this.#client.pages(options, true)) {
         if (signal.aborted) return;
-        if (first === undefined) continue;
-        const startedMs = this.#clock.monotonicMs();
-        const end = entries.at(-1)!.index + 1;
-        this.#keep(entries, this.#next || first.index, end);
-        this.#next = end;
-        this.#wake();
-        await this.#rest(startedMs);
+        const all = page.entries();
+        const entries = all.filter(({ kind }) => kind === "entry");
+        this.#keep({ entries, next: page.next }, this.#next || (all[0]?.index ?? page.next));
+        this.#next = page.next;
+        this.#wake(null);
       }
     } catch (error) {
-      if (signal.aborted) return;
-      this.#failure = error;
-      this.#wake();
+      // If a trim overtook this reader, each follower's own read shows whether it is affected.
+      const isTrimmed = error instanceof RaftError && error.first !== null;
+      if (!signal.aborted) this.#reset(isTrimmed ? null : error);
     }
   }
 
@@ -184,62 +198,33 @@ export class Following {
   async #readOlder(from: LogIndex): Promise<void> {
     // Another one who is there has asked before.
     if (this.#parts.has(from)) return;
-    const { signal } = this.#over;
     const to = Math.min(from + OLDER.entries, this.#next) - 1;
-    const pages = this.#client.pages({ from, to, all: true, signal }, true);
-    const entries = await gathered(pages, OLDER);
-    // None: one record covers them all, and its entry stands before.
-    if (!signal.aborted) this.#keep(entries, from, (entries.at(-1)?.index ?? to) + 1);
+    this.#keep(await readBatch(this.#client, { from, to }, OLDER), from);
   }
 
-  /** Cuts entries into parts, one behind the other: the first begins at `from`, the last ends
-   *  before `end`. */
-  #keep(entries: readonly LogEntry[], from: LogIndex, end: LogIndex): void {
-    let rest = entries;
-    for (let at = from; at < end;) {
-      const part = partOf(rest, at, FOLLOWED);
-      rest = rest.filter(({ index }) => index >= part.next);
-      const next = rest.length === 0 ? end : part.next;
-      this.#bytes += part.lines.length - (this.#parts.get(at)?.lines.length ?? 0);
-      this.#parts.set(at, { ...part, next });
-      at = next;
+  /** Cuts a batch that starts at `from` into consecutive parts, and stores them. */
+  #keep(batch: Batch, from: LogIndex): void {
+    let { entries } = batch;
+    for (let at = from; at < batch.next;) {
+      const part = partOf({ entries, next: batch.next }, FOLLOWED);
+      entries = entries.filter(({ index }) => index >= part.next);
+      this.#bytes += sizeOf(part) - sizeOf(this.#parts.get(at));
+      this.#parts.set(at, part);
+      at = part.next;
     }
-    for (const [at, { lines }] of this.#parts) {
+    for (const [at, part] of this.#parts) {
       if (this.#bytes <= PARTS_BYTES_MAX) break;
       this.#parts.delete(at);
-      this.#bytes -= lines.length;
+      this.#bytes -= sizeOf(part);
     }
   }
 
-  #wake(): void {
-    for (const wake of [...this.#waiting]) wake();
-  }
-
-  /** Whoever was woken writes before `soon` comes. */
-  async #rest(startedMs: MonotonicMs): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.soon(resolve));
-    const tookMs = this.#clock.monotonicMs() - startedMs;
-    if (tookMs >= REST_FROM_MS) await sleep(this.#clock, REST * tookMs);
+  #wake(error: unknown): void {
+    for (const wake of [...this.#waiting]) wake(error);
   }
 }
 
-/** So many answers are read at once: more of them take longer together than one after the other. */
-const READS_MAX = 4;
-
-/** Lets a few read at a time, in the order in which they come. */
-export class Turnstile {
-  #free = READS_MAX;
-  readonly #waiting: (() => void)[] = [];
-
-  async pass<T>(read: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
-      return await read();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free += 1;
-      else next();
-    }
-  }
+/** Estimates the memory that a stored part occupies, which is not zero for an empty one. */
+function sizeOf(part: Part | undefined): number {
+  return part === undefined ? 0 : part.lines.length + PART_OVERHEAD_BYTES;
 }

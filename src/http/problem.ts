@@ -2,6 +2,7 @@
  *  takes a proxy's 503 for one of these. */
 
 import { failureJson } from "../client/json.ts";
+import { parseRequestId } from "../client/session.ts";
 import { RaftError } from "../client/types.ts";
 
 /** Whoever was told to come back later does so after this, seconds. */
@@ -13,11 +14,18 @@ export class Problem extends Error {
   readonly status: number;
   /** Beside the sentence, which says what happened this time. */
   readonly fields: Readonly<Record<string, unknown>>;
+  readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(status: number, detail: string, fields: Readonly<Record<string, unknown>> = {}) {
+  constructor(
+    status: number,
+    detail: string,
+    fields: Readonly<Record<string, unknown>> = {},
+    headers: Readonly<Record<string, string>> = {},
+  ) {
     super(detail);
     this.status = status;
     this.fields = fields;
+    this.#headers = headers;
   }
 
   /** One line of JSON. */
@@ -26,9 +34,14 @@ export class Problem extends Error {
   }
 
   response(): Response {
-    const headers = new Headers({ "content-type": "application/problem+json" });
+    const body = Buffer.from(this.json);
+    const headers = new Headers({
+      "content-type": "application/problem+json",
+      "content-length": String(body.length),
+      ...this.#headers,
+    });
     if (this.status === 429 || this.status === 503) headers.set("retry-after", RETRY_AFTER_S);
-    return new Response(this.json, { status: this.status, headers });
+    return new Response(body, { status: this.status, headers });
   }
 }
 
@@ -36,15 +49,37 @@ export class Problem extends Error {
 export function problemOf(error: unknown): Problem {
   if (error instanceof Problem) return error;
   if (!(error instanceof RaftError)) return new Problem(500, `a bug in raft: ${String(error)}`);
-  const { first, requestId } = error;
-  // The sentence of the commands ends with one of them.
-  const what = first === null ? error.what : `entries before ${first} were let go: from=${first}`;
-  const fields = { ...failureJson(error), ...(requestId !== null && { requestId }) };
-  return new Problem(statusOf(error), what, fields);
+  const { requestId } = error;
+  const fields = {
+    ...failureJson(error),
+    ...(requestId !== null && !isGeneratedId(requestId) && { requestId }),
+  };
+  return new Problem(statusOf(error), detailOf(error), fields);
+}
+
+/**
+ * Reports whether `requestId` has the form of the IDs that the client generates. The gateway
+ * neither returns nor accepts them: all requests without a key share one session, so a retry under
+ * such an ID would wait for the earlier requests of other senders, which may never be retried.
+ */
+export function isGeneratedId(requestId: string): boolean {
+  return parseRequestId(requestId).bornAt !== 0;
+}
+
+/** Replaces the advice for the command line with advice for an HTTP client. */
+function detailOf({ what, first, exitCode, requestId, isClusterReplaced }: RaftError): string {
+  if (first !== null) return `entries before ${first} were let go: from=${first}`;
+  if (isClusterReplaced)
+    return `${what}. This gateway never switches clusters; restart it to serve the new one`;
+  if (exitCode !== 5) return what;
+  return requestId === null || isGeneratedId(requestId)
+    ? `${what}. The request had no Idempotency-Key, so sending it again may add it twice`
+    : `${what}. Send it again with the same Idempotency-Key`;
 }
 
 /** The exit codes of the commands, as HTTP has them. */
-function statusOf({ exitCode, first, lastIndex, isLockLost, requestId }: RaftError): number {
+function statusOf(error: RaftError): number {
+  const { exitCode, first, lastIndex, isLockLost, isClusterReplaced, requestId } = error;
   switch (exitCode) {
     case 3:
     case 4:
@@ -57,6 +92,6 @@ function statusOf({ exitCode, first, lastIndex, isLockLost, requestId }: RaftErr
       if (first !== null) return 410;
       if (lastIndex !== null || isLockLost) return 412;
       // The key was used for other bytes.
-      return requestId === null ? 409 : 422;
+      return requestId === null || isClusterReplaced ? 409 : 422;
   }
 }

@@ -1,97 +1,149 @@
 /** What each path answers. The names of parameters are those of the flags, the fields of answers
  *  those of `--json`. */
 
-import { Hono, type HonoRequest } from "hono";
-import { splitLines } from "../base/lines.ts";
+import { type Context, Hono, type HonoRequest } from "hono";
 import { listOf } from "../base/lists.ts";
 import { isName } from "../base/names.ts";
-import { PAYLOADS_BYTES_MAX } from "../base/limits.ts";
 import { type Parsed, parseTimeout, parseWhole, printableJson, wrong } from "../base/text.ts";
-import type { LogIndex } from "../base/types.ts";
+import type { LogIndex, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
-import { checkEntries } from "../client/send-queue.ts";
-import type { RunningNode } from "../node/types.ts";
 import type { Clock } from "../transport/clock.ts";
-import { metricsOf, nodeJson } from "./own-node.ts";
-import { FOLLOWED, Following, type Part, readPart, Turnstile } from "./parts.ts";
-import { Problem, problemOf } from "./problem.ts";
+import { readEntries } from "./body.ts";
+import { followStream } from "./follow-stream.ts";
+import {
+  coalesce,
+  type Exchange,
+  IDLE_TIMEOUT_S,
+  Semaphore,
+  type TransferBudget,
+} from "./limits.ts";
+import { metricsOf, nodeJson, type NodeSnapshot } from "./own-node.ts";
+import { FOLLOWED, Following, type Part, readPart } from "./parts.ts";
+import { isGeneratedId, Problem, problemOf } from "./problem.ts";
 
 /** Whoever follows, or waits for an entry. */
 const FOLLOWERS_MAX = 4_096;
+/** Concurrent reads of a range. More of them take longer together than one after the other. */
+const RANGE_READS_MAX = 4;
+/** Concurrent reads of one entry, of the leader or of the cluster's status. */
+const POINT_READS_MAX = 64;
 const INDEX_MAX = Number.MAX_SAFE_INTEGER;
 /** Monitors wait for about a second: a cluster that needs longer is not ready, ms. */
 const READY_MS = 1_000;
-const METHODS = ["POST", "GET"];
-const SPACE = Uint8Array.of(32);
+/** A node that does not report its state within this time is considered frozen. */
+const SNAPSHOT_TIMEOUT_MS = 2_000;
+const NDJSON = "application/x-ndjson";
 
 export interface Answering {
-  readonly client: Pick<RaftClient, "send" | "pages" | "leader" | "status">;
-  /** The node of this process; null: none runs in it. */
-  readonly node: Pick<RunningNode, "report" | "measures"> | null;
+  readonly client: Pick<RaftClient, "send" | "pages" | "entry" | "leader" | "status">;
+  /** The node that started this gateway; null for `raft http` and `raft up --local`. */
+  readonly node: { readonly id: NodeId; readonly snapshot: () => Promise<NodeSnapshot> } | null;
   readonly version: string;
   readonly clock: Clock;
 }
 
-/** What comes with a request. */
-interface Given {
-  /** The connection may be silent from now on for as long as it likes, or not any more. */
-  readonly allowSilence: (isAllowed: boolean) => void;
-}
+type Routes = Hono<{ Bindings: Exchange }>;
+type RouteContext = Context<{ Bindings: Exchange }>;
 
-/** The paths, and where each is answered. */
-export function createRoutes(answering: Answering): Hono<{ Bindings: Given }> {
-  const { client, node, version, clock } = answering;
-  const app = new Hono<{ Bindings: Given }>();
-  const following = new Following(client, clock);
-  const turnstile = new Turnstile();
-  app.post("/log", ({ req }) => append(client, req));
-  app.get("/log", async ({ req, env }) => {
-    env.allowSilence(true);
-    const answer = await readLog({ client, clock, following, turnstile }, req);
-    // The connection outlives an answer that ends, and nothing may come on it any more.
-    if (answer.headers.has("raft-next")) env.allowSilence(false);
-    return answer;
-  });
-  app.get("/log/:index", ({ req }) => readEntry(client, req.param("index")));
-  app.get("/leader", async () => json(leaderJson(await client.leader())));
-  app.get("/cluster", async () => json(statusJson(await client.status())));
-  app.get("/status", () => {
-    if (node === null) throw new Problem(404, "no node runs in this process: ask for /cluster");
-    return json(nodeJson(node));
-  });
-  // Whoever reads this has been answered by the loop that it asks for.
-  app.get("/livez", () => json({ live: true }));
-  app.get("/readyz", async () => {
-    // Empty, and a majority confirms that nothing newer is missing.
-    const options = { from: INDEX_MAX, node: node?.report().id, timeoutMs: READY_MS };
-    for await (const _ of client.pages(options)) break;
-    return json({ ready: true });
-  });
-  app.get("/metrics", async () => {
-    const metrics = metricsOf(node, version);
-    const headers = { "content-type": metrics.contentType };
-    return new Response(await metrics.metrics(), { headers });
-  });
-  app.notFound(({ req }) => {
-    const allowed = METHODS.filter((method) => app.router.match(method, req.path)[0].length > 0);
-    if (allowed.length > 0) return notAllowed(req.method, req.path, allowed);
-    const paths = [...new Set(app.routes.map(({ path }) => path))];
-    return new Problem(404, `there is no ${req.path}, but ${listOf(paths)}`).response();
+/** Creates the router. When `stopping` is aborted, follow streams and long polls fail with 503. */
+export function createRoutes(
+  answering: Answering,
+  budget: TransferBudget,
+  stopping: AbortSignal,
+): Routes {
+  const { client, clock } = answering;
+  const app: Routes = new Hono({ getPath: pathOf });
+  const rangeReads = new Semaphore(RANGE_READS_MAX);
+  const pointReads = new Semaphore(POINT_READS_MAX);
+  const following = new Following(client, rangeReads);
+  stopping.addEventListener("abort", () =>
+    following.close(new Problem(503, "the gateway is stopping")),
+  );
+  const reading = { client, clock, following, rangeReads, pointReads, budget };
+  app.post("/log", (context) => append(client, budget, context));
+  app.get("/log", (context) => readLog(reading, context));
+  app.get("/log/:index", (context) => readEntry(reading, context));
+  app.get("/leader", async () => json(leaderJson(await pointReads.run(() => client.leader()))));
+  app.get("/cluster", async () => json(statusJson(await pointReads.run(() => client.status()))));
+  addMonitoringRoutes(app, answering);
+  app.notFound(({ req: { method, path } }) => {
+    const has = (one: string): boolean => app.router.match(one, path)[0].length > 0;
+    if (!has("GET")) {
+      const paths = app.routes.flatMap((route) => (route.method === "GET" ? route.path : []));
+      throw new Problem(404, `there is no ${path}, but ${listOf(paths)}`);
+    }
+    const allowed = [...(has("POST") ? ["POST"] : []), "GET", "HEAD", "OPTIONS"];
+    const headers = { allow: allowed.join(", ") };
+    if (method === "OPTIONS") return new Response(null, { status: 204, headers });
+    throw new Problem(405, `${path} has ${listOf(allowed)}, not ${method}`, {}, headers);
   });
   app.onError((error) => problemOf(error).response());
   return app;
 }
 
-function notAllowed(method: string, path: string, allowed: readonly string[]): Response {
-  const response = new Problem(405, `${path} has ${listOf(allowed)}, not ${method}`).response();
-  response.headers.set("allow", allowed.join(", "));
-  return response;
+/** Returns the path without the query. Bun's URL is relative if there is no valid Host header. */
+export function pathOf({ url }: Pick<Request, "url">): string {
+  return /^(?:https?:\/\/[^/]*)?([^?]*)/.exec(url)![1]!;
 }
 
 function json(value: Record<string, unknown>): Response {
-  const headers = { "content-type": "application/json" };
-  return new Response(`${printableJson(value)}\n`, { headers });
+  return bytesResponse(Buffer.from(`${printableJson(value)}\n`), "application/json");
+}
+
+/** Sets Content-Length explicitly, because a response to HEAD has no body to derive it from. */
+function bytesResponse(body: Uint8Array, type: string, more?: Record<string, string>): Response {
+  const headers = { "content-type": type, "content-length": String(body.length), ...more };
+  return new Response(body, { headers });
+}
+
+// ---------------------------------------------------------------------------------------------
+// Monitoring. These paths are public, so their cost to the node must not grow with the number of
+// requests.
+
+function addMonitoringRoutes(app: Routes, { client, node, version, clock }: Answering): void {
+  const snapshot = coalesce(clock, async () => node && snapshotOf(node, clock));
+  const checkReady = coalesce(clock, async () => {
+    // Empty, and a majority confirms that nothing newer is missing.
+    const options = { from: INDEX_MAX, node: node?.id, timeoutMs: READY_MS };
+    for await (const _ of client.pages(options)) break;
+  });
+  const metrics = coalesce(clock, async () => {
+    const registry = metricsOf(await snapshot(), version);
+    return { body: Buffer.from(await registry.metrics()), type: registry.contentType };
+  });
+  const ready = async (): Promise<Response> => {
+    await checkReady();
+    return json({ ready: true });
+  };
+  // HAProxy checks health with OPTIONS, by default of the path "/".
+  const methods = ["GET", "OPTIONS"];
+  app.options("/", ready);
+  app.on(methods, "/status", async () => {
+    const state = await snapshot();
+    if (state === null) throw new Problem(404, "this gateway has no node of its own; use /cluster");
+    return json(nodeJson(state));
+  });
+  app.on(methods, "/livez", async () => {
+    await snapshot();
+    return json({ live: true });
+  });
+  app.on(methods, "/readyz", ready);
+  app.on(methods, "/metrics", async () => {
+    const { body, type } = await metrics();
+    return bytesResponse(body, type);
+  });
+}
+
+/** Rejects with 503 if the node's event loop does not respond in time. */
+function snapshotOf(node: NonNullable<Answering["node"]>, clock: Clock): Promise<NodeSnapshot> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(SNAPSHOT_TIMEOUT_MS, () => {
+      const detail = `node ${node.id} did not respond within ${SNAPSHOT_TIMEOUT_MS / 1_000} s`;
+      reject(new Problem(503, detail));
+    });
+    void node.snapshot().then(resolve, reject).finally(cancel);
+  });
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -99,7 +151,11 @@ function json(value: Record<string, unknown>): Response {
 
 /** The body is an entry, or with `application/x-ndjson` one a line, all of them or none. Of these
  *  the answer names the first, and how many there are; the others follow it. */
-async function append(client: Answering["client"], req: HonoRequest): Promise<Response> {
+async function append(
+  client: Answering["client"],
+  budget: TransferBudget,
+  { req, env }: RouteContext,
+): Promise<Response> {
   const {
     "if-last": ifLast,
     lock: name,
@@ -110,40 +166,22 @@ async function append(client: Answering["client"], req: HonoRequest): Promise<Re
   const lock = name === undefined || token === undefined ? undefined : { name, token };
   const requestId = req.header("idempotency-key");
   if (requestId === "") throw new Problem(400, "the Idempotency-Key is empty");
-  const body = await bodyOf(req.raw);
-  if (body.length === 0) throw new Problem(400, "the body is empty: it is the entry");
-  const areLines = req.header("content-type")?.startsWith("application/x-ndjson") === true;
-  const entries = areLines ? linesOf(body) : [body];
+  if (requestId !== undefined && isGeneratedId(requestId)) {
+    throw new Problem(
+      400,
+      "not added: the Idempotency-Key has the form of the request IDs that raft send prints, which is reserved. Add a prefix to your keys",
+    );
+  }
+  const entries = await readEntries(req.raw, env, budget);
+  // The client's timeout applies from here on, and it may be longer than the idle timeout.
+  env.setIdleTimeout(0);
   try {
-    checkEntries(entries);
-  } catch (error) {
-    throw new Problem(413, problemOf(error).message);
+    const receipt = await client.send(entries, { ifLast, lock, requestId });
+    const { index, count, term, timeMs, duplicate } = receipt;
+    return json({ index, count, term, timeMs, duplicate });
+  } finally {
+    env.setIdleTimeout(IDLE_TIMEOUT_S);
   }
-  const receipt = await client.send(entries, { ifLast, lock, requestId });
-  const { index, count, term, timeMs, duplicate } = receipt;
-  return json({ index, count, term, timeMs, duplicate });
-}
-
-/** Of what is too large no more is read. */
-async function bodyOf(request: Request): Promise<Uint8Array> {
-  const length = Number(request.headers.get("content-length"));
-  // As a stream it takes this process several times as long.
-  if (length > 0 && length <= PAYLOADS_BYTES_MAX) return request.bytes();
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of request.body ?? []) {
-    bytes += chunk.length;
-    if (bytes > PAYLOADS_BYTES_MAX)
-      throw new Problem(413, "not added: the body is larger than 1 MiB, send it in several");
-    chunks.push(chunk);
-  }
-  return new Uint8Array(Buffer.concat(chunks));
-}
-
-/** Empty lines are entries, as they are for `raft send -`. */
-function linesOf(body: Uint8Array): readonly Uint8Array[] {
-  const { lines, rest } = splitLines(body);
-  return rest.length > 0 ? [...lines, rest] : lines;
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -151,28 +189,40 @@ function linesOf(body: Uint8Array): readonly Uint8Array[] {
 
 interface Reading extends Pick<Answering, "client" | "clock"> {
   readonly following: Following;
-  readonly turnstile: Turnstile;
+  readonly rangeReads: Semaphore;
+  readonly pointReads: Semaphore;
+  readonly budget: TransferBudget;
 }
 
-async function readLog(
-  { client, clock, following, turnstile }: Reading,
-  req: HonoRequest,
-): Promise<Response> {
+async function readLog(reading: Reading, { req, env }: RouteContext): Promise<Response> {
+  const { client, clock, following, rangeReads, budget } = reading;
   const { from, wait, follow } = readQuery(req, {
     from: indexFrom(1),
     wait: parseTimeout,
     follow: parseFlag,
   });
-  const mayWait = follow === true || wait !== undefined;
-  if (mayWait && following.followers >= FOLLOWERS_MAX)
-    throw new Problem(429, `${FOLLOWERS_MAX} readers wait here already`);
   const { signal } = req.raw;
   const size = follow === true ? FOLLOWED : undefined;
-  let part = await turnstile.pass(() => readPart(client, from, signal, size));
-  if (follow === true) return linesResponse(followed(part, following));
-  if (part.lines.length === 0 && wait !== undefined)
-    part = await nextPart(following, part, clock, wait, signal);
-  return linesResponse(part.lines, { "raft-next": String(part.next) });
+  env.setIdleTimeout(0);
+  try {
+    let part = await rangeReads.run(() => readPart(client, from, signal, size));
+    const waits = part.lines.length === 0 && wait !== undefined;
+    if ((follow === true || waits) && following.followers >= FOLLOWERS_MAX)
+      throw new Problem(429, `${FOLLOWERS_MAX} readers wait here already`);
+    budget.reserve(env, part.lines.length);
+    if (follow === true) {
+      // Without the second header, nginx holds back entries until its buffer is full.
+      const headers = { "content-type": NDJSON, "x-accel-buffering": "no" };
+      return new Response(followStream(part, reading, env), { headers });
+    }
+    if (waits) {
+      part = await nextPart(following, part, clock, wait, signal);
+      budget.track(env, part.lines.length);
+    }
+    return bytesResponse(part.lines, NDJSON, { "raft-next": String(part.next) });
+  } finally {
+    env.setIdleTimeout(IDLE_TIMEOUT_S);
+  }
 }
 
 /** The first users' entries behind `part` if they come in time. */
@@ -197,65 +247,19 @@ async function nextPart(
   return last;
 }
 
-/** `first`, and then whatever commits, as fast as it is read and no faster. */
-function followed(first: Part, following: Following): ReadableStream<Uint8Array> {
-  const gone = new AbortController();
-  const chunks = linesFrom(first, following, gone.signal);
-  return new ReadableStream(
-    {
-      async pull(controller) {
-        for (;;) {
-          const { done, value } = await chunks.next();
-          if (done === true) return controller.close();
-          if (value.length > 0) return controller.enqueue(value);
-        }
-      },
-      async cancel() {
-        gone.abort();
-        // It may stand at a part that was given, where it hears of nothing.
-        await chunks.return();
-      },
-    },
-    { highWaterMark: 0 },
-  );
-}
-
-async function* linesFrom(
-  first: Part,
-  following: Following,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array, void> {
-  // The head of the answer leaves with its first byte. JSON passes over a space.
-  yield first.lines.length > 0 ? first.lines : SPACE;
-  try {
-    for await (const { lines } of following.follow(first.next, signal)) yield lines;
-  } catch (error) {
-    // The status has been sent, so the last line says what went wrong.
-    yield new TextEncoder().encode(problemOf(error).json);
-  }
-}
-
-function linesResponse(
-  lines: Uint8Array | ReadableStream<Uint8Array>,
-  headers: Record<string, string> = {},
-): Response {
-  return new Response(lines, { headers: { "content-type": "application/x-ndjson", ...headers } });
-}
-
 /** The bytes as they were sent. A browser is not to take them for a page or a script. */
-async function readEntry(client: Answering["client"], text: string): Promise<Response> {
-  const index = indexFrom(1)(text);
+async function readEntry(
+  { client, pointReads, budget }: Reading,
+  { req, env }: RouteContext,
+): Promise<Response> {
+  const index = indexFrom(1)(req.param("index") ?? "");
   if (!index.ok) throw new Problem(400, index.rule);
-  for await (const page of client.pages({ from: index.value, to: index.value })) {
-    for (const { bytes } of page.entries()) {
-      const headers = {
-        "content-type": "application/octet-stream",
-        "x-content-type-options": "nosniff",
-      };
-      return new Response(bytes, { headers });
-    }
-  }
-  throw new Problem(404, `there is no entry ${index.value}, or it is the cluster's own`);
+  const entry = await pointReads.run(() => client.entry(index.value));
+  if (entry === null)
+    throw new Problem(404, `there is no entry ${index.value}, or it is the cluster's own`);
+  budget.reserve(env, entry.length);
+  const headers = { "x-content-type-options": "nosniff" };
+  return bytesResponse(entry, "application/octet-stream", headers);
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -272,7 +276,8 @@ function readQuery<T extends Record<string, unknown>>(
   const names = Object.keys(known);
   const values: Partial<Record<string, unknown>> = {};
   const problems: string[] = [];
-  for (const [name, text] of new URL(url).searchParams) {
+  for (const [name, text] of new URLSearchParams(/\?.*/.exec(url)?.[0])) {
+    if (Object.hasOwn(values, name)) problems.push(`${name} is given more than once`);
     const parsed = names.includes(name)
       ? known[name]!(text)
       : wrong(`it is none of ${listOf(names)}`);

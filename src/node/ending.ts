@@ -46,6 +46,8 @@ export class Ending {
 
   /** By whoever runs this node. */
   async stop(): Promise<void> {
+    const { beforeStop } = this.#parts.options;
+    if (beforeStop !== undefined) await beforeStop();
     if (this.isLeaving || this.isOver) {
       await this.ended;
       return;

@@ -179,7 +179,7 @@ function createLoop(
 }
 
 /** Until when something is tried again, by which clock, and who is told how it goes. */
-export interface Trying {
+interface Trying {
   readonly ended: Promise<unknown>;
   readonly clock: Clock;
   readonly say: (text: string) => void;
@@ -187,14 +187,13 @@ export interface Trying {
 
 /** What others may take from a node, and give back: an address, a port. No node ends for want of
  *  it: `attempt` runs at once and every 10 s, does what is missing, and returns what is in the way,
- *  or null. That is said once, and `regained` when it is over; also at first where `isWell` is
- *  null. */
-export async function keepTrying(
+ *  or null. That is said once, and `regained` when it is over. */
+async function keepTrying(
   { ended, clock, say }: Trying,
   attempt: () => Promise<string | null>,
   regained: string,
-  isWell: boolean | null = true,
 ): Promise<void> {
+  let isWell = true;
   let isOver = false;
   let cancel = (): void => {};
   void ended.then(() => {

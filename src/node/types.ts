@@ -47,6 +47,8 @@ export interface NodeOptions {
   readonly executable: string;
   readonly version: string;
   readonly onEvent: NodeEventListener;
+  /** Awaited at the start of a graceful shutdown, while the node still serves requests. */
+  readonly beforeStop?: () => Promise<void>;
 }
 
 /** Where the answer to a request goes. */

@@ -1,8 +1,8 @@
 /** What this machine is called and where it can be reached. */
 
-import { closeSync, existsSync, openSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { spawnSync } from "node:child_process";
-import { devNull, homedir, hostname, networkInterfaces, userInfo } from "node:os";
+import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import { printable } from "../base/text.ts";
@@ -100,24 +100,6 @@ export function datagramSizes(
   if (typedBytes !== null) return () => typedBytes;
   return ({ host }) =>
     isLoopback(host) || hosts().includes(host) ? LOOPBACK_DATAGRAM_BYTES : NETWORK_DATAGRAM_BYTES;
-}
-
-/** How many descriptors this process has in use: it is given the lowest free one. Infinity: it is
- *  given none. */
-export function descriptorsUsed(): number {
-  try {
-    const free = openSync(devNull, "r");
-    closeSync(free);
-    return free;
-  } catch {
-    return Infinity;
-  }
-}
-
-/** How many it may have. Infinity: nobody knows. */
-export function descriptorsMax(): number {
-  const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
-  return Number(report.userLimits?.open_files?.soft) || Infinity;
 }
 
 /** Processor time that this process has used. */

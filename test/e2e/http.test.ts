@@ -11,6 +11,7 @@ import { freePorts } from "../bench/free-ports.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
 import { refused, Running, until, World, world } from "./harness.ts";
+import { gatewayPid } from "./http-harness.ts";
 
 const GO = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };
@@ -190,7 +191,7 @@ describe("whoever is slow, broken or hostile", () => {
   it.skipIf(!hasProc)("takes no memory for what it does not read", async () => {
     const { index } = await post("begin");
     for (let at = 0; at < 10; at++) await post(`${"x".repeat(999)}\n`.repeat(1_000), NDJSON);
-    const { pid } = made.node(1);
+    const pid = gatewayPid(made.node(1));
     const before = processUse(pid).rssBytes;
     const slow = Array.from({ length: 50 }, () => raw(`GET /log?follow=1&from=${index} ${GET}`));
     for (const each of slow) each.pause();
@@ -221,7 +222,10 @@ it("no node ends because its port is taken, or all descriptors by connections", 
   const answer = await fetch(`http://127.0.0.1:${taken}/log`, { method: "POST", body: "hello" });
   expect(answer.status).toBe(200);
   const silent = Array.from({ length: 3_000 }, () => raw("GET /log HTT", taken));
-  if (prlimit !== null) await until("all are ended", () => silent.every(({ closed }) => closed));
+  await until("many are connected", () => silent.filter((each) => !each.connecting).length > 1_000);
   await own.must(["send", "goes on"]);
+  for (const each of silent) each.destroy();
+  const livez = () => fetch(`http://127.0.0.1:${taken}/livez`).catch(() => null);
+  await until("the gateway responds again", async () => (await livez())?.ok);
   expect(await running.stop()).toBe(0);
 });

@@ -1,8 +1,8 @@
 /** A log in memory behind the calls that the gateway makes of a client. */
 
-import type { RaftClient } from "../../src/client/client.ts";
 import type { Entry } from "../../src/client/session.ts";
 import type { FollowOptions, LogEntry, LogPage, SendOptions } from "../../src/client/types.ts";
+import type { GatewayOptions } from "../../src/http/gateway.ts";
 
 /** One page of the real client holds about as much. */
 const PAGE_ENTRIES = 700;
@@ -13,7 +13,10 @@ export function pageOf(entries: readonly LogEntry[]): LogPage {
   return { next, entries: () => entries, lines: () => new Uint8Array(0) };
 }
 
-export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "status"> {
+type Client = GatewayOptions["client"];
+
+export class FakeLog implements Client {
+  clusterId: string | null = "c1".repeat(16);
   readonly entries: LogEntry[] = [];
   /** What `send` was given besides entries. */
   readonly options: (SendOptions | undefined)[] = [];
@@ -53,13 +56,26 @@ export class FakeLog implements Pick<RaftClient, "send" | "pages" | "leader" | "
     while (at < end && options.signal?.aborted !== true) {
       const page = this.entries.slice(at, Math.min(end, at + PAGE_ENTRIES));
       at += page.length;
-      if (page.length > 0) yield pageOf(page.filter(isWanted));
+      if (page.length > 0) yield { ...pageOf(page.filter(isWanted)), next: at + 1 };
       else {
         const gone = new Promise((resolve) => options.signal?.addEventListener("abort", resolve));
         await Promise.race([this.#growth.promise, gone]);
       }
     }
   }
+
+  /** Makes the reads that wait for new entries fail. */
+  failWaitingReads(error: Error): void {
+    this.#growth.reject(error);
+    this.#growth = Promise.withResolvers();
+  }
+
+  async entry(index: number) {
+    const entry = this.entries[index - 1];
+    return entry?.kind === "entry" ? entry.bytes : null;
+  }
+
+  async close() {}
 
   async leader() {
     this.#fail();

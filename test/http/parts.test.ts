@@ -1,9 +1,10 @@
 /** Those who follow the log: each is given every entry once and in order, whoever else is slow. */
 
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
+import { RaftError } from "../../src/client/types.ts";
+import { Semaphore } from "../../src/http/limits.ts";
 import { Following } from "../../src/http/parts.ts";
-import { systemClock } from "../../src/transport/clock.ts";
 import { FakeLog } from "./fake-log.ts";
 
 /** Resolves when the loop has gone round so often. */
@@ -28,7 +29,7 @@ async function indexesFrom(following: Following, from: number, last: number, pau
 it("everybody who follows is given every entry once, in order, from wherever they begin", async () => {
   const random = seededRandom(5);
   const log = new FakeLog();
-  const following = new Following(log, systemClock);
+  const following = new Following(log, new Semaphore(4));
   const addSome = (): void => {
     const large = random() < 0.3;
     const texts = Array.from({ length: 1 + Math.floor(random() * (large ? 20 : 300)) }, () =>
@@ -64,7 +65,7 @@ it("everybody who follows is given every entry once, in order, from wherever the
 it("new entries are read once for all who follow", async () => {
   const log = new FakeLog();
   log.add("entry", "a");
-  const following = new Following(log, systemClock);
+  const following = new Following(log, new Semaphore(4));
   const followers = Array.from({ length: 100 }, () => indexesFrom(following, 2, 50, () => 0));
   await turns(3);
   const before = log.reads;
@@ -75,4 +76,35 @@ it("new entries are read once for all who follow", async () => {
   const wanted = Array.from({ length: 49 }, (_, at) => at + 2);
   for (const given of await Promise.all(followers)) expect(given).toEqual(wanted);
   expect([before, log.reads]).toEqual([1, 1]);
+});
+
+describe("Following, when its shared reader fails while a follower is stalled", () => {
+  async function withStalledFollower() {
+    const log = new FakeLog();
+    log.add("entry", "a");
+    const following = new Following(log, new Semaphore(4));
+    const stalled = following.follow(1, new AbortController().signal);
+    await stalled.next();
+    const waiting = indexesFrom(following, 2, 2, () => 0);
+    await turns(3);
+    return { log, following, stalled, waiting };
+  }
+
+  it("reports the error only to the followers that are waiting at that time", async () => {
+    const { log, following, stalled, waiting } = await withStalledFollower();
+    log.failWaitingReads(new RaftError("corrupt", 7));
+    await expect(waiting).rejects.toThrow("corrupt");
+    log.add("entry", "b");
+    expect(await indexesFrom(following, 2, 2, () => 0)).toEqual([2]);
+    expect((await stalled.next()).value).toMatchObject({ next: 3 });
+  });
+
+  it("does not report a trim to followers whose entries are retained", async () => {
+    const { log, waiting } = await withStalledFollower();
+    const fact = { type: "let go", from: 1, first: 2 } as const;
+    log.failWaitingReads(new RaftError("trimmed", 8, { fact }));
+    await turns(3);
+    log.add("entry", "b");
+    expect(await waiting).toEqual([2]);
+  });
 });

@@ -2,16 +2,19 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../src/client/types.ts";
+import { createHandler } from "../../src/http/gateway.ts";
+import { TransferBudget } from "../../src/http/limits.ts";
 import { problemOf } from "../../src/http/problem.ts";
-import { createRoutes } from "../../src/http/routes.ts";
 import { systemClock } from "../../src/transport/clock.ts";
 import { FakeLog } from "./fake-log.ts";
 
-function gateway() {
+function gateway(clock = systemClock) {
   const log = new FakeLog();
-  const routes = createRoutes({ client: log, node: null, version: "1.0.0", clock: systemClock });
-  const ask = async (path: string, init?: RequestInit): Promise<Response> =>
-    routes.fetch(new Request(`http://localhost${path}`, init), { allowSilence: () => {} });
+  const options = { client: log, node: null, token: null, version: "1.0.0", clock };
+  const handle = createHandler(options, new TransferBudget(), new AbortController().signal);
+  const exchange = { isActive: () => true, setIdleTimeout: () => {} };
+  const ask = (path: string, init?: RequestInit): Promise<Response> =>
+    handle(new Request(`http://localhost${path}`, init), "127.0.0.1", exchange);
   const post = (
     body: string | Uint8Array<ArrayBuffer>,
     headers: Record<string, string> = {},
@@ -58,12 +61,52 @@ describe("POST /log", () => {
     ["a lock without its token", "a", {}, "?lock=vip", 400],
     ["an entry that is too large", "a".repeat(1_048_577), {}, "", 413],
     ["too many entries", "\n".repeat(16_385), NDJSON, "", 413],
+    ["a repeated parameter", "a", {}, "?if-last=0&if-last=7", 400],
+    ["a key in the generated form", "a", { "idempotency-key": "0123456789abcdef-2-5" }, "", 400],
+    ["a content coding", "a", { "content-encoding": "identity, br" }, "", 415],
+    ["a partial body", "a", { "content-range": "bytes 0-0/2" }, "", 400],
+    ["a multipart body", "a", { "content-type": "Multipart/form-data; boundary=x" }, "", 415],
+    ["UTF-16", "a\0", { "content-type": 'application/x-ndjson; charset="UTF-16LE"' }, "", 415],
+    ["non-ASCII Latin-1", "é", { "content-type": "text/plain;charset=ISO-8859-1" }, "", 415],
+    ["an unknown charset", "a", { "content-type": "text/plain; charset=x" }, "", 415],
+    ["an unknown expectation", "a", { expect: "202-accepted" }, "", 417],
+    ["If-Match", "a", { "if-match": '"7"' }, "", 412],
+    ["If-None-Match: *", "a", { "if-none-match": "*" }, "", 412],
+    ["If-Unmodified-Since", "a", { "if-unmodified-since": new Date(0).toUTCString() }, "", 412],
   ])("refuses %s and adds nothing", async (_, body, headers, query, status) => {
     const { log, post } = gateway();
     const answer = await post(body, headers, query);
     expect(answer.status).toBe(status);
     expect(answer.headers.get("content-type")).toBe("application/problem+json");
     expect(await answer.json()).toEqual({ status, detail: expect.any(String) });
+    expect(log.entries).toEqual([]);
+  });
+
+  it.each([
+    [{ "content-type": "Application/X-NDJSON; charset=UTF-8" }, 2],
+    [{ "content-type": "application/jsonl" }, 2],
+    [{ "content-type": "application/x-ndjson-patch" }, 1],
+    [{ "content-type": "application/x-www-form-urlencoded" }, 1],
+    [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
+    [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
+  ])("accepts %j and stores the bytes unchanged, as %i entries", async (headers, count) => {
+    const { log, post } = gateway();
+    expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
+    expect(log.entries.map(({ bytes }) => Buffer.from(bytes)).join("\n")).toBe("a=%20+\nb");
+  });
+
+  it("does not return a generated request ID, under which a retry might never finish", async () => {
+    const { log, post } = gateway();
+    log.failure = new RaftError("unknown", 5, { requestId: "0123456789abcdef-2-5" });
+    const detail = expect.stringContaining("no Idempotency-Key");
+    expect(await (await post("a")).json()).toEqual({ status: 504, detail });
+  });
+
+  it("does not skip the check of Raft-Cluster-Id while the cluster ID is unknown", async () => {
+    const { log, post } = gateway();
+    log.clusterId = null;
+    log.failure = new RaftError("no leader", 4);
+    expect((await post("a", { "raft-cluster-id": "c1".repeat(16) })).status).toBe(503);
     expect(log.entries).toEqual([]);
   });
 
@@ -147,6 +190,18 @@ describe("GET /log", () => {
     expect([vain.status, await vain.text(), vain.headers.get("raft-next")]).toEqual([200, "", "4"]);
   });
 
+  it("keeps an idle follow stream alive with spaces", async () => {
+    const { log, ask } = gateway({ ...systemClock, after: (_, run) => systemClock.after(1, run) });
+    const reader = (await ask("/log?follow=1")).body!.getReader();
+    const read = async () => new TextDecoder().decode((await reader.read()).value);
+    expect([await read(), await read(), await read()]).toEqual([" ", " ", " "]);
+    log.add("entry", "a");
+    let text = "";
+    while (!text.endsWith("\n")) text += await read();
+    expect(JSON.parse(text)).toMatchObject({ entry: "a" });
+    await reader.cancel();
+  });
+
   it.each(["from=0", "wait=30", "follow=yes", "n=3"])("refuses %s", async (query) =>
     expect((await gateway().ask(`/log?${query}`)).status).toBe(400),
   );
@@ -180,13 +235,23 @@ describe("everything else", () => {
   });
 
   it.each([
-    ["PUT", "/log", "POST, GET"],
-    ["DELETE", "/log/3", "GET"],
-    ["POST", "/livez", "GET"],
+    ["PUT", "/log", "POST, GET, HEAD, OPTIONS"],
+    ["DELETE", "/log/3", "GET, HEAD, OPTIONS"],
+    ["POST", "/livez", "GET, HEAD, OPTIONS"],
   ])("names what %s %s allows", async (method, path, allowed) => {
     const answer = await gateway().ask(path, { method });
     expect([answer.status, answer.headers.get("allow")]).toEqual([405, allowed]);
     expect(await answer.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
+  });
+
+  it("responds to OPTIONS with the methods, or with the result of a health check", async () => {
+    const { log, ask } = gateway();
+    const { status, headers } = await ask("/log", { method: "OPTIONS" });
+    expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
+    for (const path of ["/", "/readyz"]) {
+      log.failure = new RaftError("no leader", 4);
+      expect((await ask(path, { method: "OPTIONS" })).status).toBe(503);
+    }
   });
 
   it("names its paths to whoever asks for another", async () => {

@@ -1,0 +1,188 @@
+/**
+ * Runs the gateway of `raft up --http` as a child process, so that no HTTP request reaches the
+ * node's event loop. The child is an ordinary `raft http`, connected to its parent by three pipes:
+ *
+ *     stdout   "listening" once, and "snapshot" to request the node's state
+ *     stdin    one line of JSON for each "snapshot"; end of file tells the child to drain and exit
+ *     stderr   messages, which the parent adds to its own log
+ *
+ * The child sends no further request until it has the response, so the parent never has more than
+ * one snapshot to write, even if the child is stopped.
+ */
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import type { ClusterId, NodeId } from "../base/types.ts";
+import type { NodeSnapshot } from "../http/own-node.ts";
+import type { RunningNode } from "../node/types.ts";
+import type { CommandContext } from "./command.ts";
+import { LOOPBACK_VARIABLE } from "./settings.ts";
+import { dieWithParent } from "./signals.ts";
+import { pause } from "./terminal.ts";
+
+/** Holds the `ParentInfo` as JSON in the child's environment. */
+const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
+
+/** The delay before a restart doubles from the first value to the second. */
+const RESTART_DELAY_MS_MIN = 100;
+const RESTART_DELAY_MS_MAX = 10_000;
+/** The child needs up to 1.25 s to drain, and `raft stop` waits 2 s for the node to exit. */
+const STOP_TIMEOUT_MS = 1_750;
+/** The time for which the parent delays its "ready" message if the child is slow to start. */
+const START_TIMEOUT_MS = 5_000;
+
+/** The parent's node. Both fields are null for `up --local`, whose parent process has no node. */
+interface ParentInfo {
+  readonly nodeId: NodeId | null;
+  /** The only cluster that the child may serve; also null before bootstrap. */
+  readonly clusterId: ClusterId | null;
+}
+
+/** How to start the gateway. */
+export interface GatewaySettings {
+  /** The arguments of `raft http`. */
+  readonly args: readonly string[];
+  readonly loopbackOnly: boolean;
+}
+
+type Node = Pick<RunningNode, "report" | "measures">;
+
+/** The parent's side: starts the gateway and restarts it whenever it exits, until `stop`. */
+export class GatewayProcess {
+  /** Resolves when the first child is listening or has failed, and after 5 s at the latest. */
+  readonly started: Promise<void>;
+  readonly #settings: GatewaySettings;
+  readonly #node: Node | null;
+  readonly #context: CommandContext;
+  readonly #log: (text: string) => void;
+  readonly #firstAttempt = Promise.withResolvers<void>();
+  readonly #stopping = new AbortController();
+  readonly #supervising: Promise<void>;
+  #child: ChildProcessWithoutNullStreams | null = null;
+  /** What was logged since a child last listened. A start that keeps failing is logged once. */
+  readonly #logged = new Set<string>();
+
+  constructor(
+    settings: GatewaySettings,
+    node: Node | null,
+    context: CommandContext,
+    log: (text: string) => void,
+  ) {
+    this.#settings = settings;
+    this.#node = node;
+    this.#context = context;
+    this.#log = log;
+    const timeout = pause(START_TIMEOUT_MS, this.#stopping.signal, context.clock);
+    this.started = Promise.race([this.#firstAttempt.promise, timeout]);
+    this.#supervising = this.#supervise();
+  }
+
+  /** Lets the gateway respond to its pending requests, and resolves when it has exited. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#child?.stdin.end();
+    const cancel = this.#context.clock.after(STOP_TIMEOUT_MS, () => this.#child?.kill("SIGKILL"));
+    await this.#supervising;
+    cancel();
+  }
+
+  async #supervise(): Promise<void> {
+    const { clock } = this.#context;
+    const { signal } = this.#stopping;
+    for (let delayMs = RESTART_DELAY_MS_MIN; !signal.aborted; delayMs *= 2) {
+      const startedMs = clock.monotonicMs();
+      const outcome = await this.#runChild().catch((error: unknown) => `failed to start: ${error}`);
+      this.#child = null;
+      if (signal.aborted) return;
+      this.#logOnce(`the HTTP gateway ${outcome}; it will be restarted automatically`);
+      this.#firstAttempt.resolve();
+      const wasStable = clock.monotonicMs() - startedMs > RESTART_DELAY_MS_MAX;
+      delayMs = wasStable ? RESTART_DELAY_MS_MIN : Math.min(delayMs, RESTART_DELAY_MS_MAX);
+      await pause(delayMs, signal, clock);
+    }
+  }
+
+  /** Runs one child and resolves to a description of its exit. Rejects if it cannot be started. */
+  #runChild(): Promise<string> {
+    return new Promise((resolve, reject) => {
+      const child = this.#spawn();
+      child.on("error", reject);
+      child.stdin.on("error", () => undefined);
+      this.#child = child;
+      let isListening = false;
+      createInterface({ input: child.stderr }).on("line", (line) =>
+        isListening ? this.#log(line) : this.#logOnce(line),
+      );
+      createInterface({ input: child.stdout }).on("line", (line) => {
+        if (line === "listening") {
+          isListening = true;
+          this.#firstAttempt.resolve();
+        } else if (line === "snapshot" && this.#node !== null) {
+          const snapshot = { report: this.#node.report(), measures: this.#node.measures() };
+          child.stdin.write(`${JSON.stringify(snapshot satisfies NodeSnapshot)}\n`);
+        }
+      });
+      child.on("close", (code, signal) => {
+        if (isListening) this.#logged.clear();
+        resolve(signal === null ? `exited with code ${code}` : `was killed by ${signal}`);
+      });
+    });
+  }
+
+  #spawn(): ChildProcessWithoutNullStreams {
+    const { selfCommand, machine } = this.#context;
+    const { args, loopbackOnly } = this.#settings;
+    const [command = "", ...first] = selfCommand;
+    const report = this.#node?.report();
+    const parent: ParentInfo = { nodeId: report?.id ?? null, clusterId: report?.clusterId ?? null };
+    return spawn(command, [...first, "http", ...args], {
+      argv0: process.argv0,
+      windowsHide: true,
+      env: {
+        ...machine.environment,
+        [PARENT_VARIABLE]: JSON.stringify(parent),
+        ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
+      },
+      // Ctrl-C reaches only the parent, which stops the gateway first and the node second.
+      detached: true,
+    });
+  }
+
+  #logOnce(text: string): void {
+    if (!this.#logged.has(text)) this.#log(text);
+    this.#logged.add(text);
+  }
+}
+
+/** The child's side of the pipes. */
+export interface ParentLink extends ParentInfo {
+  /** Resolves when the parent tells this process to stop, or has exited. */
+  readonly closed: Promise<void>;
+  /** Tells the parent that the gateway accepts connections. */
+  readonly reportListening: () => void;
+  /** Requests the state of the parent's node. Stays pending while the node is frozen. */
+  readonly requestSnapshot: () => Promise<NodeSnapshot>;
+}
+
+/** Connects to the parent. Returns null unless a `GatewayProcess` started this process. */
+export function connectToParent({ machine, terminal }: CommandContext): ParentLink | null {
+  const info = machine.environment[PARENT_VARIABLE];
+  if (info === undefined) return null;
+  // A stopped process would not notice that the pipe was closed.
+  dieWithParent();
+  let pending: PromiseWithResolvers<NodeSnapshot> | null = null;
+  const lines = createInterface({ input: process.stdin }).on("line", (line) => {
+    pending?.resolve(JSON.parse(line) as NodeSnapshot);
+    pending = null;
+  });
+  return {
+    ...(JSON.parse(info) as ParentInfo),
+    closed: new Promise((resolve) => void lines.on("close", resolve).on("error", resolve)),
+    reportListening: () => void terminal.out("listening\n"),
+    requestSnapshot() {
+      if (pending === null) void terminal.out("snapshot\n");
+      pending ??= Promise.withResolvers();
+      return pending.promise;
+    },
+  };
+}

@@ -1,0 +1,43 @@
+/** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
+
+import { shellQuote } from "../explain/wording.ts";
+import { CommandError } from "./exit-codes.ts";
+import { absolutePath, type Machine } from "./places.ts";
+import type { SettingsReader } from "./settings.ts";
+import { readNamedFile } from "./target.ts";
+
+const TOKEN_FILE_BYTES_MAX = 4_096;
+
+export interface TokenFile {
+  /** The absolute path. */
+  readonly path: string;
+  readonly token: string;
+  /** Whether every local user has permission to read the file. */
+  readonly isWorldReadable: boolean;
+}
+
+/**
+ * Returns null if the flag was not given.
+ *
+ * @throws {CommandError} Exit code 2 if the file cannot be read or does not hold a token.
+ */
+export function readTokenFile(args: SettingsReader, machine: Machine): TokenFile | null {
+  const given = args.text("http-token-file");
+  if (given === null) return null;
+  const path = absolutePath(machine, given);
+  const file = readNamedFile("the token file", path, TOKEN_FILE_BYTES_MAX);
+  const token = new TextDecoder().decode(file?.bytes).trim();
+  if (file !== null && /^[!-~]+$/.test(token)) {
+    const isWorldReadable = machine.platform !== "win32" && (file.mode & 0o004) !== 0;
+    return { path, token, isWorldReadable };
+  }
+  const reason =
+    file === null ? "does not exist" : "must contain one line of printable ASCII without spaces";
+  throw new CommandError(
+    [
+      `the token file ${path} ${reason}. To write a random token to it:`,
+      `    (umask 077; head -c 24 /dev/urandom | base64 > ${shellQuote(path)})`,
+    ].join("\n"),
+    2,
+  );
+}

@@ -1,0 +1,92 @@
+/**
+ * Decides which requests the gateway accepts. The monitoring paths are public. All other paths need
+ * the bearer token if there is one, and otherwise are limited to programs on this machine.
+ */
+
+import { createHash, timingSafeEqual } from "node:crypto";
+import { isIpv4, isLoopback } from "../base/hosts.ts";
+import { Problem } from "./problem.ts";
+
+/** The paths that need no authorization. Load balancers check `/` by default. */
+const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
+
+const USE_TOKEN = "start the gateway with --http-token-file and send the token (raft help http)";
+
+/** What the decision depends on, apart from the request. */
+export interface AccessPolicy {
+  /** The bearer token, or null if there is none. */
+  readonly token: string | null;
+  /** The host name of this machine. */
+  readonly hostname: string;
+}
+
+/** Returns the reason to reject a request from the IP address `from`, or null to accept it. */
+export function checkAccess(
+  path: string,
+  headers: Headers,
+  from: string,
+  { token, hostname }: AccessPolicy,
+): Problem | null {
+  if (PUBLIC_PATHS.includes(path)) return null;
+  // A web page cannot know the token, so Host and Origin need no check.
+  if (token !== null) return checkToken(headers.get("authorization"), token);
+  const host = headers.get("host");
+  const origin = headers.get("origin");
+  if (!isLoopback(from) || isForwardedFromElsewhere(headers)) {
+    return new Problem(
+      403,
+      `without a token, the log is served only to programs on the gateway's machine. To serve others, ${USE_TOKEN}`,
+    );
+  }
+  if (!meansThisMachine(host, hostname)) {
+    return new Problem(
+      403,
+      `the Host header does not name this machine, so the request may come from a web page. Use 127.0.0.1 or localhost, or ${USE_TOKEN}`,
+    );
+  }
+  if (origin !== null && origin !== `http://${host}`)
+    return new Problem(403, "requests from web pages of another origin are not accepted");
+  return null;
+}
+
+function checkToken(authorization: string | null, token: string): Problem | null {
+  const given = /^bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
+  if (given !== undefined && timingSafeEqual(digestOf(given), digestOf(token))) return null;
+  const [detail, error] =
+    given === undefined
+      ? ["this gateway needs a token. Send the header Authorization: Bearer TOKEN", ""]
+      : ["the token is not the one in the gateway's --http-token-file", ', error="invalid_token"'];
+  return new Problem(401, detail, {}, { "www-authenticate": `Bearer realm="raft"${error}` });
+}
+
+/** Digests have equal lengths, which a constant-time comparison requires. */
+function digestOf(text: string): Uint8Array {
+  return createHash("sha256").update(text).digest();
+}
+
+/**
+ * Reports whether a reverse proxy on this machine says that its client is on another one. These
+ * headers can be forged, so they are used only to reject requests.
+ */
+function isForwardedFromElsewhere(headers: Headers): boolean {
+  const forwarded = headers.get("forwarded")?.match(/(?<=\bfor=)[^;,]+/gi) ?? [];
+  const others = ["x-forwarded-for", "x-real-ip"].flatMap(
+    (name) => headers.get(name)?.split(",") ?? [],
+  );
+  const loopback = /^\s*"?\[?((::ffff:)?127\.|::1(\]|"|\s*$))/i;
+  return [...forwarded, ...others].some((client) => !loopback.test(client));
+}
+
+/** A foreign page can let its own name lead here, and a browser then gives it the answer (DNS
+ *  rebinding). It cannot do that with an address, nor with a name that is not looked up at its
+ *  name server. `host`: the header, which programs may leave out. */
+export function meansThisMachine(host: string | null, ownName: string): boolean {
+  const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
+  const own = ownName.toLowerCase();
+  const short = own.split(".")[0] ?? own;
+  return (
+    isIpv4(name) ||
+    name.startsWith("[") ||
+    ["localhost", own, short, `${short}.local`].includes(name)
+  );
+}

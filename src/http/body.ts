@@ -1,0 +1,150 @@
+/**
+ * Turns the body of `POST /log` into entries. The log stores bytes and no headers, so a request is
+ * rejected if its headers give the bytes a meaning that would be lost (RFC 9110).
+ */
+
+import { PAYLOADS_BYTES_MAX } from "../base/limits.ts";
+import { splitLines } from "../base/lines.ts";
+import { textOf } from "../client/json.ts";
+import { checkEntries } from "../client/send-queue.ts";
+import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./limits.ts";
+import { Problem, problemOf } from "./problem.ts";
+
+/** The media types whose bodies hold one entry per line. */
+const LINE_TYPES: ReadonlySet<string> = new Set([
+  "application/x-ndjson",
+  "application/ndjson",
+  "application/jsonl",
+]);
+
+/**
+ * Reads the entries of an append request.
+ *
+ * @throws {Problem} 400, 412, 413, 415 or 417 if the request cannot be stored as its sender meant
+ *   it; 503 if `budget` is exhausted.
+ */
+export async function readEntries(
+  request: Request,
+  exchange: Exchange,
+  budget: TransferBudget,
+): Promise<readonly Uint8Array[]> {
+  const { headers } = request;
+  checkHeaders(headers);
+  const contentType = headers.get("content-type")?.toLowerCase() ?? "";
+  // A comma separates the values of a repeated header.
+  const mediaType = contentType.split(/[;,]/, 1)[0]!.trim();
+  if (mediaType.startsWith("multipart/")) {
+    throw new Problem(
+      415,
+      "not added: multipart bodies are not supported. Send the entry itself as the body, for example with curl --data-binary @FILE",
+    );
+  }
+  const body = await readBody(request, exchange, budget);
+  if (body.length === 0) throw new Problem(400, "the body is empty: it is the entry");
+  checkCharset(contentType, body);
+  const entries = LINE_TYPES.has(mediaType) ? linesOf(body) : [body];
+  try {
+    checkEntries(entries);
+  } catch (error) {
+    throw new Problem(413, problemOf(error).message);
+  }
+  return entries;
+}
+
+function checkHeaders(headers: Headers): void {
+  const encoding = headers.get("content-encoding") ?? "";
+  if (!/^(identity)?$/i.test(encoding)) {
+    const detail = `not added: Content-Encoding ${encoding} is not supported. Send the body uncompressed, or omit the header to store the compressed bytes as one entry`;
+    throw new Problem(415, detail, {}, { "accept-encoding": "identity" });
+  }
+  if (headers.has("content-range"))
+    throw new Problem(400, "not added: Content-Range is not supported. Send the complete entry");
+  if (!/^(100-continue)?$/i.test(headers.get("expect") ?? ""))
+    throw new Problem(417, "not added: the only supported expectation is 100-continue");
+  // The log always exists, and it has neither an entity tag nor a modification date.
+  const isConditionUnmet =
+    (headers.get("if-match") ?? "*") !== "*" ||
+    headers.get("if-none-match") === "*" ||
+    headers.has("if-unmodified-since");
+  if (isConditionUnmet) {
+    throw new Problem(
+      412,
+      "not added: the log has no ETag or modification date. For a conditional append, use POST /log?if-last=INDEX",
+    );
+  }
+}
+
+/** Readers decode entries as UTF-8, so another charset is accepted only if the text is the same. */
+function checkCharset(contentType: string, body: Uint8Array): void {
+  const charset = /;\s*charset\s*=\s*"?([^";,\s]+)/.exec(contentType)?.[1] ?? "utf-8";
+  if (charset === "utf-8" || charset === "utf8" || charset === "binary") return;
+  if (decodeAs(charset, body) === textOf(body)) return;
+  throw new Problem(
+    415,
+    `not added: the body is in charset ${charset}, but entries are read as UTF-8. Send UTF-8, or send Content-Type: application/octet-stream to store the bytes unchanged`,
+  );
+}
+
+/** Returns undefined if the charset is unknown. */
+function decodeAs(charset: string, bytes: Uint8Array): string | undefined {
+  try {
+    return new TextDecoder(charset as Bun.Encoding).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Rejects if the connection closes before the body is complete. */
+async function readBody(
+  request: Request,
+  exchange: Exchange,
+  budget: TransferBudget,
+): Promise<Uint8Array> {
+  const declared = request.headers.get("content-length");
+  try {
+    if (declared === null) return await readChunkedBody(request, exchange, budget);
+    if (Number(declared) > PAYLOADS_BYTES_MAX) throw tooLarge();
+    budget.reserve(exchange, Number(declared));
+    // This is several times as fast as reading the stream.
+    return await request.bytes();
+  } finally {
+    // From here on, the client's own limit on pending entries applies.
+    budget.release(exchange);
+  }
+}
+
+async function readChunkedBody(
+  request: Request,
+  exchange: Exchange,
+  budget: TransferBudget,
+): Promise<Uint8Array> {
+  // One buffer, because a million chunks of one byte would occupy far more than their size.
+  let buffer = new Uint8Array(0);
+  let length = 0;
+  for await (const chunk of request.body ?? []) {
+    const end = length + chunk.length;
+    if (end > PAYLOADS_BYTES_MAX) throw tooLarge();
+    if (end > buffer.length) {
+      const limit = end > SMALL_BODY_BYTES ? PAYLOADS_BYTES_MAX : SMALL_BODY_BYTES;
+      const capacity = Math.min(2 * end, limit);
+      budget.release(exchange);
+      budget.reserve(exchange, capacity);
+      const larger = new Uint8Array(capacity);
+      larger.set(buffer);
+      buffer = larger;
+    }
+    buffer.set(chunk, length);
+    length = end;
+  }
+  return buffer.subarray(0, length);
+}
+
+function tooLarge(): Problem {
+  return new Problem(413, "not added: the body is larger than 1 MiB, send it in several");
+}
+
+/** Empty lines are entries, as they are for `raft send -`. */
+function linesOf(body: Uint8Array): readonly Uint8Array[] {
+  const { lines, rest } = splitLines(body);
+  return rest.length > 0 ? [...lines, rest] : lines;
+}

@@ -1,0 +1,131 @@
+/** Limits on the memory that HTTP clients can occupy and on the work that they can cause. */
+
+import { RaftError } from "../client/types.ts";
+import { type Clock, sleep } from "../transport/clock.ts";
+import { Problem } from "./problem.ts";
+
+/** The total size of the request and response bodies that may be in transit. */
+const TRANSFER_BYTES_MAX = 64 << 20;
+/** Bodies up to this size are not counted, so that slow clients cannot lock out small requests. */
+export const SMALL_BODY_BYTES = 16 << 10;
+/** The idle timeout for large transfers while the budget is exhausted. Bun checks every 4 s. */
+const STALL_TIMEOUT_S = 5;
+/** The default idle timeout of a connection. */
+export const IDLE_TIMEOUT_S = 20;
+
+/** One request and its response, as the HTTP server sees them. */
+export interface Exchange {
+  /** Returns false once the response has been sent or the connection has been closed. */
+  readonly isActive: () => boolean;
+  /** Closes the connection after this many seconds without traffic; 0 disables the timeout. */
+  readonly setIdleTimeout: (seconds: number) => void;
+}
+
+/**
+ * Bounds the memory held by unfinished uploads and unread responses. While the budget is exhausted,
+ * new large transfers are rejected and stalled ones are disconnected.
+ */
+export class TransferBudget {
+  readonly #transfers = new Map<Exchange, { readonly bytes: number; isOnNotice: boolean }>();
+  #bytes = 0;
+
+  /**
+   * Counts `bytes` until `release` is called or the exchange ends.
+   *
+   * @throws {Problem} 503 if they do not fit.
+   */
+  reserve(exchange: Exchange, bytes: number): void {
+    if (bytes <= SMALL_BODY_BYTES) return;
+    if (this.#bytes + bytes > TRANSFER_BYTES_MAX && !this.reclaim(bytes)) {
+      throw new Problem(
+        503,
+        "too many large requests and responses are in transit. Nothing was done; try again",
+      );
+    }
+    this.track(exchange, bytes);
+  }
+
+  /** Like `reserve`, but never fails. For responses to requests that were accepted earlier. */
+  track(exchange: Exchange, bytes: number): void {
+    if (bytes <= SMALL_BODY_BYTES) return;
+    this.#transfers.set(exchange, { bytes, isOnNotice: false });
+    this.#bytes += bytes;
+  }
+
+  /** Stops counting the exchange, and restores its idle timeout if `reclaim` shortened it. */
+  release(exchange: Exchange): void {
+    const transfer = this.#transfers.get(exchange);
+    if (transfer === undefined) return;
+    this.#transfers.delete(exchange);
+    this.#bytes -= transfer.bytes;
+    if (transfer.isOnNotice) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
+  }
+
+  /**
+   * Releases the exchanges that have ended, and returns whether `neededBytes` more fit. If not,
+   * shortens the idle timeout of the others, which disconnects those that make no progress.
+   */
+  reclaim(neededBytes = 0): boolean {
+    for (const exchange of this.#transfers.keys()) if (!exchange.isActive()) this.release(exchange);
+    if (this.#bytes + neededBytes <= TRANSFER_BYTES_MAX) return true;
+    for (const [exchange, transfer] of this.#transfers) {
+      // Setting the timeout again would restart it.
+      if (!transfer.isOnNotice) exchange.setIdleTimeout(STALL_TIMEOUT_S);
+      transfer.isOnNotice = true;
+    }
+    return false;
+  }
+}
+
+/** Limits the number of concurrent calls to the cluster. Waiting calls run in arrival order. */
+export class Semaphore {
+  readonly #waiting: PromiseWithResolvers<void>[] = [];
+  #free: number;
+
+  constructor(limit: number) {
+    this.#free = limit;
+  }
+
+  /**
+   * Runs `call` when a slot is free. If it fails because the cluster is unavailable, the waiting
+   * calls fail with the same error, because otherwise their timeouts would add up.
+   */
+  async run<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#free > 0) this.#free -= 1;
+    else {
+      const slot = Promise.withResolvers<void>();
+      this.#waiting.push(slot);
+      await slot.promise;
+    }
+    try {
+      return await call();
+    } catch (error) {
+      if (error instanceof RaftError && (error.exitCode === 3 || error.exitCode === 4))
+        for (const slot of this.#waiting.splice(0)) slot.reject(error);
+      throw error;
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#free += 1;
+      else next.resolve();
+    }
+  }
+}
+
+/** A coalesced call starts at most once in this interval. */
+const COALESCE_INTERVAL_MS = 10;
+
+/**
+ * Returns a function whose concurrent callers share one invocation of `call`, so that a flood of
+ * requests causes at most 100 invocations per second.
+ */
+export function coalesce<T>(clock: Clock, call: () => Promise<T>): () => Promise<T> {
+  let pending: Promise<T> | null = null;
+  let earliestMs = -Infinity;
+  const invoke = async (): Promise<T> => {
+    const delayMs = earliestMs - clock.monotonicMs();
+    if (delayMs > 0) await sleep(clock, delayMs);
+    earliestMs = clock.monotonicMs() + COALESCE_INTERVAL_MS;
+    return call();
+  };
+  return () => (pending ??= invoke().finally(() => (pending = null)));
+}

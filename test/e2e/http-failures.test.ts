@@ -1,0 +1,92 @@
+/** What HTTP clients see when the cluster is unavailable, trimmed or replaced. */
+
+import { describe, expect, it } from "vitest";
+import { cluster, until, world } from "./harness.ts";
+import { startGateway, startWithGateway } from "./http-harness.ts";
+
+describe("during an outage, the gateway", () => {
+  it("ends follow streams, and advises only retries that can finish", async () => {
+    const made = await cluster(1);
+    const { api } = await startGateway(made, "--timeout", "2s");
+    const { index } = await api.post("before");
+    const stream = api.follow(index);
+    await stream.waitFor("before");
+    await made.node(1).pause();
+    const key = { "idempotency-key": "order-17" };
+    const [plain, keyed] = await Promise.all([api.post("plain"), api.post("keyed", key)]);
+    expect(plain).toEqual({ status: 504, detail: expect.stringContaining("may add it twice") });
+    expect(keyed).toMatchObject({ status: 504, requestId: "order-17" });
+    await until("the stream has ended", () => stream.isClosed);
+    const lastLine = stream.text.trimEnd().split("\n").at(-1)!;
+    expect(JSON.parse(lastLine)).toMatchObject({ status: 503, next: index + 1 });
+
+    made.node(1).resume();
+    await until("the retry succeeds", async () => (await api.post("keyed", key)).status === 200);
+    expect((await made.must(["log", "--raw"])).match(/keyed/g)).toHaveLength(1);
+    await api.follow(index + 1).waitFor("keyed");
+  });
+
+  it("responds to pending appends when it is stopped", async () => {
+    const made = await cluster(1);
+    const { api, gateway } = await startGateway(made, "--timeout", "60s");
+    await api.post("before");
+    await made.node(1).pause();
+    // The interim response shows that the gateway has received the request.
+    const headers = "Host: localhost\r\nExpect: 100-continue\r\nContent-Length: 1";
+    let text = "";
+    api.open(`POST /log HTTP/1.1\r\n${headers}\r\n\r\nx`).on("data", (chunk) => (text += chunk));
+    await until("the request has arrived", () => text.includes("100 Continue"));
+    expect(await gateway.stop()).toBe(0);
+    await until("the response has arrived", () => /HTTP\/1.1 50[34]/.test(text));
+  });
+});
+
+describe("after a restore", () => {
+  it("the old gateway fails, and readers of a new one cross the index gap", async () => {
+    const made = await cluster(1);
+    const { api: old } = await startGateway(made);
+    const { index } = await old.post("old entry");
+    const oldId = (await old.fetch("/log")).headers.get("raft-cluster-id") ?? "";
+    await made.must(["backup", "backup"]);
+    await made.node(1).stop();
+    await made.must(["restore", "backup", "--id", "1", "--data-dir", "restored"]);
+    const { api } = await startWithGateway(made, "--data-dir", "restored");
+    const added = await api.post("new entry");
+    expect(added.index).toBeGreaterThan(1e9);
+
+    for (const query of ["", "&wait=20s"]) {
+      let [from, text] = [String(index + 1), ""];
+      for (let request = 0; request < 3 && text === ""; request++) {
+        const response = await api.fetch(`/log?from=${from}${query}`);
+        [from, text] = [response.headers.get("raft-next")!, await response.text()];
+      }
+      expect([text, from]).toEqual([expect.stringContaining("new entry"), `${added.index + 1}`]);
+    }
+    for (const from of [index, index + 5_000]) await api.follow(from).waitFor("new entry");
+    expect(await api.status(`/log/${index + 5_000}`)).toBe(404);
+
+    const newId = (await api.fetch("/missing")).headers.get("raft-cluster-id") ?? "";
+    expect([oldId, newId]).toEqual(Array(2).fill(expect.stringMatching(/^[0-9a-f]{32}$/)));
+    const rejected = await api.post("misdirected", { "raft-cluster-id": oldId });
+    expect(rejected).toMatchObject({ status: 409, clusterId: newId });
+    expect(await api.status("/log", { "raft-cluster-id": newId })).toBe(200);
+
+    await until("the old gateway has noticed", async () => (await old.status("/log")) === 409);
+    expect(await old.post("misdirected")).toMatchObject({ status: 409, clusterReplaced: true });
+    expect(await old.status("/readyz")).toBe(409);
+    expect(await made.must(["log", "--raw"])).toBe("old entry\nnew entry\n");
+  });
+});
+
+describe("after a trim", () => {
+  it("GET /log starts at the oldest entry, and trimmed entries are gone", async () => {
+    const made = world();
+    const { api } = await startWithGateway(made);
+    const first = await api.post("first");
+    const second = await api.post("second");
+    await made.must(["keep", "--from", String(second.index), "--yes"]);
+    expect(await (await api.fetch("/log")).text()).toMatch(/^\{.*"second"\}\n$/);
+    expect(await api.status(`/log/${first.index}`)).toBe(410);
+    expect(await api.status(`/log?from=${first.index}&follow=1`)).toBe(410);
+  });
+});

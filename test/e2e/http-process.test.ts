@@ -1,0 +1,116 @@
+/** The gateway of `raft up --http` as a child process: isolation, supervision and shutdown. */
+
+import { describe, expect, it } from "vitest";
+import { noProcReason, processUse } from "../bench/process-use.ts";
+import { onTerminal, until, world } from "./harness.ts";
+import { Api, gatewayPid, isAlive, startWithGateway } from "./http-harness.ts";
+
+const noProc = noProcReason();
+if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
+
+describe.skipIf(noProc !== null)("the gateway's process", () => {
+  it("keeps a flood of pipelined requests away from the node", async () => {
+    const made = world();
+    const { api, node } = await startWithGateway(made);
+    const before = processUse(node.pid).cpuSeconds;
+    const request = "GET /metrics HTTP/1.1\r\nHost: x\r\n";
+    await api.exchange(`${`${request}\r\n`.repeat(10_000)}${request}Connection: close\r\n\r\n`);
+    // This is work, not elapsed time. Serving the requests would cost the node several seconds.
+    expect(processUse(node.pid).cpuSeconds - before).toBeLessThan(0.5);
+    expect(await api.post("after")).toMatchObject({ status: 200 });
+  });
+
+  it("is restarted after a crash, and reports a frozen node as not live", async () => {
+    const { api, node } = await startWithGateway(world());
+    const first = gatewayPid(node);
+    process.kill(first, "SIGKILL");
+    await node.waitForLine(/the HTTP gateway was killed by SIGKILL; it will be restarted/);
+    await api.ready();
+    expect(gatewayPid(node)).not.toBe(first);
+    const { index } = await api.post("after the restart");
+    expect(await (await api.fetch("/status")).json()).toMatchObject({ commit_index: index });
+
+    await node.pause();
+    const paths = ["/livez", "/readyz", "/status", "/metrics"];
+    expect(await Promise.all(paths.map((path) => api.status(path)))).toEqual([503, 503, 503, 503]);
+    node.resume();
+    await until("the node is live again", async () => (await api.status("/livez")) === 200);
+  });
+
+  it.each(["SIGKILL", "SIGTERM"] as const)(
+    "neither blocks nor outlives a node that gets %s, even if it is stopped",
+    async (signal) => {
+      const made = world();
+      const { node } = await startWithGateway(made);
+      const pid = gatewayPid(node);
+      process.kill(pid, "SIGSTOP");
+      await made.must(["send", "while the gateway is stopped"]);
+      expect(await node.stop(signal)).toBe(signal === "SIGTERM" ? 0 : null);
+      await until("the gateway has exited", () => !isAlive(pid));
+    },
+  );
+
+  it("bounds the memory of unfinished uploads, and recovers without a restart", async () => {
+    const { api, node } = await startWithGateway(world());
+    const pids = [node.pid, gatewayPid(node)];
+    const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
+    const before = memory();
+    const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
+    const almostAll = "x".repeat(0xf_ffff);
+    for (let count = 0; count < 300; count++) {
+      const framing =
+        count % 2 === 0
+          ? "Content-Length: 1048576\r\n\r\n"
+          : "Transfer-Encoding: chunked\r\n\r\n100000\r\n";
+      const socket = api.open(head + framing);
+      await new Promise((resolve) => socket.write(almostAll, resolve));
+    }
+    expect(await api.post("small")).toMatchObject({ status: 200 });
+    // Without a limit, the bodies would occupy 315 MB.
+    expect((memory() - before) / 1e6).toBeLessThan(220);
+    await until(
+      "a large entry is accepted",
+      async () => (await api.post(almostAll)).status === 200,
+    );
+    expect(gatewayPid(node)).toBe(pids[1]);
+  });
+
+  it("drains and exits with the nodes of --local on Ctrl-C", async () => {
+    const made = world();
+    const api = await Api.onFreePort();
+    const terminal = onTerminal(made, ["up", "--local", "1", "--http", String(api.port)]);
+    await until(terminal.text, () => terminal.text().includes("ready:"));
+    const { index } = await api.post("hello");
+    const stream = api.follow(index);
+    await stream.waitFor("hello");
+    terminal.type("\u0003");
+    await terminal.child.exited;
+    await stream.waitFor(`{"status":503,"detail":"the gateway is stopping","next":${index + 1}}`);
+    expect(await api.status("/livez")).toBe(0);
+    expect(terminal.text()).not.toContain("restarted");
+  });
+});
+
+describe("a graceful stop", () => {
+  it.each(["a signal", "raft stop"])("by %s responds to every appended request", async (how) => {
+    const made = world();
+    const { api, node } = await startWithGateway(made);
+    const acknowledged: string[] = [];
+    const senders = Array.from({ length: 16 }, async (_, sender) => {
+      for (let count = 0; ; count++) {
+        const body = `${sender}-${count}`;
+        const init = { method: "POST", body, keepalive: true };
+        const response = await api.fetch("/log", init).catch(() => null);
+        if (response?.status !== 200) return;
+        acknowledged.push(body);
+      }
+    });
+    await until("the senders are running", () => acknowledged.length > 200);
+    if (how === "a signal") node.signal("SIGTERM");
+    else await made.must(["stop", "1", "--timeout", "20s"]);
+    await Promise.all([...senders, node.exited]);
+    await made.again(1).ready();
+    const logged = (await made.must(["log", "--raw"])).trimEnd().split("\n");
+    expect(logged.toSorted()).toEqual(acknowledged.toSorted());
+  });
+});

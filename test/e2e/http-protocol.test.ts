@@ -1,0 +1,197 @@
+/** What real HTTP clients and reverse proxies send, and who may use the gateway. */
+
+import { spawn } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { noProcReason } from "../bench/process-use.ts";
+import { refused, Running, until, World, world } from "./harness.ts";
+import { Api, startWithGateway } from "./http-harness.ts";
+import { lan, noLanReason } from "./lan.ts";
+
+const NDJSON = { "content-type": "application/x-ndjson" };
+
+let made: World;
+let api: Api;
+beforeAll(async () => {
+  made = new World();
+  ({ api } = await startWithGateway(made));
+});
+afterAll(() => made.end());
+
+describe("the gateway", () => {
+  it.each([
+    "OPTIONS / HTTP/1.0",
+    "OPTIONS /readyz HTTP/1.0",
+    "GET /metrics HTTP/1.0",
+    "GET /log?from=1 HTTP/1.0",
+    "GET /log?from=1 HTTP/1.0\r\nHost: localhost:99999",
+    "GET http://localhost/log?from=1 HTTP/1.1\r\nHost: localhost\r\nConnection: close",
+  ])("accepts %j", async (head) => {
+    expect(await api.exchange(`${head}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
+  });
+
+  it("appends nothing for a compressed or truncated body", async () => {
+    const { index } = await api.post("before");
+    const headers = { ...NDJSON, "content-encoding": "gzip" };
+    expect(await api.post(gzipSync("a\nb\n"), headers)).toMatchObject({ status: 415 });
+    const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
+    const coded = `${head}Transfer-Encoding: gzip, chunked\r\n\r\n1\r\na\r\n0\r\n\r\n`;
+    expect(await api.exchange(coded)).toMatch(/^HTTP\/1.1 (400|501) /);
+    for (const rest of [
+      "Content-Length: 5\r\n\r\nab",
+      "Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n",
+    ]) {
+      const socket = api.open(head + rest).resume();
+      socket.end();
+      await until("the connection is closed", () => socket.closed);
+    }
+    const chunked = "Transfer-Encoding: chunked\r\n\r\n2\r\naf\r\n3\r\nter\r\n0\r\n\r\n";
+    await api.exchange(`${head}Connection: close\r\n${chunked}`);
+    expect(await made.must(["log", "--raw", "--from", String(index)])).toBe("before\nafter\n");
+  });
+
+  it("responds to HEAD with the length of the body", async () => {
+    const { index } = await api.post("12345");
+    const response = await api.exchange(`HEAD /log/${index} HTTP/1.0\r\n\r\n`);
+    expect(response).toMatch(/^HTTP\/1.1 200 .*\r\ncontent-length: 5\r\n(.+\r\n)?\r\n$/is);
+  });
+});
+
+const noNamespace = noLanReason ?? noProcReason();
+if (noNamespace !== null) console.warn(`skipped: HTTP between two machines (${noNamespace})`);
+
+describe("GET /log/INDEX", () => {
+  it.skipIf(noNamespace !== null)("transfers one entry, not its record or page", async () => {
+    const [machine] = lan(1);
+    const node = machine!.up(1, "--size", "1", "--http", "8080");
+    await node.ready();
+    const entries = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(100, "0"));
+    const lines = ["-H", "Content-Type: application/x-ndjson", "--data-binary", "@-"];
+    await curlOn(node, [...lines, "http://127.0.0.1:8080/log"], entries.join("\n"));
+    const loopbackBytes = (): number =>
+      Number(/lo:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/net/dev`, "utf8"))![1]);
+    const before = loopbackBytes();
+    const text = await curlOn(node, ["http://127.0.0.1:8080/log/[502-601]"]);
+    expect(text).toBe(entries.slice(500, 600).join(""));
+    expect((loopbackBytes() - before) / 100).toBeLessThan(5_000);
+  });
+});
+
+/** Runs curl in the network namespace of `node`, and returns its output. */
+async function curlOn(node: Running, args: readonly string[], input = ""): Promise<string> {
+  const command = ["nsenter", `--net=/proc/${node.pid}/ns/net`, "curl", "-s", "--noproxy", "*"];
+  return Bun.spawn([...command, ...args], { stdin: new Blob([input]) }).stdout.text();
+}
+
+describe("--http-token-file", () => {
+  const bearer = { authorization: "Bearer s3cret" };
+  const writeToken = ({ directory }: World, text = "s3cret\n"): string => {
+    writeFileSync(join(directory, "token"), text, { mode: 0o600 });
+    return join(directory, "token");
+  };
+
+  it("is recommended for a keyed cluster, and then protects everything but monitoring", async () => {
+    const keyed = world();
+    const keyFile = ["--key-file", "raft.key"];
+    await keyed.must(["key", "new", ...keyFile]);
+    const { node: unprotected } = await startWithGateway(keyed, ...keyFile);
+    await unprotected.waitForLine(/warning: every user .* without the cluster's key/);
+    await unprotected.stop();
+
+    const flags = [...keyFile, "--http-token-file", writeToken(keyed)];
+    const { api: guarded, node } = await startWithGateway(keyed, ...flags);
+    expect(await guarded.post("forged")).toMatchObject({ status: 401 });
+    const { index } = await guarded.post("secret", bearer);
+    for (const path of ["/log", `/log/${index}`, "/leader", "/cluster"])
+      expect([await guarded.status(path), await guarded.status(path, bearer)]).toEqual([401, 200]);
+    expect(await guarded.status("/metrics")).toBe(200);
+    expect(await keyed.must(["log", "--raw", ...keyFile])).toBe("secret\n");
+    expect(node.lines.join("\n")).not.toMatch(/warning|s3cret/);
+  });
+
+  it("must name a file with a token", async () => {
+    const own = world();
+    const up = ["up", "--id", "1", "--http-token-file"];
+    await refused(own, [...up, writeToken(own)], 2, /no effect without --http/);
+    await refused(own, [...up, "missing", "--http", "1"], 2, /does not exist/);
+    await refused(own, ["http", "1", "--http-token-file", writeToken(own, "\n")], 2, /one line/);
+  });
+
+  it.skipIf(noNamespace !== null)("serves other machines at the printed addresses", async () => {
+    const [server, other] = lan(2);
+    const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
+    const node = server!.up(1, "--size", "1", ...flags);
+    const tokenless = other!.start(["http", "0.0.0.0:8080"]);
+    await node.ready();
+    const [, logUrl = ""] = await node.waitForLine(/127.0.0.1:8080\/log and (\S+)/);
+    const [, metricsUrl = ""] = await tokenless.waitForLine(/metrics are at (\S+)/);
+    const status = ["-o", "/dev/null", "-w", "%{http_code}"];
+    const withToken = ["-H", "Authorization: Bearer s3cret", "-H", "Host: raft.example.org"];
+    expect(await curlOn(tokenless, [...status, ...withToken, "-d", "x", logUrl])).toBe("200");
+    expect(await curlOn(tokenless, [...status, logUrl])).toBe("401");
+    expect(await curlOn(node, [...status, "-0", "-H", "Host:", metricsUrl])).toBe("200");
+    expect(await curlOn(node, [...status, metricsUrl.replace("metrics", "log")])).toBe("403");
+  });
+});
+
+/** Each configuration has Debian's defaults, apart from paths and ports. */
+const proxies = {
+  nginx: {
+    args: (file: string) => ["-p", made.directory, "-e", "stderr", "-c", file],
+    configuration: (port: number) => `
+      daemon off; master_process off; pid nginx.pid; events {}
+      http {
+        access_log off; gzip on; sendfile on; tcp_nopush on;
+        ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`).join(" ")}
+        server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${api.port}; } }
+      }\n`,
+  },
+  haproxy: {
+    args: (file: string) => ["-db", "-f", file],
+    configuration: (port: number) => `
+      global
+        maxconn 100
+      defaults
+        mode http
+        timeout connect 5000
+        timeout client 50000
+        timeout server 50000
+      listen raft
+        bind 127.0.0.1:${port}
+        option httpchk
+        option log-health-checks
+        log stderr format raw daemon
+        server gateway 127.0.0.1:${api.port} check\n`,
+  },
+};
+
+for (const [name, { args, configuration }] of Object.entries(proxies)) {
+  const program = Bun.which(name, { PATH: `${process.env["PATH"]}:/usr/sbin` });
+  if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
+
+  it.skipIf(program === null)(`${name} forwards appends, reads and follow streams`, async () => {
+    const proxy = await Api.onFreePort();
+    const file = join(made.directory, `${name}.conf`);
+    writeFileSync(file, configuration(proxy.port));
+    const running = new Running(spawn(program!, args(file), { stdio: "pipe" }));
+    onTestFinished(() => running.kill());
+    if (name === "haproxy") await running.waitForLine(/Health check .* succeeded.* code: 200/);
+    await proxy.ready();
+
+    const { index } = await proxy.post("first");
+    const large = "x".repeat(500_000);
+    expect(await proxy.post(large)).toMatchObject({ status: 200, index: index + 1 });
+    expect(await (await proxy.fetch(`/log/${index + 1}`)).text()).toBe(large);
+    const { headers } = await proxy.fetch(`/log?from=${index}`);
+    expect(headers.get("raft-next")).toBe(String(index + 2));
+    expect(headers.get("raft-cluster-id")).toMatch(/^[0-9a-f]{32}$/);
+
+    const stream = proxy.follow(index + 2, "Host: localhost\r\n");
+    for (const entry of ["one", "two"]) {
+      await proxy.post(entry);
+      await stream.waitFor(`"entry":"${entry}"`);
+    }
+  });
+}
