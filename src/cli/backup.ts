@@ -6,6 +6,7 @@ import type { Records } from "../client/reader.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import { shellQuote, sizeText, spanText } from "../explain/wording.ts";
 import { BackupWriter, ConcurrentBackup, OTHER_CLUSTER, PREDECESSOR } from "../storage/backup.ts";
+import { entriesBetween } from "../storage/child.ts";
 import { DiskFailure, isFull, StorageDamage } from "../storage/types.ts";
 import { isNeed } from "../storage/format.ts";
 import { clusterIdOf } from "../storage/identity.ts";
@@ -99,6 +100,12 @@ async function copyLog(
   const startedMs = clock.monotonicMs();
   const { lastIndex } = copy;
   const isNew = lastIndex < copy.firstIndex;
+  const entriesUpTo = (index: LogIndex): number =>
+    entriesBetween(
+      client.founding?.parent ?? null,
+      Math.max(lastIndex, copy.firstIndex - 1),
+      index,
+    );
   let bytes = 0;
   try {
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
@@ -112,7 +119,7 @@ async function copyLog(
       if (problem !== null)
         throw new CommandError(`the backup is of another history (${problem}). ${ANOTHER}`, 8);
       bytes += page.bytes.length;
-      const part = (page.lastIndex - lastIndex) / (page.commitIndex - lastIndex);
+      const part = entriesUpTo(page.lastIndex) / Math.max(1, entriesUpTo(page.commitIndex));
       terminal.progress(`${Math.floor(part * 100)}%  ${sizeText(bytes)}`);
     }
     copy.close();
@@ -171,7 +178,11 @@ export async function* pagesOf(
   let next = from;
   for (let failures = 0; ;) {
     try {
-      for await (const page of client.records({ from: next ?? "oldest", node: sources[0], signal })) {
+      for await (const page of client.records({
+        from: next ?? "oldest",
+        node: sources[0],
+        signal,
+      })) {
         yield page;
         next = page.lastIndex + 1;
         failures = 0;

@@ -9,8 +9,9 @@ import {
   PERIOD_MS,
   PERIOD_MS_MAX,
 } from "../base/names.ts";
-import type { LogIndex, WallMs } from "../base/types.ts";
+import type { FoundingRecord, LogIndex, WallMs } from "../base/types.ts";
 import { dayAndTime, momentOf, roughSpanText, shellQuote, spanText } from "../explain/wording.ts";
+import { entriesBetween } from "../storage/child.ts";
 import { userAtHost } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
@@ -217,6 +218,8 @@ interface Shown {
   readonly nowMs: WallMs;
   /** Index of the last users' entry; 0: there is none. */
   readonly lastEntry: LogIndex;
+  /** The log that the cluster was restored or recovered from, which determines its index gaps. */
+  readonly parent: FoundingRecord["parent"];
 }
 
 const NAME = left<Shown>("NAME", ({ row }) => row.name);
@@ -244,9 +247,13 @@ const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
     HOLDER,
     HEARD,
     right("DONE", (shown) => String(doneUpTo(shown))),
-    right("BEHIND", (shown) => String(Math.max(0, shown.lastEntry - doneUpTo(shown)))),
+    right("BEHIND", (shown) => String(lagOf(shown))),
   ],
 };
+
+function lagOf(shown: Shown): number {
+  return Math.max(0, entriesBetween(shown.parent, doneUpTo(shown), shown.lastEntry));
+}
 
 /** Behind the last entry lie only the cluster's own. */
 function doneUpTo({ row, lastEntry }: Shown): LogIndex {
@@ -281,9 +288,9 @@ const NOTHING: Readonly<Record<NameKind, string>> = {
 export function renderNames(
   kind: NameKind,
   rows: readonly NameRow[],
-  { nowMs, lastEntry }: Omit<Shown, "row">,
+  common: Omit<Shown, "row">,
 ): string {
-  const shown = rows.map((row) => ({ row, nowMs, lastEntry }));
+  const shown = rows.map((row) => ({ row, ...common }));
   return renderTable(COLUMNS[kind], shown);
 }
 
@@ -303,7 +310,7 @@ function list(args: SettingsReader, context: CommandContext, kind: NameKind): Pr
       let lastEntry = 0;
       if (kind === "reader")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
-      const now = { nowMs: clock.wallMs(), lastEntry };
+      const now = { nowMs: clock.wallMs(), lastEntry, parent: client.founding?.parent ?? null };
       const table = renderNames(kind, names, now);
       await terminal.out(`${table}\n`);
       if (kind === "once" && names.some(isSilent))
