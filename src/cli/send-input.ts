@@ -140,7 +140,7 @@ export class InputSending {
       }
       if (rest.length > 0) await this.#add(rest);
     } catch (error) {
-      if (this.#context.signal.aborted) return null;
+      if (this.#isOver) return null;
       if (!(error instanceof Error && "code" in error)) throw error;
       // Another time the same batch is a longer one.
       this.#batch = [];
@@ -193,6 +193,8 @@ export class InputSending {
       if (mayBeThere(outcome.error, this.#failure !== null)) this.#isUnknown = true;
       this.#failure ??= { error: outcome.error };
       this.#rest.abort();
+      // A slow writer must not delay the error until its next line.
+      this.#context.terminal.endInput();
     } else if (this.#failure !== null) {
       this.#isUnknown = true;
     } else {
