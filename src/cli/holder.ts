@@ -198,6 +198,11 @@ class Hold {
       } catch (error) {
         // Nobody says yes or no: the next question may be answered.
         if (!(error instanceof RaftError) && !this.over.aborted) throw error;
+        if (error instanceof RaftError && error.isClusterReplaced) {
+          // A consumer or a job reports this when its next request fails.
+          if (this.#row.kind === "lock") this.#holder.env.say(error.message);
+          this.#lose();
+        }
       }
       await pause(askedMs + periodMs * ASK - sinceBootMs(), this.over, clock);
     }

@@ -46,7 +46,13 @@ export const logCommand: RaftCommand = {
       const { client, timeoutMs } = session;
       const onSilence = silenceTeller(session, context);
       const from = options.from ?? "oldest";
-      const asked: FollowOptions = { ...options, from, timeoutMs, signal: context.signal, onSilence };
+      const asked: FollowOptions = {
+        ...options,
+        from,
+        timeoutMs,
+        signal: context.signal,
+        onSilence,
+      };
       return print(client.pages(asked, args.on("follow")), args, context);
     };
     return withClient(args, context, show, { wanted: options.node ?? null });

@@ -86,7 +86,11 @@ export class ClusterBinding {
    *  another cluster does. Returns null otherwise. Both conditions can end. */
   conflict(nowMs: MonotonicMs): RaftError | null {
     if (this.#contestedSinceMs === null) return null;
-    const responsive = this.#activeNodes().filter((node) => !isSilent(node, nowMs));
+    // A node that was last heard long before the other cluster appeared must respond first.
+    const sinceMs = this.#contestedSinceMs - REPLACEMENT_GRACE_MS;
+    const responsive = this.#activeNodes().filter(
+      (node) => node.lastHeardMs >= sinceMs && !isSilent(node, nowMs),
+    );
     const one = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (one === undefined) return null;
     if (this.isForeign(one))

@@ -124,6 +124,11 @@ export abstract class Call<R extends Request = Request> {
     return encodeRequest(this.request);
   }
 
+  /** Moves the deadline of the call, and of every caller that waits for it, to `nowMs`. */
+  expire(nowMs: MonotonicMs): void {
+    this.deadlineMs = Math.min(this.deadlineMs, nowMs);
+  }
+
   isAnsweredBy(response: Response): response is AnswerTo<R> {
     return response.type === ANSWERS[this.request.type];
   }

@@ -295,7 +295,13 @@ export class Calls {
     if (call.done) return;
     const { finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
-    const route = this.#binding.conflict(nowMs) === null ? this.#route(call, nowMs) : null;
+    const conflict = this.#binding.conflict(nowMs);
+    if (conflict?.isClusterReplaced === true) {
+      // Waiting cannot help, so the call fails now, however long its timeout is.
+      call.expire(nowMs);
+      this.#wakeBy(nowMs);
+    }
+    const route = conflict === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
     this.#search(call, call.body === null ? undefined : route?.to, nowMs);
     if (route === null || call.body === null) {

@@ -373,6 +373,11 @@ class AppendCall extends Call<AppendRequest> {
     return super.isEndedBy(refusal) && (!isOwn || this.verdict === "safe");
   }
 
+  override expire(nowMs: MonotonicMs): void {
+    super.expire(nowMs);
+    for (const submission of this.submissions) submission.deadlineMs = this.deadlineMs;
+  }
+
   override refused(copy: number, refusal: Refusal): void {
     super.refused(copy, refusal);
     if (refusal.code !== "expected" || refusal.number === null) return;

@@ -100,6 +100,28 @@ describe("a client that connects before bootstrap", () => {
 });
 
 describe("a bound client", () => {
+  it("fails pending calls as soon as it knows of the replacement", async () => {
+    const { cluster, client } = await connectedWith("before");
+    replace(cluster, [1]);
+    const patient = { timeoutMs: 3_600_000 };
+    const calls = [
+      client.send("a", patient),
+      client.send("b", patient),
+      client.log(patient).next(),
+    ];
+    const outcomes = await cluster.time.settled(Promise.allSettled(calls), 5_000);
+    expect(outcomes).toMatchObject(calls.map(() => ({ reason: { isClusterReplaced: true } })));
+  });
+
+  it("does not mistake its dead nodes for a second cluster just after it meets the new one", async () => {
+    const { cluster, client } = await connectedWith("before");
+    await cluster.time.run(5_000);
+    replace(cluster, [3]);
+    cluster.announce(3);
+    await cluster.time.run(10);
+    expect(await failure(cluster, client.log().next())).toMatchObject(REPLACED);
+  });
+
   it("does not read from a node that was empty when they met and joined another cluster", async () => {
     const cluster = new FakeCluster(4);
     cluster.elect(1);

@@ -168,6 +168,11 @@ export class FakeCluster {
     this.#listener?.onFrame(connection, frame, this.time.nowMs);
   }
 
+  /** Delivers the beacon that node `id` sends when it starts. */
+  announce(id: number): void {
+    this.#listener?.onHint(this.hintOf(id));
+  }
+
   noLeader(): void {
     this.leader = null;
     this.#hint = null;

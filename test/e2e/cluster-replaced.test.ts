@@ -1,0 +1,88 @@
+/** Long-running clients fail when their cluster is replaced, and readers cross the index gap. */
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { cluster, world } from "./harness.ts";
+
+const REPLACED = /has been replaced: this client belongs to cluster ID \w{8}, but only node \d/;
+
+it("ends every long-running command when a restored cluster takes the place of its own", async () => {
+  const made = await cluster(1);
+  const backup = join(made.directory, "backup");
+  await made.must(["send", "kept"]);
+  await made.must(["backup", backup]);
+  const follower = made.start(["log", "--follow", "--raw"]);
+  const sender = made.start(["send", "-"]);
+  const consumer = made.start(["each", "mailer", "--from", "1", "--", "cat"]);
+  const holder = made.start(["lock", "vip", "--ttl", "60s", "--", "sleep", "600"]);
+  await holder.waitForLine(/vip is yours/);
+  const waiter = made.start(["lock", "vip", "--", "true"]);
+  await waiter.waitForLine(/waiting/);
+  await consumer.waitForLine(/mailer is yours/);
+  sender.write("lost\n");
+  await follower.waitForLine(/^lost$/);
+
+  // The restored node takes over the address and the ID, as it would on the same machine.
+  await made.node(1).stop();
+  const restored = join(made.directory, "restored");
+  await made.must(["restore", backup, "--id", "1", "--data-dir", restored]);
+  await made.up(1, "--data-dir", restored).ready();
+  await made.must(["send", "new"]);
+  sender.write("stray\n");
+
+  const commands = [follower, sender, consumer, holder, waiter];
+  for (const command of commands) await command.waitForLine(REPLACED);
+  const codes = await Promise.all(commands.map(async ({ exited }) => (await exited).code));
+  // The stray line has an unknown outcome if it was sent to the old node before that was missed.
+  expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
+  expect(follower.stdoutLines).toEqual(["kept", "lost"]);
+  expect(await made.must(["log", "--raw"])).toBe("kept\nnew\n");
+});
+
+it("binds a client that connected before bootstrap, and keeps it out of a recovered cluster", async () => {
+  const made = world();
+  made.up(1, "--size", "2");
+  const client = await made.client({ timeoutMs: 20_000 });
+  expect((await client.status()).founded).toBe(false);
+  expect(client.clusterId).toBeNull();
+  made.up(2, "--size", "2");
+  await client.send("before");
+  const { clusterId } = client;
+  expect((await client.status()).reports.map((report) => report.clusterId)).toContain(clusterId);
+  expect(client.founding?.founders).toHaveLength(2);
+
+  await made.node(2).kill();
+  await made.must(["wipe", "2", "--yes"]);
+  await made.runUntil(["status", "--check"], 4);
+  await made.must(["recover", "--yes"]);
+  await made.node(1).exited;
+  await made.again(1).ready();
+  const stray = client.send("stray", { timeoutMs: 3_000 });
+  await expect(stray).rejects.toMatchObject({ isClusterReplaced: true });
+  await expect(client.log().next()).rejects.toMatchObject({ exitCode: 8, isClusterReplaced: true });
+  expect(client.clusterId).toBe(clusterId);
+  expect(await made.must(["log", "--raw"])).toBe("before\n");
+});
+
+it("counts no entries in the index gap of a restored cluster", async () => {
+  const made = await cluster(1);
+  const backup = join(made.directory, "backup");
+  await made.must(["send", "one", "two"]);
+  const client = await made.client({ timeoutMs: 20_000 });
+  const claimant = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+  const { row } = await client.claim("mailer", "reader", { ...claimant, position: 2 });
+  await client.release("mailer", row.token);
+  await made.must(["backup", backup]);
+  await made.node(1).stop();
+  await made.must(["restore", backup, "--id", "2"]);
+  await made.up(2).ready();
+  await made.must(["send", "three"]);
+
+  // Entry "two", the claim and its release, the new leader's no-op, and entry "three".
+  expect(await made.must(["each"])).toMatch(/^mailer +- +- +2 +5$/m);
+  expect(await made.must(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
+  const fresh = await made.client({ timeoutMs: 20_000 });
+  for (const from of [1, 6, 7, 1_000_000_000]) {
+    const pages = await Array.fromAsync(fresh.pages({ from }), ({ next }) => next);
+    expect(pages.at(-1)).toBe(1_000_000_003);
+  }
+});
