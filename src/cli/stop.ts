@@ -14,6 +14,7 @@ import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import {
   hasEnded,
   heldBy,
+  identityOf,
   nodesNear,
   nodesRunning,
   type NodeHere,
@@ -134,13 +135,29 @@ export async function stopNode(
   kill: boolean,
   { session: { client, timeoutMs }, before, here, context }: StopAround,
 ): Promise<NodeId> {
-  const answers = before?.reports.some((report) => report.id === target) === true;
+  // The node that responds under this ID may be another one, for example of a restored cluster.
+  const identities = here
+    .filter((node) => node.id === target)
+    .flatMap((node) => identityOf(node.directory) ?? []);
+  const answers = (before?.reports ?? []).some(
+    ({ id, incarnation }) =>
+      id === target &&
+      (identities.length === 0 || identities.some((one) => one.incarnation === incarnation)),
+  );
   const silent = answers ? undefined : here.find((node) => node.id === target);
   if (silent !== undefined) {
     const suspended = kill ? null : suspendedText(silent.held?.holder ?? null);
     if (suspended !== null) throw new CommandError(`not done: node ${target} is ${suspended}`, 4);
     signalNode(silent, kill);
-  } else if (target !== "leader") await client.stop(target, { kill });
+  } else if (target !== "leader") {
+    await client.stop(target, { kill }).catch((error: unknown) => {
+      // A second cluster of the same name may be discovered only after `before` was fetched.
+      const isConflict = error instanceof RaftError && error.fact?.type === "two clusters";
+      const local = here.find((node) => node.id === target);
+      if (!isConflict || local === undefined) throw error;
+      signalNode(local, kill);
+    });
+  }
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
   const node = here.find((each) => each.id === id);
   if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
