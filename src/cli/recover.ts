@@ -2,6 +2,7 @@
  *  the old one is lost for good. It shows what is left of that, and asks. */
 
 import { join } from "node:path";
+import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
 import { statusFacts } from "../client/status.ts";
 import type { NodeId } from "../base/types.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
@@ -18,6 +19,7 @@ import { recover } from "../storage/backup.ts";
 import type { Identity } from "../storage/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
 import { randomId, systemEntropy } from "../transport/clock.ts";
+import { connectedInterfaces, ipv4Interfaces } from "../transport/machine.ts";
 import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {
@@ -48,12 +50,19 @@ export const recoverCommand: RaftCommand = {
   notes: [
     "The node here with the most complete log becomes a new cluster, where its data is, and loses none of it. Other machines are then let in with `raft members add`.",
     "New entries are numbered from the next thousand million on, so nothing that the old cluster said means something else. But two clusters that are recovered or restored from the same one have the same numbers for different entries. What `raft keep` had ordered ends.",
+    "A machine that is cut off cannot tell whether the other members are lost. The command therefore refuses, even with --yes, if this machine is not connected to their network.",
     "The whole log is read first. With damaged entries in it nothing is founded, unless --damaged is typed.",
     RETURN,
     ...successorNotes("this node's log"),
   ],
   words: { hint: "", min: 0, max: 0 },
-  args: { yes: FLAGS.yes, damaged: FLAGS.damaged, ...CLIENT_FLAGS, "data-dir": FLAGS["data-dir"] },
+  args: {
+    yes: FLAGS.yes,
+    damaged: FLAGS.damaged,
+    "ignore-network": FLAGS["ignore-network"],
+    ...CLIENT_FLAGS,
+    "data-dir": FLAGS["data-dir"],
+  },
   examples: [
     ["recover", "shows what is left of the cluster, and asks"],
     ["recover --data-dir DIR", "with the node whose data is there"],
@@ -62,7 +71,10 @@ export const recoverCommand: RaftCommand = {
   changes: true,
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
-      recoverHere(session, args.text("data-dir"), args.on("yes"), context, args.on("damaged"));
+      recoverHere(session, args.text("data-dir"), args.on("yes"), context, {
+        takesDamage: args.on("damaged"),
+        ignoresNetwork: args.on("ignore-network"),
+      });
     return withClient(args, context, run, { saysWait: false });
   },
 };
@@ -79,7 +91,7 @@ export async function recoverHere(
   dataDir: string | null,
   isSure: boolean,
   context: CommandContext,
-  takesDamage = false,
+  { takesDamage = false, ignoresNetwork = false } = {},
 ): Promise<ExitCode> {
   const { cluster, hints } = session;
   const { terminal, executable, clock } = context;
@@ -103,6 +115,7 @@ export async function recoverHere(
     await terminal.out(`${recoveredText(identity)} ${next}\n`);
     return 0;
   }
+  if (!ignoresNetwork) checkNetwork(holders, status, context);
   refuseToLose(best, status, session);
   for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
   checkDamage(node, takesDamage, session, context);
@@ -116,6 +129,7 @@ export async function recoverHere(
   // Minutes may have passed.
   status = await statusUnlessLed(session);
   context.signal.throwIfAborted();
+  if (!ignoresNetwork) checkNetwork(holders, status, context);
   refuseToLose(best, status, session);
   const around = { session, before: status, here: [node], context };
   if (node.held !== null) await stopNode(node.id, false, around);
@@ -186,6 +200,62 @@ async function statusUnlessLed({ client, cluster }: ClientSession): Promise<Clus
     if (error instanceof RaftError) return null;
     throw error;
   });
+}
+
+/** Throws a CommandError if the other members may be unreachable only because this machine is not
+ *  connected to their network. */
+function checkNetwork(
+  holders: readonly Holder[],
+  status: ClusterStatus | null,
+  context: CommandContext,
+): void {
+  const own = ipv4Interfaces().map(({ address }) => address);
+  const isRemote = ({ host }: Address): boolean => !isLoopback(host) && !own.includes(host);
+  const responders = (status?.reports ?? []).filter(({ id }) => !isHolder(id, holders));
+  if (responders.some(({ address }) => isRemote(address))) return;
+  const known = [
+    ...Object.entries(holders[0]?.identity.addresses ?? {}).map(([id, text]) => ({
+      id: Number(id),
+      address: parseAddress(text),
+    })),
+    ...(status?.rows ?? []),
+  ];
+  const hosts = known.flatMap(({ id, address }) =>
+    address !== null && isRemote(address) && !isHolder(id, holders) ? address.host : [],
+  );
+  const interfaces = connectedInterfaces();
+  const isOnLink = (host: string): boolean =>
+    interfaces.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
+  if (hosts.length === 0 || hosts.some(isOnLink)) return;
+  const others = `the other members (${[...new Set(hosts)].join(", ")})`;
+  const addresses = interfaces.map(({ address }) => address).join(", ");
+  const problem =
+    interfaces.length === 0
+      ? `this machine has no network connection, so it cannot reach ${others}`
+      : `this machine (${addresses}) is not on the same network as ${others}`;
+  const lines = [
+    `cannot recover: ${problem}. Nothing was changed.`,
+    "  They may still be running. Recovering now would create a second cluster with the same name, and clients would refuse to use either one.",
+    "  Check this machine's cable or Wi-Fi. When it is connected again, its node rejoins the cluster by itself.",
+    "  If you have confirmed that the other members are permanently lost:",
+    `      ${typedCommand(context)} --ignore-network`,
+  ];
+  throw new CommandError(lines.join("\n"), 8);
+}
+
+function isHolder(id: NodeId, holders: readonly Holder[]): boolean {
+  return holders.some(({ node }) => node.id === id);
+}
+
+/** Reports whether two IPv4 addresses are in the same subnet. */
+function isSameSubnet(one: string, other: string, netmask: string): boolean {
+  const mask = netmask.split(".").map(Number);
+  const subnetOf = (address: string): string =>
+    address
+      .split(".")
+      .map((octet, at) => Number(octet) & (mask[at] ?? 0))
+      .join(".");
+  return subnetOf(one) === subnetOf(other);
 }
 
 /** Voters that answer and are a majority elect somebody, be it after a while; but not where they
@@ -262,7 +332,7 @@ function whatIsLeft(
     const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
     return `  node ${id}, here: ${endText(data)}${used}`;
   });
-  const isHere = (id: NodeId): boolean => holders.some(({ node }) => node.id === id);
+  const isHere = (id: NodeId): boolean => isHolder(id, holders);
   const present = answering(status, best.identity)
     .filter(({ id }) => !isHere(id))
     .map(
@@ -277,6 +347,12 @@ function whatIsLeft(
     ...present,
     ...(status === null ? [] : factLines(silent, status, hints)),
     "If a majority can be started, do that instead: then nothing is lost.",
+    "Nodes that do not respond here may be running behind a failed switch or a firewall. Check their machines first.",
+    ...(heirOf(best.identity.children) === undefined
+      ? []
+      : [
+          `If the nodes only wait for a deleted cluster, use this instead: ${hints.command("resume")}`,
+        ]),
     `Else node ${best.node.id} goes on alone, as a new cluster. What was acknowledged and is not in its log is lost.`,
     RETURN,
   ];

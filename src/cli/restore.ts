@@ -7,6 +7,7 @@ import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
 import type { Disk, Identity } from "../storage/types.ts";
 import { randomId, systemEntropy } from "../transport/clock.ts";
+import { connectedInterfaces } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { dataOf, lockOn } from "./local-nodes.ts";
@@ -60,6 +61,10 @@ async function restoreHere(
     throw new CommandError(
       `cluster ${cluster} is heard here, and its clients would find two. Name the new one: --cluster NAME`,
       8,
+    );
+  if (!args.loopbackOnly() && connectedInterfaces().length === 0)
+    terminal.say(
+      `warning: this machine has no network connection, so it cannot check whether cluster ${cluster} is still running elsewhere. If it is, do not start the restored node on that network`,
     );
   const directory =
     dataDir === null ? usualDirectory(machine, cluster, id) : absolutePath(machine, dataDir);

@@ -135,6 +135,7 @@ export const FLAGS = {
   learner: toggle("keep it a learner: it copies the log and has no vote"),
   yes: toggle("do not ask"),
   damaged: toggle("go on with a log in which entries are damaged, and give them up"),
+  "ignore-network": toggle("recover although this machine is not on the other members' network"),
   add: toggle("beside the key in force: a running cluster changes its key without a stop"),
   // simulate
   seed: value("N", "the run's seed, 0 to 4294967295; the same one gives the same run"),

@@ -41,6 +41,16 @@ export function ipv4Interfaces(ask = networkInterfaces): readonly NetworkInterfa
   return knownInterfaces;
 }
 
+/** Returns the IPv4 interfaces that can reach other machines: those that are up, have a link, and
+ *  are neither loopback nor a bridge to local containers. Empty if this machine has no network. */
+export function connectedInterfaces(ask = networkInterfaces): readonly NetworkInterfaceInfo[] {
+  return Object.entries(ask()).flatMap(([name, entries = []]) =>
+    entries.filter(
+      ({ family, internal }) => family === "IPv4" && !internal && !isInnerBridge(name),
+    ),
+  );
+}
+
 /** The addresses of `ipv4Interfaces`; only loopback when asked for, or when there is nothing else.
  *  Each hello and each datagram's size asks for them, and Windows takes up to 100 ms to tell. */
 export function ownHosts(
