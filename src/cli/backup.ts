@@ -4,7 +4,7 @@ import type { LogIndex, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { Records } from "../client/reader.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
-import { shellQuote, sizeText, spanText } from "../explain/wording.ts";
+import { shellQuote, shortId, sizeText, spanText } from "../explain/wording.ts";
 import { BackupWriter, ConcurrentBackup, OTHER_CLUSTER, PREDECESSOR } from "../storage/backup.ts";
 import { entriesBetween } from "../storage/child.ts";
 import { DiskFailure, isFull, StorageDamage } from "../storage/types.ts";
@@ -72,7 +72,7 @@ async function addTo(
   try {
     const copy = BackupWriter.open(openOfflineDisk(directory), founding, randomId(systemEntropy));
     if (copy === OTHER_CLUSTER || copy === PREDECESSOR) {
-      const id = clusterIdOf(founding).slice(0, 8);
+      const id = shortId(clusterIdOf(founding));
       const lines = [
         `cannot back up cluster ${cluster} (ID ${id}) to ${directory}: ${copy}. Nothing was changed.`,
         `  To back up cluster ${cluster}, keep that directory and use a new one:`,

@@ -2,37 +2,90 @@
 
 import { addressText } from "../base/hosts.ts";
 import type { HeardCluster } from "../client/types.ts";
+import { Hints } from "../explain/hints.ts";
+import { shortId } from "../explain/wording.ts";
+import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import type { RaftCommand } from "./command.ts";
 import { CLIENT_FLAGS, type ClientSession, stateText, withClient } from "./with-client.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { type ClusterSummary, formatNameConflict, summarizeClusters } from "./name-conflict.ts";
 import { FLAGS } from "./settings.ts";
 import { type Column, left, renderTable } from "./table.ts";
 
 export const clustersCommand: RaftCommand = {
   name: "clusters",
   summary: "lists every cluster that is heard on this network, yours or not",
+  notes: [
+    "If several clusters have the same name and key, this command also shows the voters and the last index of each, and the commands that remove all but one of them.",
+  ],
   words: { hint: "", min: 0, max: 0 },
   args: { json: FLAGS.json, ...CLIENT_FLAGS },
-  json: "{clusters: [{cluster, auth, keyDiffers, version, leader: {id, userHost}, waitingFor, nodes: [{id, userHost, address}]}]}",
+  json: "{clusters: [{cluster, clusterId, auth, keyDiffers, version, leader: {id, userHost}, waitingFor, nodes: [{id, userHost, address}], voters, lastIndex}]}; voters and lastIndex are null unless several clusters have the same name and you have their key",
   examples: [["clusters", "names, leaders, nodes"]],
   exits: [3, 130],
   async run(args, context) {
-    const show = async ({ client }: ClientSession): Promise<ExitCode> => {
-      const heard = await client.clusters();
+    const show = async (session: ClientSession): Promise<ExitCode> => {
+      const heard = await session.client.clusters();
       if (heard.length === 0)
         throw new CommandError("no cluster is heard on this network", 3, { clusters: [] });
-      const clusters = heard.map((cluster) => ({
-        ...cluster,
-        nodes: cluster.nodes.map((node) => ({ ...node, address: addressText(node.address) })),
-      }));
-      const byName = heard.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
-      const text = args.on("json") ? JSON.stringify({ clusters }) : renderTable(COLUMNS, byName);
+      const conflicts = await findConflicts(heard, session);
+      const summaries = conflicts.flatMap(({ clusters }) => clusters);
+      const clusters = heard.map((cluster) => {
+        const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);
+        const nodes = cluster.nodes.map((one) => ({ ...one, address: addressText(one.address) }));
+        const { voters = null, lastIndex = null } = summary ?? {};
+        return { ...cluster, voters, lastIndex, nodes };
+      });
+      const rows = heard.map((cluster) => {
+        if (cluster.clusterId === null || !hasNamesake(cluster, heard)) return cluster;
+        return { ...cluster, cluster: `${cluster.cluster} (${shortId(cluster.clusterId)})` };
+      });
+      const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
+      const advice = conflicts.map((one) => formatNameConflict(one.name, one.clusters, one.hints));
+      const text = args.on("json")
+        ? JSON.stringify({ clusters })
+        : [renderTable(COLUMNS, byName), ...advice].join("\n\n");
       await context.terminal.out(`${text}\n`);
       return 0;
     };
     return withClient(args, context, show, { ofAllClusters: true });
   },
 };
+
+/** The maximum number of duplicate names that are examined, because beacons can be forged. */
+const CONFLICTS_MAX = 4;
+
+interface NameConflict {
+  readonly name: string;
+  readonly clusters: readonly ClusterSummary[];
+  readonly hints: Hints;
+}
+
+/** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
+function hasNamesake(one: HeardCluster, all: readonly HeardCluster[]): boolean {
+  return all.some(
+    ({ cluster, auth, clusterId }) =>
+      cluster === one.cluster && auth === one.auth && ![null, one.clusterId].includes(clusterId),
+  );
+}
+
+/** Queries the nodes of clusters that share a name. Omits those for which the key is missing. */
+async function findConflicts(
+  heard: readonly HeardCluster[],
+  { client, cluster: ownName, hints: ownHints }: ClientSession,
+): Promise<readonly NameConflict[]> {
+  const duplicates = heard.filter((one) => one.clusterId !== null && hasNamesake(one, heard));
+  const targets = new Map(duplicates.map((one) => [`${one.cluster} ${one.auth}`, one]));
+  const pending = [...targets.values()].slice(0, CONFLICTS_MAX).map(async (target) => {
+    const name = target.cluster;
+    const nodes = await client.survey((survey) => survey.nodes(), target);
+    const base = name === ownName ? ownHints : new Hints(ownHints.executable, ` --cluster ${name}`);
+    const timings = nodes[0]?.hello.timings ?? DEFAULT_TIMINGS;
+    const hints = base.with({ timingFlags: () => timingFlags(timings) });
+    return { name, clusters: summarizeClusters(nodes), hints };
+  });
+  return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);
+}
 
 const COLUMNS: readonly Column<HeardCluster>[] = [
   left("CLUSTER", (heard) => heard.cluster),

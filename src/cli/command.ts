@@ -82,6 +82,7 @@ const COMMANDS: Readonly<Record<string, Load>> = {
   backup: async () => (await import("./backup.ts")).backupCommand,
   restore: async () => (await import("./restore.ts")).restoreCommand,
   recover: async () => (await import("./recover.ts")).recoverCommand,
+  resume: async () => (await import("./resume.ts")).resumeCommand,
   verify: async () => (await import("./verify.ts")).verifyCommand,
   completion: async () => (await import("./completion.ts")).completionCommand,
   version: async () => (await import("./version.ts")).versionCommand,

@@ -4,7 +4,7 @@
 import { addressText, isLoopback } from "../base/hosts.ts";
 import { nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
-import { canStore, statusFacts } from "../client/status.ts";
+import { awaitedSuccessor, canStore, statusFacts } from "../client/status.ts";
 import type { ClusterStatus, StatusRow } from "../client/types.ts";
 import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -145,8 +145,11 @@ function verdictLine(status: ClusterStatus): string {
   const voters = `${status.reachableVoters} of ${wanted} voters`;
   if (verdict === "no leader") {
     const majority = majorityOf(status.voters);
-    const why =
-      status.reachableVoters < majority ? `${majority} are needed` : "an election is under way";
+    const election =
+      awaitedSuccessor(status) === null
+        ? "an election is under way"
+        : "replaced by another cluster";
+    const why = status.reachableVoters < majority ? `${majority} are needed` : election;
     const rest =
       status.lost.length > 0
         ? `the old data of ${nodesText(status.lost)} is missing`

@@ -1,10 +1,14 @@
 /** `raft status`: the cluster in a table, with a verdict and what to do. */
 
+import { isLoopback } from "../base/hosts.ts";
 import { statusJson } from "../client/json.ts";
-import type { ClusterStatus } from "../client/types.ts";
+import { type ClusterStatus, RaftError, type StatusRow } from "../client/types.ts";
+import { clusterIdOf } from "../storage/identity.ts";
+import { connectedInterfaces, userAtHost } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { nodesNear, suspendedHere } from "./local-nodes.ts";
+import { identityOf, type NodeHere, nodesNear, suspendedHere } from "./local-nodes.ts";
+import { formatNameConflict, summarizeClusters } from "./name-conflict.ts";
 import { FLAGS } from "./settings.ts";
 import { checkExitCode, renderStatus } from "./status-table.ts";
 import { pause, terminalColumns } from "./terminal.ts";
@@ -32,19 +36,31 @@ export const statusCommand: RaftCommand = {
     ["status -w", "the table, again every second"],
     ["status --check", "for a monitor: exit 6 degraded, 4 no leader, 3 nobody answers"],
   ],
-  exits: [3, 4, 6, 130],
+  exits: [3, 4, 6, 8, 130],
   async run(args, context) {
     const showJson = args.on("json");
     const isWatch = args.on("watch");
     const show = async (session: ClientSession): Promise<ExitCode> => {
       if (isWatch) return watch(session, context, showJson);
-      const status = await session.client.status();
+      const status = await fetchStatus(session);
       await context.terminal.out(`${statusText(status, session, context, showJson)}\n`);
       return args.on("check") ? checkExitCode(status) : 0;
     };
     return withClient(args, context, show, { saysWait: !isWatch });
   },
 };
+
+/** Fetches the status. If two clusters have the name, throws a CommandError that compares them. */
+async function fetchStatus({ client, cluster, hints }: ClientSession): Promise<ClusterStatus> {
+  try {
+    return await client.status();
+  } catch (error) {
+    if (!(error instanceof RaftError) || error.fact?.type !== "two clusters") throw error;
+    const clusters = summarizeClusters(await client.survey((survey) => survey.nodes()));
+    if (clusters.length < 2) throw error;
+    throw new CommandError(formatNameConflict(cluster, clusters, hints), 8);
+  }
+}
 
 /** The table, the verdict, and what to do. */
 export function statusText(
@@ -57,8 +73,34 @@ export function statusText(
   const near = status.healthy ? [] : nodesNear(machine);
   const suspended = suspendedHere(near, status.cluster);
   const columns = terminalColumns();
-  const text = renderStatus(status, hints, columns, suspended);
-  return brokenAtWords(text, columns);
+  const lines = [renderStatus(withLocalSuccessors(status, near), hints, columns, suspended)];
+  const isRemote = ({ role, address }: StatusRow): boolean =>
+    role === "unreachable" && address !== null && !isLoopback(address.host);
+  if (status.rows.some(isRemote) && connectedInterfaces().length === 0) lines.push(NO_NETWORK);
+  return brokenAtWords(lines.join("\n"), columns);
+}
+
+const NO_NETWORK =
+  "warning: this machine has no network connection, so the nodes on other machines may be running normally. Check its cable or Wi-Fi first.";
+
+/** Marks the members whose data on this machine was recovered into another cluster. The other
+ *  members know that only if they have seen the recovered node running. */
+function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): ClusterStatus {
+  const leader = status.reports.find(({ id }) => id === status.leader);
+  const logId = leader?.parent?.clusterId ?? leader?.clusterId;
+  const rows = status.rows.map((row) => {
+    const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
+    const founding = node === undefined ? null : (identityOf(node.directory)?.founding ?? null);
+    const parent = founding?.parent ?? null;
+    if (node === undefined || founding === null || parent === null) return row;
+    if (parent.clusterId !== logId || parent.index <= (leader?.parent?.index ?? 0)) return row;
+    const { dataDir } = node;
+    return {
+      ...row,
+      successor: { clusterId: clusterIdOf(founding), userHost: userAtHost(), dataDir },
+    };
+  });
+  return { ...status, rows };
 }
 
 async function watch(
@@ -89,7 +131,7 @@ async function oneLook(
   showJson: boolean,
 ): Promise<string> {
   try {
-    return statusText(await session.client.status(), session, context, showJson);
+    return statusText(await fetchStatus(session), session, context, showJson);
   } catch (error) {
     const failure = session.explain(error);
     if (!(failure instanceof CommandError)) throw failure;

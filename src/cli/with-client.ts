@@ -39,6 +39,7 @@ const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([
   "not founded",
   "other founders",
   "silent",
+  "successor missing",
 ]);
 
 /** Whoever waits for longer is told for whom. */

@@ -59,6 +59,7 @@ const ANSWERS = {
   names: "names",
   sessions: "sessions",
   readEntry: "entry",
+  resume: "done",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type Answers = {

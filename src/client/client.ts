@@ -4,6 +4,7 @@
 import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { sleep } from "../transport/clock.ts";
+import { openKey } from "../transport/key.ts";
 import type { ReadRequest } from "../transport/requests.ts";
 import { Calls } from "./calls.ts";
 import { RefusedError, whomItMisses } from "./failures.ts";
@@ -11,6 +12,7 @@ import { heardClusters } from "./finder.ts";
 import { AdminClient } from "./operator.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
 import { type Entry, Session, Sessions } from "./session.ts";
+import { Survey } from "./survey.ts";
 import {
   type ClientOptions,
   type FollowOptions,
@@ -35,17 +37,21 @@ export class RaftClient extends AdminClient {
   readonly #sessions: Sessions;
   /** The one that `send` uses. */
   readonly #own: Session;
+  readonly #options: ClientOptions;
+  readonly #env: ClientEnvironment;
   #closed = false;
 
   private constructor(
     options: ClientOptions,
-    { entropy }: ClientEnvironment,
+    env: ClientEnvironment,
     wire: ClientWire,
     calls: Calls,
   ) {
     super(calls, options);
     this.#wire = wire;
-    this.#sessions = new Sessions(calls, entropy, options.timeoutMs);
+    this.#sessions = new Sessions(calls, env.entropy, options.timeoutMs);
+    this.#options = options;
+    this.#env = env;
     this.#own = this.session();
   }
 
@@ -216,6 +222,23 @@ export class RaftClient extends AdminClient {
       await sleep(this.calls.clock, LISTEN_MS / 2);
     }
     return heardClusters(this.#wire.report().heard, this.calls.finder.key);
+  }
+
+  /**
+   * Runs `use` with a survey of all nodes that have a given cluster name, whichever cluster ID they
+   * belong to. This works even if two clusters have that name.
+   *
+   * @param target - The name and authentication of the clusters; by default this client's own. If
+   *   they require a key, this client's key is used.
+   */
+  survey<T>(
+    use: (survey: Survey) => Promise<T>,
+    target: Pick<HeardCluster, "cluster" | "auth"> = this.calls.finder.key,
+  ): Promise<T> {
+    const { cluster, auth } = target;
+    const key = auth === "open" ? openKey(cluster) : { ...this.calls.finder.key, cluster };
+    const { reloadKey: _, ...options } = this.#options;
+    return Survey.run({ ...options, key }, this.#env, use);
   }
 
   /** Ends everything under way: what waits is rejected as if its time were over. */

@@ -212,7 +212,7 @@ function isBefore(node: NodeConnection, other: NodeConnection): boolean {
 // Which clusters can be heard on this network, from beacons: for `raft clusters` and for
 // errors.
 
-/** One row per cluster name and key, sorted by name; nodes sorted by id. */
+/** One row per cluster name, key and cluster ID, sorted by name; nodes sorted by id. */
 export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly HeardCluster[] {
   const groups = new Map<string, Hint[]>();
   for (const hint of hints) {
@@ -222,8 +222,16 @@ export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly
     groups.set(name, [...(groups.get(name) ?? []), hint]);
   }
   return [...groups.values()]
+    .flatMap(splitByClusterId)
     .map((group) => oneCluster(group, own))
     .sort((a, b) => (a.cluster < b.cluster ? -1 : 1));
+}
+
+/** Separates clusters that have the same name and key. If there is only one, nodes that have no
+ *  cluster ID yet are counted as part of it. */
+function splitByClusterId(hints: readonly Hint[]): readonly (readonly Hint[])[] {
+  const groups = Map.groupBy(hints, ({ beacon }) => beacon.clusterId);
+  return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [hints];
 }
 
 /** `hints`: one at least. */
@@ -235,6 +243,7 @@ function oneCluster(hints: readonly Hint[], own: ClusterKey): HeardCluster {
   const version = relativeVersion(first);
   return {
     cluster,
+    clusterId: beacons.find(({ clusterId }) => clusterId !== null)?.clusterId ?? null,
     auth,
     keyDiffers: cluster === own.cluster && (version !== "same" || !hasKeyTag(own, keyTag)),
     version,

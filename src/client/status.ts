@@ -5,7 +5,7 @@
  *  wait outside. Before founding: one row per founder. Pure. */
 
 import { userAndHost } from "../base/hosts.ts";
-import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { fillingDisk, foundersSaid, fullDisks } from "../explain/findings.ts";
 import type { Fact, JoiningFact } from "../explain/facts.ts";
 import type { PeerName } from "../explain/wording.ts";
@@ -247,6 +247,7 @@ function unreachableRow(
     lastHeardWallMs: latest?.lastHeardWallMs ?? null,
     there: !stopped && (seen?.lastContactMs ?? Infinity) < withinMs,
     stopped,
+    successor: seen?.successor ?? latest?.successor,
     dataDir: seen?.dataDir ?? latest?.dataDir ?? null,
     address: seen?.address ?? latest?.address ?? null,
     host: hostOf(seen?.userHost ?? latest?.userHost ?? null),
@@ -411,10 +412,19 @@ export function statusFacts(
     ];
   }
   const facts = [...dataGone(status), ...rows.flatMap((row) => rowFacts(row, status, suspended))];
+  const successor = awaitedSuccessor(status);
+  if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))
+    facts.unshift({ type: "successor missing", successor });
   facts.push(...rows.flatMap((row) => storageFacts(row, status)), ...diskFacts(status));
   const meant = votersMeant(status.voters, status.reports);
   if (meant > status.voters) facts.push({ type: "fewer voters", voters: status.voters, meant });
   return [...facts, ...troubles(status)];
+}
+
+/** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */
+export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId | null {
+  if (leader !== null) return null;
+  return reports.flatMap((report) => report.awaitedSuccessor ?? [])[0] ?? null;
 }
 
 /** There is a leader, but without those whose disks are full it has no majority. */
@@ -488,6 +498,10 @@ function rowFacts(
   if (member !== "none" && role === "unreachable") {
     // Whoever waits under its id says what to do.
     if (rows.some((other) => other.id === id && other.member === "none")) return [];
+    if (row.successor !== undefined && leader !== null) {
+      const { clusterId: successor, userHost, dataDir } = row.successor;
+      return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
+    }
     const { stopped, lastHeardWallMs: sinceMs, lastContactMs } = row;
     const silence = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
     return [{ type: "silent", peer, ...silence, suspended: suspended.get(id) ?? null, left: null }];

@@ -7,7 +7,7 @@ import type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "../bas
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import type { Fact, FoundersSaid, JoiningFact } from "../explain/facts.ts";
 import type { Configuration, Member } from "../raft/types.ts";
-import type { NodeReport } from "../transport/requests.ts";
+import type { NodeReport, SuccessorNode } from "../transport/requests.ts";
 import type { ClusterKey } from "../transport/types.ts";
 
 export interface ClientOptions {
@@ -183,6 +183,9 @@ export interface StatusRow {
   readonly disk: NodeReport["disk"] | null;
   /** Where its data is; null: in the usual place, or nobody knows. */
   readonly dataDir: string | null;
+  /** Set for an unreachable member whose node ID was last used by a restored or recovered
+   *  cluster. */
+  readonly successor?: SuccessorNode | undefined;
 }
 
 export interface ClusterStatus {
@@ -229,6 +232,8 @@ export interface LeaderAnswer {
 /** A cluster heard on this network, for `raft clusters` and for errors. */
 export interface HeardCluster {
   readonly cluster: string;
+  /** The cluster ID (32 hex digits), or null before bootstrap. */
+  readonly clusterId: string | null;
   readonly auth: "open" | "key";
   /** Same name as ours but another key, or another wire, whose keys are others. */
   readonly keyDiffers: boolean;

@@ -19,6 +19,7 @@ import {
   peerText,
   roughSpanText,
   shellQuote,
+  shortId,
   sizeText,
   unlessRunning,
 } from "./wording.ts";
@@ -161,6 +162,11 @@ export type Fact = Readonly<
       from: LogIndex;
       dataDir: string;
     }
+  /** Nodes withhold their votes because `successor` replaced their cluster, and it is not
+   *  reachable. */
+  | { type: "successor missing"; successor: ClusterId }
+  /** A member is not running, and its node ID was last used by the cluster `successor`. */
+  | { type: "moved to successor"; peer: PeerName; successor: ClusterId }
   /** Nodes of two clusters under one name hear each other. `newer`: which of them was
    *  founded on the other's log. */
   | { type: "two clusters"; peers: readonly [PeerName, PeerName]; newer: 0 | 1 | null }
@@ -485,12 +491,26 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       ...(entries === 0 ? [] : [[`To read them, ${here}:`, `${ending}, then ${shown}`] as const]),
       // Only then is it known whether that one has a member of this id.
       [`To let it in there, ${here}:`, `${renewText(id, hints, ending)}, which says how`],
-      [
-        `Was ${renewed} a mistake?`,
-        `Stop it for good, then ${here} ${hints.recover(id)}; the indexes that it gave out are used again`,
-      ],
+      [`If ${renewed} was deleted:`, `do not wipe this node; run ${hints.command("resume")}`],
     );
   },
+
+  "successor missing": ({ successor }, { hints }) =>
+    [
+      `the nodes do not vote because cluster ${shortId(successor)} was restored or recovered from their log and replaced this cluster. No node of ${shortId(successor)} responds.`,
+      "If that cluster is still in use, start its nodes. If it was deleted, wipe nothing, and put this cluster back into service:",
+      `    ${hints.command("resume")}`,
+    ].join("\n"),
+
+  "moved to successor": ({ peer, successor }, { hints }) =>
+    [
+      `node ${peer.id} ${onHost(peer, false)} now belongs to cluster ${shortId(successor)}, which was restored or recovered from this one. Do not start it with that data, because clients refuse to work while two clusters have the same name.`,
+      "If its original data still exists, start it with that. Otherwise, run these commands there. The first one shows the data directory and asks before it deletes anything; to save its entries, answer no and use log --offline first.",
+      `    ${hints.wipe(peer)}`,
+      `    ${hints.up(peer)}`,
+      "Then, on the machine of any other member:",
+      `    ${hints.command(`members replace ${peer.id}`)}`,
+    ].join("\n"),
 
   // Both hold entries: nobody's data are in the way.
   "two clusters": ({ peers, newer }, { cluster, hints }) => {
@@ -501,7 +521,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         : ` That of node ${peers[newer].id} is the newer one, founded on the other's log.`;
     return (
       `two clusters are named ${cluster}: ${listOf(those)}.${which} They do not mix, and what is sent may reach either: ` +
-      `stop all nodes of one, or give it a key of its own, on one of its machines: ${hints.executable} key new${clusterFlag(cluster)}`
+      `stop all nodes of one, or give it a key of its own, on one of its machines: ${hints.executable} key new${clusterFlag(cluster)}\n` +
+      `To compare their voters and logs, and to see how to remove one of them:\n    ${hints.command("clusters")}`
     );
   },
 

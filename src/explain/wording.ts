@@ -29,6 +29,11 @@ function twoDigits(value: number): string {
   return String(Math.floor(value)).padStart(2, "0");
 }
 
+/** Returns the first 8 hex digits of a cluster ID, as messages show it. */
+export function shortId(clusterId: string): string {
+  return clusterId.slice(0, 8);
+}
+
 /** "14 Nov 14:05" */
 export function dayAndTime(wallMs: WallMs): string {
   return `${dayOf(wallMs)} ${hourAndMinute(wallMs)}`;

@@ -109,6 +109,7 @@ export function sameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
 //     hears a child, or a member that knows one ──> waits: gives no vote, after a restart too
 //     leads                                     ──> has outlived every child that it knows, for good
 //     hears a member that has outlived one      ──> the same
+//     the user runs `raft resume`               ──> the same, for the clusters that it names
 //
 // To have a leader proves less: a late word of one that leads no more looks like that.
 // So the dead do not elect each other beside the child, and no cluster that has a leader is ended

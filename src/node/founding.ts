@@ -23,6 +23,7 @@ import type { Connection, Frame, NodeHello } from "../transport/types.ts";
 import { type Child, childrenHeard, type Founder, heirOf } from "./formation-record.ts";
 import { formationFacts, nameOf, otherTimings, type PresentCluster } from "./formation-view.ts";
 import type { Asker } from "./outgoing.ts";
+import { KEEP_ALIVE_MS } from "./peers.ts";
 import type { NodeEdges } from "./types.ts";
 
 /** Whoever is there has answered by then. */
@@ -153,6 +154,33 @@ export class Founding {
     // Also a learner may have founded a child.
     const listens = missing.length > 0 && nowMs < this.#listensUntilMs;
     core.abstain(this.#heir !== undefined || listens);
+  }
+
+  /**
+   * Stops waiting for the given successor clusters, durably. The other members learn this from the
+   * node's hello.
+   *
+   * This cannot violate Raft's guarantees within this cluster, because a waiting node only
+   * withholds its vote. The risk is that a successor is still in use.
+   *
+   * @returns A successor with which this node had recent contact, in which case nothing is changed;
+   *   otherwise null.
+   */
+  resume(successors: readonly ClusterId[], nowMs: MonotonicMs): ClusterId | null {
+    const { directory, endpoint } = this.#parts;
+    for (const { remote, lastHeardMs } of endpoint.nodes()) {
+      const { clusterId } = remote.hello;
+      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_MS + LIVE_MS;
+      if (isRunning && clusterId !== null && successors.includes(clusterId)) return clusterId;
+    }
+    directory.writeChildren(
+      directory.identity.children.map(({ clusterId, outlived }) => ({
+        clusterId,
+        outlived: outlived || successors.includes(clusterId),
+      })),
+    );
+    endpoint.helloChanged(nowMs);
+    return null;
   }
 
   /** Those who wait outside hear of it: when one is committed, and again with each keep-alive,

@@ -11,7 +11,9 @@ import type {
 } from "../base/types.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { PeerName } from "../explain/wording.ts";
-import type { LeaderHint } from "../transport/requests.ts";
+import { isChildOf } from "../storage/child.ts";
+import { clusterIdOf } from "../storage/identity.ts";
+import type { LeaderHint, SuccessorNode } from "../transport/requests.ts";
 import { LIVE_MS } from "../transport/endpoint.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection, NodeHello } from "../transport/types.ts";
@@ -63,6 +65,8 @@ export class Peers {
   readonly memories = new Map<NodeId, PeerMemory>();
   /** What each was last known to hold: shown to people when it is silent. */
   readonly lastSeen = new Map<NodeId, Seen>();
+  /** The node IDs that were last used by a node of a successor cluster. */
+  readonly successors = new Map<NodeId, SuccessorNode>();
   /** This node as a member of its cluster; null until it is one. */
   membership: Member | null = null;
   /** Since when this node has known the leader. */
@@ -80,6 +84,11 @@ export class Peers {
   }
 
   remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
+    const { id, founding, userHost, dataDir } = hello;
+    const own = this.#parts.directory.identity.founding;
+    if (own !== null && founding !== null && isChildOf(founding, own))
+      this.successors.set(id, { clusterId: clusterIdOf(founding), userHost, dataDir });
+    else this.successors.delete(id);
     if (this.#isImpostor(hello)) return;
     this.memories.set(hello.id, { hello, address, lastHeardMs: nowMs, stopped: false });
     // Another cluster of this name is not looked for on the next network.

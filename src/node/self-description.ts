@@ -20,6 +20,7 @@ import {
   TROUBLES_MAX,
 } from "../transport/requests.ts";
 import type { NodeConnection, NodeHello } from "../transport/types.ts";
+import { heirOf } from "./formation-record.ts";
 import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
 
 export class SelfDescription {
@@ -109,6 +110,8 @@ export class SelfDescription {
       acceptsEntries: directory.roomBytes > 0,
       disk: { ...this.#diskUse(), scrubbedMs: member?.scrub.endedMs ?? null },
       dataDir: toldDirectory(options),
+      dataPath: options.dataDir,
+      awaitedSuccessor: heirOf(directory.identity.children)?.clusterId,
       troubles: this.#troubles(),
       // Before it is a member it has no term, no log and no configuration.
       role: status?.role ?? "follower",
@@ -215,6 +218,7 @@ export function peerReports(
             : Math.max(progress?.matchIndex ?? 0, seen?.lastIndex ?? 0),
         term: seen?.term ?? null,
         member: configured.includes(id),
+        successor: peers.successors.get(id),
       };
     });
   return [...rows, ...impostors(members, endpoint.nodes(), nowMs)].sort((a, b) => a.id - b.id);
@@ -245,6 +249,7 @@ function impostors(
       matchIndex: null,
       term: null,
       member: false,
+      successor: undefined,
     };
   });
 }

@@ -2,7 +2,8 @@
  *  hop). */
 
 import { userAndHost } from "../base/hosts.ts";
-import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
+import { shortId } from "../explain/wording.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
 import {
@@ -38,7 +39,7 @@ const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set([
 /** A client numbers its questions from 1. */
 const UNASKED = 0;
 
-type Parts = NodeEdges & Pick<NodeParts, "description" | "ending">;
+type Parts = NodeEdges & Pick<NodeParts, "description" | "ending" | "founding">;
 
 export class Service {
   readonly #parts: Parts;
@@ -73,6 +74,8 @@ export class Service {
         return answer(this.#leader());
       case "stop":
         return this.#stop(from, request, answer);
+      case "resume":
+        return answer(this.#resume(from, request.successors, nowMs));
       default:
         return this.#ofMember(member, from, request, hops, answer, nowMs);
     }
@@ -92,7 +95,7 @@ export class Service {
   #ofMember(
     member: Member | null,
     from: Connection,
-    request: Exclude<Request, { type: "status" | "leader" | "stop" }>,
+    request: Exclude<Request, { type: "status" | "leader" | "stop" | "resume" }>,
     hops: number,
     answer: Answer,
     nowMs: MonotonicMs,
@@ -170,6 +173,13 @@ export class Service {
     }
     answer({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
     this.#parts.ending.stopFor(request);
+  }
+
+  #resume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
+    if (!this.#parts.peers.mayOperate(from)) return this.#forbidden(from);
+    const running = this.#parts.founding.resume(successors, nowMs);
+    if (running === null) return { type: "done", text: "", configuration: null };
+    return refused("busy", `it is still in contact with cluster ${shortId(running)}`);
   }
 
   #transfer(member: Member, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {

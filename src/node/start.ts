@@ -173,7 +173,7 @@ function createLoop(
   const description = new SelfDescription(edges);
   const ending = new Ending({ ...edges, description });
   const founding = new Founding(edges);
-  const service = new Service({ ...edges, description, ending });
+  const service = new Service({ ...edges, description, ending, founding });
   const loop = new NodeLoop({ ...edges, description, ending, founding, service });
   return loop;
 }

@@ -54,6 +54,7 @@ const RECORDS_BYTES_MAX = 4 << 20;
 const REPORT_BYTES_MAX = 1 << 20;
 const ROWS_BYTES_MAX = 4 << 20;
 const PEERS_MAX = 1_024;
+const SUCCESSORS_MAX = 64;
 export const TROUBLES_MAX = 8;
 export const TEXT_CHARACTERS_MAX = 4_096;
 const text = textUpTo(TEXT_CHARACTERS_MAX);
@@ -151,6 +152,8 @@ export const requests = variants({
   sessions: [12, {}],
   /** A linearizable read of one entry, without the rest of its record. */
   readEntry: [14, { index: ordinal }],
+  /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
+  resume: [13, { successors: list(id16, SUCCESSORS_MAX) }],
 });
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
@@ -193,6 +196,10 @@ const refusal = choice(
 );
 export type RefusalCode = ValueOf<typeof refusal>;
 
+/** A process of a restored or recovered cluster that ran under the ID of one of our members. */
+const successorNode = record({ clusterId: id16, userHost: text, dataDir: maybe(text) });
+export type SuccessorNode = ValueOf<typeof successorNode>;
+
 /** What a node knows of another one. */
 const peerReport = record({
   id: nodeId,
@@ -212,6 +219,8 @@ const peerReport = record({
   term: maybe(count),
   /** In the configuration, or a stranger that waits outside. */
   member: flag,
+  /** Set if the last process that was seen under this ID belonged to a successor cluster. */
+  successor: since<SuccessorNode | undefined>(successorNode, undefined),
 });
 export type PeerReport = ValueOf<typeof peerReport>;
 
@@ -297,6 +306,10 @@ const report = record({
   disk: since(diskUse, NO_DISK),
   /** Where its data is; null: in the usual place. */
   dataDir: maybe(text),
+  /** The absolute path of its data directory; undefined if the node runs an older release. */
+  dataPath: since<string | undefined>(text, undefined),
+  /** The successor cluster for which it withholds its vote, if any. */
+  awaitedSuccessor: since<string | undefined>(id16, undefined),
   /** What stands in its way and only it can see, in sentences. */
   troubles: since(list(lines, TROUBLES_MAX), []),
   peers: list(peerReport, PEERS_MAX),

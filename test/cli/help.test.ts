@@ -39,7 +39,7 @@ it("bare raft prints the short screen", () => {
       "  ./raft status        every node, and who leads",
       "",
       "  also: stop transfer members lock once each keep wipe key http clusters",
-      "        simulate bench backup restore recover verify completion version",
+      "        simulate bench backup restore recover resume verify completion version",
       "  ./raft COMMAND --help",
     ].join("\n"),
   );

@@ -50,6 +50,7 @@ it("a node that was never founded with others is not missed, nor is anybody told
 
 const other: HeardCluster = {
   cluster: "raft",
+  clusterId: null,
   auth: "open",
   keyDiffers: false,
   version: "same",

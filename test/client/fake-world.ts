@@ -543,6 +543,7 @@ export function peerOf(id: number, fields: Partial<PeerReport> = {}): PeerReport
     matchIndex: 57,
     term: 2,
     member: true,
+    successor: undefined,
     ...fields,
   };
 }

@@ -123,6 +123,8 @@ const EXAMPLES: readonly Fact[] = [
   { ...behind, entries: 14 },
   { ...behind, entries: 0 },
   { ...behind, entries: null },
+  { type: "successor missing", successor: "9c01d2e4".padEnd(32, "0") },
+  { type: "moved to successor", peer: lab[2], successor: "9c01d2e4".padEnd(32, "0") },
   { type: "two clusters", peers: [lab[1], lab[2]], newer: 1 },
   { type: "two foundings", peers: [lab[2]], members: [], selfIsMember: false },
   { type: "two foundings", peers: [lab[2]], members: [lab[3]], selfIsMember: true },

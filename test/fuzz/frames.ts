@@ -162,6 +162,7 @@ export const requests: readonly Request[] = [
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "readEntry", index },
+  { type: "resume", successors: [hex16(0xdd)] },
 ];
 
 export const responses: readonly Response[] = [
@@ -278,6 +279,8 @@ export const REPORT: NodeReport = {
   acceptsEntries: true,
   disk: { freeBytes: 200e9, diskBytes: 250e9, logBytes: 4_711, fullInMs: null, scrubbedMs: 5 },
   dataDir: "/home/ana/.local/state/raft/test/1",
+  dataPath: undefined,
+  awaitedSuccessor: undefined,
   troubles: ["10.0.0.9 is heard"],
   peers: [
     {
@@ -293,6 +296,7 @@ export const REPORT: NodeReport = {
       matchIndex: 42,
       term: 7,
       member: true,
+      successor: undefined,
     },
   ],
 };

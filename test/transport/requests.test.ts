@@ -40,7 +40,10 @@ describe("requests and responses as bytes", () => {
   it("a report with any field missing or of another type is refused", () => {
     for (const name of Object.keys(REPORT)) {
       // Older nodes have no word for it.
-      const isLater = /^(troubles|keep|disk|parent|parentVoters|lastTerm|health)$/.test(name);
+      const isLater =
+        /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor)$/.test(
+          name,
+        );
       const missing = isLater ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
         const read = readReport({ ...REPORT, [name]: wrong });

@@ -1,0 +1,162 @@
+/** `raft resume`: ends the wait of nodes whose cluster was replaced by a restored or recovered
+ *  cluster that no longer exists. */
+
+import { listOf, nodesText } from "../base/lists.ts";
+import type { ClusterId } from "../base/types.ts";
+import type { Survey, SurveyedNode } from "../client/survey.ts";
+import { RaftError } from "../client/types.ts";
+import { shellQuote, shortId } from "../explain/wording.ts";
+import { clusterIdOf } from "../storage/identity.ts";
+import { connectedInterfaces } from "../transport/machine.ts";
+import type { Response } from "../transport/requests.ts";
+import { askPerson, type CommandContext, type RaftCommand } from "./command.ts";
+import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { identityOf, nodesNear } from "./local-nodes.ts";
+import { FLAGS } from "./settings.ts";
+import { pause } from "./terminal.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
+
+/** How often a node is asked while it reports recent contact with the successor. It does so for 10
+ *  seconds after the successor was killed. */
+const ATTEMPTS_MAX = 24;
+const RETRY_INTERVAL_MS = 500;
+
+const RISKS = [
+  "raft cannot tell a deleted cluster from one that is switched off or unreachable. Resume only if you know that the new cluster will never run again.",
+  "If it does run, both clusters accept writes and grant the same locks, each to the clients that can reach it. Their logs cannot be merged.",
+  "Entries that were written to the new cluster are not in this one. Indexes and fencing tokens continue from this cluster's last entry, so they are lower than those that the new cluster issued.",
+];
+
+export const resumeCommand: RaftCommand = {
+  name: "resume",
+  summary: "puts a cluster back into service after the cluster that replaced it was deleted",
+  notes: [
+    "If nodes without a leader discover a cluster that `raft restore` or `raft recover` created from their log under the same name, they stop voting, also after a restart. This command makes them vote again. It deletes nothing, and the cluster keeps its ID and every acknowledged entry.",
+    "Start the waiting nodes first. The command refuses if the new cluster responds, or if it finds that cluster's data on this machine.",
+    ...RISKS,
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: { yes: FLAGS.yes, ...CLIENT_FLAGS },
+  examples: [["resume", "shows which cluster the nodes wait for, and asks for confirmation"]],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const run = (session: ClientSession): Promise<ExitCode> =>
+      resume(session, args.on("yes"), args.loopbackOnly(), context);
+    return withClient(args, context, run, { saysWait: false });
+  },
+};
+
+async function resume(
+  session: ClientSession,
+  isConfirmed: boolean,
+  isLoopbackOnly: boolean,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { client, cluster, hints } = session;
+  const { terminal } = context;
+  const { waiting, successors } = await client.survey(async (survey) => {
+    const nodes = await survey.nodes();
+    const ids = [...new Set(nodes.flatMap(awaitedBy))];
+    checkSuccessorsAreGone(ids, survey, session, context);
+    return { waiting: nodes.filter((node) => awaitedBy(node).length > 0), successors: ids };
+  });
+  if (waiting.length === 0) {
+    // Fails with the usual diagnosis if no node responds.
+    await client.status();
+    await terminal.out(`no running node of cluster ${cluster} waits for another cluster\n`);
+    return 0;
+  }
+  const names = listOf(successors.map(shortId));
+  const nodes = nodesText(waiting.map(({ hello }) => hello.id));
+  terminal.say(
+    `${nodes} of cluster ${cluster} stopped voting because cluster ${names} replaced it. No node of ${names} responds.`,
+  );
+  if (!isLoopbackOnly && connectedInterfaces().length === 0)
+    terminal.say("This machine has no network connection, so other machines were not checked.");
+  for (const risk of RISKS) terminal.say(`  ${risk}`);
+  if (
+    !isConfirmed &&
+    (await askPerson("Type the cluster's name to resume: ", context)) !== cluster
+  ) {
+    terminal.say("nothing was changed");
+    return 4;
+  }
+  // Look again, because the user may have taken minutes to answer.
+  await client.survey(async (survey) => {
+    const current = await survey.nodes();
+    checkSuccessorsAreGone(successors, survey, session, context);
+    await sendResume(current, successors, survey, context);
+  });
+  const leader = await client.leader({ wait: true }).catch((error: unknown) => {
+    if (error instanceof RaftError) return null;
+    throw error;
+  });
+  const state =
+    leader === null
+      ? `it has no leader yet. To see which nodes are missing:\n    ${hints.command("status")}`
+      : `node ${leader.id} is the leader`;
+  await terminal.out(`cluster ${cluster} no longer waits for ${names}; ${state}\n`);
+  return 0;
+}
+
+/** Returns the successor clusters for which a node withholds its vote. */
+function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
+  return hello.children.filter(({ outlived }) => !outlived).map(({ clusterId }) => clusterId);
+}
+
+/** Throws a CommandError if a successor is running or has data on this machine. */
+function checkSuccessorsAreGone(
+  successors: readonly ClusterId[],
+  survey: Survey,
+  { hints }: ClientSession,
+  { machine }: CommandContext,
+): void {
+  const running = successors.find((id) => survey.hasDiscovered(id));
+  if (running !== undefined)
+    throw new CommandError(
+      `cannot resume: cluster ${shortId(running)}, which replaced this one, is still running.\n` +
+        `  To compare the two clusters and remove one of them:\n      ${hints.command("clusters")}`,
+      8,
+    );
+  for (const node of nodesNear(machine)) {
+    const founding = identityOf(node.directory)?.founding ?? null;
+    if (founding === null || !successors.includes(clusterIdOf(founding))) continue;
+    const id = shortId(clusterIdOf(founding));
+    const lines = [
+      `cannot resume: cluster ${id}, which replaced this one, still has data in ${node.directory} and could be started again.`,
+      "  To save its entries and delete it, run these commands, and then resume:",
+      `      ${hints.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
+      `      ${hints.wipe(node)}`,
+    ];
+    throw new CommandError(lines.join("\n"), 8);
+  }
+}
+
+/** Tells the waiting nodes to resume. One node is enough, because members share the decision. */
+async function sendResume(
+  nodes: readonly SurveyedNode[],
+  successors: readonly ClusterId[],
+  survey: Survey,
+  { signal }: CommandContext,
+): Promise<void> {
+  let failure: CommandError | null = null;
+  for (const node of nodes.filter((each) => awaitedBy(each).length > 0)) {
+    let response: Response | null = null;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      signal.throwIfAborted();
+      response = await survey.request(node.connection, { type: "resume", successors });
+      if (response?.type !== "refused" || response.code !== "busy") break;
+      await pause(RETRY_INTERVAL_MS, signal);
+    }
+    if (response?.type === "done") return;
+    const { id } = node.hello;
+    if (response?.type !== "refused")
+      throw new CommandError(`node ${id} did not respond. It is safe to run this command again`, 5);
+    if (response.code !== "bad request")
+      throw new CommandError(`cannot resume: node ${id} refused: ${response.text}`, 8);
+    const reason = `node ${id} runs an older version of raft. Upgrade and restart one waiting node first`;
+    failure = new CommandError(`cannot resume: ${reason}`, 8);
+  }
+  if (failure !== null) throw failure;
+}

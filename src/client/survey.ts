@@ -1,0 +1,118 @@
+/**
+ * Contacts every node that has a given cluster name, whichever cluster ID it belongs to.
+ *
+ * A `RaftClient` addresses nodes by node ID and refuses to work if two clusters have its name. The
+ * commands that diagnose and resolve that situation use a survey instead, which addresses each
+ * process separately and never reads or writes the log.
+ */
+
+import type { ClusterId } from "../base/types.ts";
+import { type Clock, sleep } from "../transport/clock.ts";
+import {
+  decodeResponse,
+  encodeRequest,
+  type NodeReport,
+  type Request,
+  type Response,
+} from "../transport/requests.ts";
+import type { NodeConnection, NodeHello } from "../transport/types.ts";
+import type { ClientOptions } from "./types.ts";
+import type { ClientEnvironment, ClientWire } from "./wire.ts";
+
+const DISCOVERY_ROUNDS = 3;
+const DISCOVERY_ROUND_MS = 400;
+const POLL_INTERVAL_MS = 20;
+const RETRANSMIT_INTERVAL_MS = 200;
+const RESPONSE_TIMEOUT_MS = 2_000;
+
+/** A running node that responded to a survey. */
+export interface SurveyedNode {
+  readonly connection: NodeConnection;
+  readonly hello: NodeHello;
+  readonly report: NodeReport;
+}
+
+export class Survey {
+  readonly #wire: ClientWire;
+  readonly #clock: Clock;
+  /** The response to each pending request by request ID; null until it arrives. */
+  readonly #responses: Map<number, Response | null>;
+  #nextRequestId = 1;
+
+  private constructor(wire: ClientWire, clock: Clock, responses: Map<number, Response | null>) {
+    this.#wire = wire;
+    this.#clock = clock;
+    this.#responses = responses;
+  }
+
+  /**
+   * Opens a survey of the nodes that accept `options.key`, passes it to `use`, and closes it.
+   *
+   * @throws {RaftError} If no socket can be opened.
+   */
+  static async run<T>(
+    options: ClientOptions,
+    env: ClientEnvironment,
+    use: (survey: Survey) => Promise<T>,
+  ): Promise<T> {
+    const responses = new Map<number, Response | null>();
+    let wire: ClientWire | null = null;
+    wire = await env.openWire(options, {
+      onMet: () => undefined,
+      onKey: () => undefined,
+      onAddress: (address) => wire?.dial(address),
+      onHint: ({ beacon, address }) => {
+        if (beacon.cluster === options.key.cluster && !beacon.bye) wire?.dial(address, 1);
+      },
+      onFrame: (_connection, frame) => {
+        if (frame.type !== "response" || !responses.has(frame.requestId)) return;
+        const response = decodeResponse(frame.body);
+        if (typeof response !== "string") responses.set(frame.requestId, response);
+      },
+    });
+    try {
+      return await use(new Survey(wire, env.clock, responses));
+    } finally {
+      await wire.close();
+    }
+  }
+
+  /** Runs discovery for about a second and returns the nodes that respond, sorted by node ID. */
+  async nodes(): Promise<readonly SurveyedNode[]> {
+    for (let round = 0; round < DISCOVERY_ROUNDS; round++) {
+      this.#wire.query();
+      await sleep(this.#clock, DISCOVERY_ROUND_MS);
+    }
+    const pending = this.#wire.nodes().map(async (connection) => {
+      const response = await this.request(connection, { type: "status", of: null });
+      if (response?.type !== "status") return [];
+      return [{ connection, hello: connection.remote.hello, report: response.report }];
+    });
+    return (await Promise.all(pending)).flat().toSorted((a, b) => a.hello.id - b.hello.id);
+  }
+
+  /** Reports whether a node of that cluster was discovered, even one with another key. */
+  hasDiscovered(clusterId: ClusterId): boolean {
+    const isMember = (node: { readonly clusterId: ClusterId | null }): boolean =>
+      node.clusterId === clusterId;
+    return (
+      this.#wire.report().heard.some(({ beacon }) => isMember(beacon)) ||
+      this.#wire.nodes().some(({ remote }) => isMember(remote.hello))
+    );
+  }
+
+  /** Sends an idempotent request to one process. Returns null if it does not respond in 2 s. */
+  async request(to: NodeConnection, request: Request): Promise<Response | null> {
+    const requestId = this.#nextRequestId++;
+    const frame = { type: "request", requestId, hops: 0, body: encodeRequest(request) } as const;
+    this.#responses.set(requestId, null);
+    let response: Response | null = null;
+    for (let ms = 0; response === null && ms < RESPONSE_TIMEOUT_MS; ms += POLL_INTERVAL_MS) {
+      if (ms % RETRANSMIT_INTERVAL_MS === 0) this.#wire.send(to, frame);
+      await sleep(this.#clock, POLL_INTERVAL_MS);
+      response = this.#responses.get(requestId) ?? null;
+    }
+    this.#responses.delete(requestId);
+    return response;
+  }
+}

@@ -1,0 +1,163 @@
+/** A cluster that was restored or recovered by mistake: how the commands prevent that, what they
+ *  report, and whether their advice works. */
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { cluster, parseLog, refused, until, type World } from "./harness.ts";
+import { found, lan, type Machine, noLanReason } from "./lan.ts";
+
+const PATIENT = ["--timeout", "25s"];
+
+/** Runs the indented commands of `advice`. `worldOf` maps the line above them to a machine. */
+async function follow(advice: string, worldOf: (heading: string) => World): Promise<void> {
+  let heading = "";
+  for (const line of advice.split("\n")) {
+    const [, command, file] = /^ {4,}\S*raft (.*?)(?: > (\S+))?$/.exec(line) ?? [];
+    if (command === undefined) {
+      heading = line;
+      continue;
+    }
+    const world = worldOf(heading);
+    const words = command.split(" ");
+    if (words[0] === "up") await world.start(words).waitForLine(/members (add|replace)/);
+    else if (file !== undefined)
+      await Bun.write(join(world.directory, file), await world.must(words));
+    else await world.must(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
+  }
+}
+
+/** Returns the IDs of the clusters in a comparison, and the steps that keep each one. */
+function choicesIn(text: string): { id: string; steps: string }[] {
+  const choices = [...text.matchAll(/^To keep (\w{8}),.*\n((?: .*\n)+)/gm)];
+  return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
+}
+
+function savedEntries(world: Machine, clusterId: string): (string | undefined)[] {
+  const saved = readFileSync(join(world.directory, `${clusterId}-${world.id}.jsonl`), "utf8");
+  return parseLog(saved).map(({ entry }) => entry);
+}
+
+describe("raft resume", () => {
+  it("ends the wait for a restored cluster only after that cluster is deleted", async () => {
+    const made = await cluster(3);
+    const [backup, trial] = [join(made.directory, "backup"), join(made.directory, "work", "trial")];
+    await made.must(["backup", backup]);
+    await made.must(["send", "only in the real cluster"]);
+    const ids = [1, 2, 3];
+    await Promise.all(ids.map((id) => made.node(id).stop()));
+    await made.must(["restore", backup, "--id", "9", "--data-dir", trial]);
+    await made.up(9, "--data-dir", trial).ready();
+    await Promise.all(ids.map((id) => made.again(id).waitForLine(/founded anew as/)));
+
+    await refused(made, ["resume", "--yes"], 8, /is still running/);
+    expect(choicesIn(await made.must(["clusters"]))[0]?.steps).toMatch(/wipe 9 [^]*raft resume/);
+    await made.node(9).stop();
+    await refused(made, ["resume", "--yes"], 8, /still has data in /);
+    rmSync(trial, { recursive: true });
+    const status = await made.must(["status"]);
+    expect(status).toMatch(/3 of 3 voters, replaced by another cluster[^]*^ +\S*raft resume/m);
+    await refused(made, ["resume"], 2, /grant the same locks[^]*resume --yes/);
+
+    // Node 3 is down during the command, so it must learn the decision from the others.
+    await made.node(3).stop();
+    expect(await made.must(["resume", "--yes"])).toMatch(/no longer waits/);
+    await made.node(1).kill();
+    await made.node(2).kill();
+    for (const id of [2, 3]) made.again(id);
+    await made.must(["send", "after", ...PATIENT]);
+    expect(await made.must(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
+  });
+});
+
+describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is pulled", () => {
+  /** Starts three machines and recovers the node of a disconnected follower. */
+  async function recoverStray(whileUnplugged?: (stray: Machine) => Promise<void>) {
+    const machines = lan(3);
+    const { leader, others } = await found(machines);
+    const [stray] = others;
+    await leader.must(["send", "shared", ...PATIENT]);
+    await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
+    const identity = join(stray.dataOf(stray.id), "identity");
+    await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
+    stray.plug(false);
+    await leader.must(["send", "only in the majority", ...PATIENT]);
+    await stray.runUntil(["status", "--check"], 4);
+    await whileUnplugged?.(stray);
+    await stray.must(["recover", "--yes", "--ignore-network"]);
+    const at = (heading: string): Machine =>
+      machines.find(({ address }) => heading.includes(address)) ?? leader;
+    return { leader, stray, at };
+  }
+
+  /** Starts the recovered node, reconnects it, and returns what `status` reports. */
+  async function reconnect(stray: Machine, leader: Machine): Promise<string> {
+    await stray.again(stray.id).ready();
+    await stray.must(["send", "only in the stray", ...PATIENT]);
+    stray.plug(true);
+    return until("two clusters are compared", async () => {
+      const { code, stderr } = await leader.run(["status"]);
+      return code === 8 && choicesIn(stderr).length === 2 && stderr;
+    });
+  }
+
+  it("refuses by default, and the advice restores the majority if it was forced", async () => {
+    const { leader, stray, at } = await recoverStray(async (machine) => {
+      machine.bridge("docker0", "172.17.0.1/16");
+      await refused(machine, ["recover", "--yes"], 8, /no network connection[^]*--ignore-network/);
+      expect(await machine.must(["status"])).toMatch(/this machine has no network connection/);
+    });
+    // The other members have not seen the recovered node, so only its own machine can warn.
+    stray.plug(true);
+    await stray.runUntil(["status"], /now belongs to cluster/);
+    stray.plug(false);
+    const comparison = await reconnect(stray, leader);
+    expect(comparison).toMatch(/^\w{8} +1,2,3 +\d +\d /m);
+    expect(comparison).toMatch(new RegExp(`^\\w{8} +${stray.id} +${stray.id} +1000000002 `, "m"));
+    const { clusters } = JSON.parse(await leader.must(["clusters", "--json"]));
+    expect(clusters).toHaveLength(2);
+    expect(clusters).toContainEqual(
+      expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
+    );
+
+    const [original, recovered] = choicesIn(comparison);
+    const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
+    await follow(stop, at);
+    // A user who stops here must not be told to start the stray node again.
+    await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
+    await follow(`  on ${stray.address}:\n${rest.join("")}`, at);
+    await leader.healthy();
+    expect(await stray.must(["log", "--raw"])).toBe("shared\nonly in the majority\n");
+    expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
+  }, 120_000);
+
+  it("also gives working advice for keeping the recovered cluster", async () => {
+    const { leader, stray, at } = await recoverStray();
+    const [original, recovered] = choicesIn(await reconnect(stray, leader));
+    await follow(recovered!.steps, at);
+    await stray.healthy();
+    expect(await leader.must(["log", "--raw"])).toBe("shared\nonly in the stray\n");
+    expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);
+  }, 120_000);
+});
+
+describe.skipIf(noLanReason !== null)(
+  "a superseded node whose ID the restored cluster uses",
+  () => {
+    it("is stopped by raft stop on its own machine, and the restored node keeps running", async () => {
+      const [old, restored] = lan(2) as [Machine, Machine];
+      const backup = join(old.directory, "backup");
+      await old.founded(2);
+      await old.must(["backup", backup]);
+      await Promise.all(old.nodes.map((node) => node.stop()));
+      await restored.must(["restore", backup, "--id", "2"]);
+      await restored.up(2).ready();
+      await restored.up(1).waitForLine(/members add 1/);
+      await restored.must(["members", "add", "1", ...PATIENT]);
+      await old.again(1).waitForLine(/founded anew as/);
+
+      await old.must(["stop", "1"]);
+      expect((await old.node(1).exited).code).toBe(0);
+      await restored.must(["send", "still running", ...PATIENT]);
+    });
+  },
+);
