@@ -6,9 +6,28 @@ import type { NodeId } from "./types.ts";
 /** The UDP port that all nodes of a network share for finding each other. */
 export const DISCOVERY_PORT = 7_400;
 
-/** A node's own port unless it is taken or another was typed. */
+/** The number of ports for nodes: 7401 to 7499, the range that users open in their firewalls. */
+const NODE_PORTS = 99;
+/** Ports 7401 to 7409 are the defaults of the most common node IDs. */
+const COMMON_PORTS = 9;
+
+/** Returns a node's default port: 7400 + ID, starting again at 7401 after 7499. */
 export function usualPort(id: NodeId): number {
-  return DISCOVERY_PORT + id;
+  return DISCOVERY_PORT + 1 + ((id - 1) % NODE_PORTS);
+}
+
+/**
+ * Returns the ports 7401 to 7499 in the order in which a node tries them if its own is taken. The
+ * defaults of common IDs come last, because those nodes may merely not have started yet.
+ *
+ * @param seed - A non-negative integer that selects the first port, so that a node is unlikely to
+ *   take the port of another one that is restarting.
+ */
+export function fallbackPorts(seed: number): readonly number[] {
+  const ports = Array.from({ length: NODE_PORTS }, (_, at) => DISCOVERY_PORT + NODE_PORTS - at);
+  const preferred = ports.splice(0, NODE_PORTS - COMMON_PORTS);
+  const first = seed % preferred.length;
+  return [...preferred.slice(first), ...preferred.slice(0, first), ...ports];
 }
 
 /** Where a socket is: an IPv4 literal and a UDP or TCP port. */

@@ -78,7 +78,7 @@ export const FLAGS = {
   size: value("N", "found with the nodes 1 to N; 3 unless typed, 16 at most"),
   voters: value("1,2,5", "found with exactly these nodes"),
   listen: value("HOST", "the address of this machine to use; all of them unless typed"),
-  port: value("P", "the UDP port; 7400 + ID unless typed"),
+  port: value("P", "the UDP port; by default 7400 + ID, or a free one from 7401 to 7499"),
   http: value(
     "[HOST:]PORT",
     "the log over HTTP for programs on this machine (help http); with a HOST, states for monitors elsewhere too",

@@ -234,7 +234,7 @@ export class DataDirectory {
     this.#isDirty = true;
   }
 
-  /** `port`: null when it is the default. */
+  /** `port`: null when it is 7400 + ID. */
   rememberPort(port: number | null): void {
     if (this.#identity.port !== port) this.#save({ port });
   }

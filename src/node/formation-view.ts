@@ -48,7 +48,8 @@ export function obstaclesOf(
 export interface FormationSurroundings {
   readonly discovery: DiscoveryReport;
   readonly key: ClusterKey;
-  readonly ownHost: string;
+  /** This node's address; null if it listens on all interfaces and none of them is up. */
+  readonly ownHost: string | null;
   readonly cluster: PresentCluster | null;
   /** Nodes of this very cluster that were never met. */
   readonly unmet: readonly Hint[];
@@ -72,7 +73,9 @@ export function formationFacts(
   });
   if (standing === "member" || waitingFor.length === 0) return [...strangers, ...told];
   const facts = [...told, ...network, ...otherClusters(waitingFor, discovery, key)];
-  return facts.length > 0 ? facts : [{ type: "unheard", ids: waitingFor, ownHost }];
+  // Without a network the node has already said so, and a firewall is not to blame.
+  if (facts.length > 0 || ownHost === null) return facts;
+  return [{ type: "unheard", ids: waitingFor, ownHost }];
 }
 
 /** Who of those that are met runs with other timings than this node. */

@@ -2,7 +2,7 @@
  *  people here. */
 
 import { assert } from "../base/assert.ts";
-import { userAndHost } from "../base/hosts.ts";
+import { isLoopback, userAndHost } from "../base/hosts.ts";
 import type {
   ClusterId,
   FoundingRecord,
@@ -198,10 +198,11 @@ export class Founding {
     if (heir !== undefined) return this.#leftBehind.facts(heir);
     this.#tellMissing();
     const timings = otherTimings(formation.processes, options.timings);
+    const { host } = peers.ownAddress();
     const around = formationFacts(formation, {
       discovery,
       key: options.key,
-      ownHost: peers.ownAddress().host,
+      ownHost: isLoopback(host) && !options.loopbackOnly ? null : host,
       cluster: this.#cluster(discovery),
       unmet: discovery.heard.filter(({ beacon: { clusterId, id, bootId } }) => {
         const isMet = peers.memories.get(id)?.hello.bootId === bootId;

@@ -1,7 +1,7 @@
 /** Starting a node: opens the data directory and the sockets, refuses with a sentence, and sets the
  *  loop going. */
 
-import { type Address, addressText, isLoopback, usualPort } from "../base/hosts.ts";
+import { type Address, addressText, DISCOVERY_PORT, fallbackPorts, isLoopback } from "../base/hosts.ts";
 import type { Enter } from "../base/types.ts";
 import {
   Discovery,
@@ -21,6 +21,7 @@ import {
 import { LOG_LIMITS } from "../storage/types.ts";
 import { type Clock, randomId, systemClock } from "../transport/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
+import { keyTagOf } from "../transport/key.ts";
 import { datagramSizes, ownHosts, processorMs, userAtHost } from "../transport/machine.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import {
@@ -90,7 +91,9 @@ export async function startNodeIn(
     directory.describeAddress(address);
     const { id, version, key, dataDir } = options;
     const { past, networkDisk } = directory;
-    const opened = { version, id, address, dataDir, past, portTaken, networkDisk };
+    // Without a network a node that listens on all interfaces is still not confined to loopback.
+    const shown = isLoopback(address.host) ? socket.address : address;
+    const opened = { version, id, address: shown, dataDir, past, portTaken, networkDisk };
     emit({ type: "opened", cluster: key.cluster, auth: key.auth, ...opened });
     sayOtherFounders(options, directory, emit);
     if (data.syncProblem !== null) emit({ type: "note", text: data.syncProblem });
@@ -106,7 +109,10 @@ export async function startNodeIn(
       after: clock.after,
     };
     loop.begin(await Discovery.open(heard, discovery));
-    const listening = `listens on ${addressText(socket.address)} again`;
+    const listening =
+      options.listen === null
+        ? `the network is up: other machines can reach this node on UDP port ${address.port}`
+        : `listens on ${addressText(socket.address)} again`;
     const say = (text: string): void => emit({ type: "note", text });
     void keepTrying({ ended: loop.ended, clock, say }, dataSocket.listen, listening);
     return loop;
@@ -133,7 +139,7 @@ function createLoop(
   const { id, key, listen, timings } = options;
   const { port } = socket.address;
   const { identity } = directory;
-  directory.rememberPort(port === usualPort(id) ? null : port);
+  directory.rememberPort(port === DISCOVERY_PORT + id ? null : port);
   const self = { id, incarnation: identity.incarnation, bootId };
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
   const datagramBytesMax = env.datagramSizes(options.mtuBytes);
@@ -225,6 +231,9 @@ function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: 
 // ---------------------------------------------------------------------------------------------
 // The data socket: which port, and what if its address is not there yet.
 
+const NO_NETWORK =
+  "this machine has no network connection: other machines can reach this node as soon as a link is up, without a restart";
+
 interface DataSocket {
   readonly socket: UdpSocket;
   /** The port that it should have had, when another program has it. */
@@ -233,7 +242,8 @@ interface DataSocket {
   readonly listen: () => Promise<string | null>;
 }
 
-/** The typed port or none; else the one of last time, the default 7400 + id, or any free one. */
+/** Binds the specified port, or fails. If none was specified, binds the previous port or the
+ *  default, and if that is taken, a free one from 7401 to 7499. */
 async function openDataSocket(
   env: NodeEnvironment,
   options: NodeOptions,
@@ -241,27 +251,34 @@ async function openDataSocket(
   onDatagram: (datagram: Uint8Array, from: Address) => void,
 ): Promise<DataSocket> {
   const host = options.listen ?? (options.loopbackOnly ? "127.0.0.1" : "0.0.0.0");
-  const port = options.port ?? lastPort ?? usualPort(options.id);
-  const wish = { host, port, onDatagram };
-  const first = await env.openUdpSocket(wish);
-  if (first.ok) {
-    const listen = async (): Promise<string | null> => missingText(env, options.listen);
-    return { socket: first.socket, portTaken: null, listen };
+  const wanted = options.port ?? lastPort ?? DISCOVERY_PORT + options.id;
+  const fallbacks = options.port === null ? fallbackPorts(keyTagOf(options.key) + options.id) : [];
+  for (const port of [wanted, ...fallbacks]) {
+    const wish = { host, port, onDatagram };
+    const opened = await env.openUdpSocket(wish);
+    if (opened.ok) {
+      const listen = async (): Promise<string | null> => missingText(env, host);
+      return { socket: opened.socket, portTaken: port === wanted ? null : wanted, listen };
+    }
+    if (options.listen !== null && opened.code === "EADDRNOTAVAIL") return listenLater(env, wish);
+    if (opened.code !== "EADDRINUSE")
+      throw new StartError(`port ${port} cannot be used on ${host}: ${opened.code}`, 8);
   }
-  if (options.listen !== null && first.code === "EADDRNOTAVAIL") return listenLater(env, wish);
-  if (first.code !== "EADDRINUSE" || options.port !== null) {
-    const hint =
-      first.code === "EADDRINUSE" ? " (leave --port away and any free one is taken)" : "";
-    throw new StartError(`port ${port} cannot be used on ${host}: ${first.code}${hint}`, 8);
-  }
-  const socket = await openOrRefuse(env, { ...wish, port: 0 });
-  return { socket, portTaken: port, listen: async () => null };
+  throw new StartError(
+    options.port === null
+      ? `all UDP ports from 7401 to 7499 are in use on ${host}. Choose another port with --port P, and allow it in the firewall`
+      : `port ${wanted} cannot be used on ${host}: EADDRINUSE (without --port, the node picks a free port from 7401 to 7499)`,
+    8,
+  );
 }
 
 /** This machine may get the address later, lose it, and get it back (DHCP). */
-function missingText(env: NodeEnvironment, host: string | null): string | null {
-  if (host === null || isLoopback(host) || env.ownHosts(false).includes(host)) return null;
-  return `this machine does not have the address ${host} (--listen): nobody reaches this node until it does`;
+function missingText(env: NodeEnvironment, host: string): string | null {
+  if (isLoopback(host)) return null;
+  const hosts = env.ownHosts(false);
+  if (host === "0.0.0.0") return hosts.every(isLoopback) ? NO_NETWORK : null;
+  if (hosts.includes(host)) return null;
+  return `this machine does not have the address ${host} (--listen), or its link is down: other machines cannot reach this node until the address is up`;
 }
 
 /** Until the address is there, a socket of this machine alone takes its place: what it sends to

@@ -34,7 +34,7 @@ export interface NodeOptions {
   readonly dataDirTyped: string | null;
   /** Address to bind; null: all interfaces (0.0.0.0). */
   readonly listen: string | null;
-  /** null: 7400 + id, or any free one when that is taken. */
+  /** Null selects the previous port or the default, or else a free one from 7401 to 7499. */
   readonly port: number | null;
   /** Loopback only: beacons, data and datagram size. */
   readonly loopbackOnly: boolean;

@@ -6,6 +6,7 @@
  *  its first start on, under a new incarnation, until the members give it the original's place. */
 
 import { createHash } from "node:crypto";
+import { DISCOVERY_PORT, usualPort } from "../base/hosts.ts";
 import {
   child,
   CHILDREN_MAX,
@@ -67,7 +68,7 @@ const identityFields = record({
   children: list(child, CHILDREN_MAX),
   /** Last good addresses of others: "host:port" by node id. Hints. */
   addresses: texts,
-  /** The port in use last time, when it was not the default. */
+  /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
   port: maybe(count),
   lastUsedMs: finite,
 });
@@ -157,7 +158,7 @@ export function freshIdentity(wanted: IdentityWanted): Identity {
     member: false,
     children: [],
     addresses: {},
-    port: null,
+    port: usualPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : usualPort(wanted.id),
     lastUsedMs: wanted.nowMs,
   };
 }

@@ -1,0 +1,48 @@
+/** Which port a node takes, and what it says while its machine has no network. */
+import { describe, expect, it } from "vitest";
+import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { openRealDisk } from "../../src/storage/real-disk.ts";
+import type { Running } from "./harness.ts";
+import { lan, noLanReason } from "./lan.ts";
+
+async function portOf(node: Running): Promise<number> {
+  const [, port] = await node.waitForLine(/ of cluster \S+, [\d.]+:(\d+),/);
+  await node.ready();
+  return Number(port);
+}
+
+describe.skipIf(noLanReason !== null)("raft up", () => {
+  it("keeps a second cluster and a large node ID within 7401-7499, across restarts", async () => {
+    const machine = lan(1)[0]!;
+    expect(await portOf(machine.up(1, "--size", "1"))).toBe(7_401);
+    const second = await portOf(machine.up(1, "--size", "1", "--cluster", "second"));
+    expect(second).toBeGreaterThan(7_409);
+    expect(second).toBeLessThanOrEqual(7_499);
+    await machine.node(1).stop();
+    expect(await portOf(machine.again(1))).toBe(second);
+
+    const large = await portOf(machine.up(999, "--voters", "999", "--cluster", "large"));
+    expect(large).toBe(7_409);
+  });
+
+  it("leaves a node with a large ID on the port that an earlier version gave it", async () => {
+    const machine = lan(1)[0]!;
+    await machine.up(150, "--voters", "150").ready();
+    await machine.node(150).stop();
+    const disk = openRealDisk(machine.dataOf(150), false);
+    const stored = readIdentity(disk);
+    if (stored?.ok === true) writeIdentity(disk, { ...stored.identity, port: null });
+    expect(await portOf(machine.again(150))).toBe(7_550);
+  });
+
+  it("says that the link is down, that the network will have access, and when it is up", async () => {
+    const machine = lan(1)[0]!;
+    machine.plug(false);
+    const node = machine.up(1, "--size", "1");
+    await node.ready();
+    expect(node.lines.join("\n")).toContain("0.0.0.0:7401, open: anyone on this network can read");
+    await node.waitForLine(/this machine has no network connection/);
+    machine.plug(true);
+    await node.waitForLine(/the network is up: other machines can reach this node/);
+  });
+});
