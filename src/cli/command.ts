@@ -6,7 +6,7 @@ import { DiskFailure } from "../storage/types.ts";
 import type { Clock } from "../transport/clock.ts";
 import type { WordsExpected } from "./arguments.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import type { Machine } from "./places.ts";
+import { type Machine, SERVICE_USER } from "./places.ts";
 import type { FlagDefinition, SettingsReader } from "./settings.ts";
 import type { EndingSignal } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
@@ -130,6 +130,8 @@ export async function loadTopic(typed: string): Promise<string | null> {
  *  goes by HOME. Else nothing. */
 export function asOwnerText(error: unknown, context: CommandContext): string {
   if (!(error instanceof DiskFailure) || error.owner === null) return "";
+  if (error.owner === SERVICE_USER)
+    return `. To run it as root:\n    sudo ${typedCommand(context)}`;
   return `. To do it as that user: sudo -E -u ${error.owner} ${typedCommand(context)}`;
 }
 

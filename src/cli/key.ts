@@ -22,13 +22,16 @@ import type { ClusterKey } from "../transport/types.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
 import { nodesNear } from "./local-nodes.ts";
-import { absolutePath, type Machine, pathRules } from "./places.ts";
+import { absolutePath, type Machine, pathRules, SERVICE_USER } from "./places.ts";
 import { FLAGS, parseClusterName } from "./settings.ts";
 import {
-  findKey,
+  defaultCluster,
+  findClusterKey,
+  type FoundKey,
+  type KeySearch,
   KEY_FILE_BYTES_MAX,
-  onlyCluster,
   readNamedFile,
+  serviceKeyPath,
   TARGET_FLAGS,
   usualKeyPaths,
 } from "./target.ts";
@@ -41,7 +44,7 @@ export const keyCommand: RaftCommand = {
   summary: "makes key files, or shows which key is in force",
   notes: [
     "Copy the same raft.key beside raft on every machine: then only those who hold it can read, write and stop the cluster, and its name need not be typed.",
-    "new writes the file that --key-file names, otherwise raft.key beside the executable.",
+    "new writes the file that --key-file names, otherwise raft.key beside the executable. If the cluster is installed as a service, it writes /etc/raft/CLUSTER/raft.key instead.",
     "client writes client.key beside the key in force, for those who only send and read: copied to their machines as raft.key it makes no node, stops none and changes no members.",
     "A USB stick keeps no permissions: there a key is as private as the folder that it lies in.",
     "Where others may write to that folder, a raft.key of somebody else counts only when --key-file names it.",
@@ -66,13 +69,16 @@ export const keyCommand: RaftCommand = {
     if (args.on("add") && action !== "new") args.problems.push("--add goes with new");
     args.check();
     const typedPath = args.text("key-file");
-    if (action === "show") return show(typedPath, context);
-    if (action === "client") return createClients(typedPath, context);
+    const keyInUse = (): FoundKey | null =>
+      findClusterKey({ named, typedPath, running: [] }, machine).found;
+    if (action === "show") return show(keyInUse(), context);
+    if (action === "client") return createClients(keyInUse(), context);
     const running = nodesNear(machine).filter(({ held }) => held !== null);
-    const cluster = named ?? onlyCluster(running.map((node) => node.cluster));
-    if (args.on("add")) return addKey(cluster, typedPath, context);
+    const clusters = running.map((node) => node.cluster);
+    if (args.on("add")) return addKey({ named, typedPath, running: clusters }, context);
+    const cluster = named ?? defaultCluster(clusters, machine);
     // A file elsewhere changes nothing until somebody names it.
-    const isUsed = typedPath === null && findKey(null, machine) === null;
+    const isUsed = typedPath === null && keyInUse() === null;
     if (isUsed && running.length > 0 && !args.on("yes")) {
       const nodes = listOf(running.map((node) => `node ${node.id} of cluster ${node.cluster}`));
       terminal.say(
@@ -81,7 +87,7 @@ export const keyCommand: RaftCommand = {
       const question = "make the key now all the same?";
       if (!(await agrees(question, "no key was made", context))) return 4;
     }
-    const path = newPath(typedPath, machine);
+    const path = newPath(typedPath, cluster, machine);
     const key = newKey(cluster, systemEntropy);
     write(path, key, "name another with --key-file F");
     await terminal.out(`${path}\n`);
@@ -93,8 +99,9 @@ export const keyCommand: RaftCommand = {
 };
 
 /** Where a new key file goes. */
-function newPath(typed: string | null, machine: Machine): string {
-  const path = typed === null ? usualKeyPaths(machine)[0] : absolutePath(machine, typed);
+function newPath(typed: string | null, cluster: string, machine: Machine): string {
+  if (typed !== null) return absolutePath(machine, typed);
+  const path = serviceKeyPath(machine, cluster) ?? usualKeyPaths(machine)[0];
   if (path !== undefined) return path;
   throw new UsageError("there is no usual place for it here; name one with --key-file F", false);
 }
@@ -102,15 +109,17 @@ function newPath(typed: string | null, machine: Machine): string {
 /** Puts a new key in front of the one in force, whose file it replaces; an open cluster's is its
  *  name. */
 async function addKey(
-  openCluster: string,
-  typedPath: string | null,
+  search: KeySearch,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
-  const typed = typedPath === null ? null : absolutePath(machine, typedPath);
+  const typed = search.typedPath === null ? null : absolutePath(machine, search.typedPath);
   const isNew = typed !== null && fileBytes(typed) === 0;
-  const found = isNew ? null : findKey(typed, machine);
-  const former = found?.key ?? openKey(openCluster);
-  const path = found?.path ?? newPath(typed, machine);
+  const { cluster, found } = isNew
+    ? { cluster: search.named ?? defaultCluster(search.running ?? [], machine), found: null }
+    : findClusterKey(search, machine);
+  const former = found?.key ?? openKey(cluster);
+  const path = found?.path ?? newPath(typed, cluster, machine);
+  const isService = path === serviceKeyPath(machine, cluster);
   if (former.node === null)
     throw new CommandError(`${path} is for sending and reading: this takes the cluster's own`, 8);
   if (former.former !== null)
@@ -128,8 +137,12 @@ async function addKey(
   terminal.say(
     [
       `a new key for cluster ${former.cluster}, ${fingerprint(key)}, beside the one until now. Nothing stops:`,
-      "  1  copy the file over raft.key on every machine of a node",
-      `  2  restart one node after the other: ${executable} stop ID, and up again`,
+      isService
+        ? `  1  copy the file to every machine of a node, and there: sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`
+        : "  1  copy the file over raft.key on every machine of a node",
+      isService
+        ? `  2  restart one node after the other: sudo systemctl restart raft-${cluster}-ID`
+        : `  2  restart one node after the other: ${executable} stop ID, and up again`,
       "  3  copy the file to whoever sends and reads, or make theirs with key client",
       '  4  remove the line "former" from each file and restart them again: the old key is over',
       "Running clients (lock, each, log -f, send -, http) reload their key file and need no restart.",
@@ -140,10 +153,9 @@ async function addKey(
 
 /** A part of the key in force, for those who are to be no node and stop none. */
 async function createClients(
-  typedPath: string | null,
+  found: FoundKey | null,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
-  const found = findKey(typedPath, machine);
   if (found === null)
     throw new UsageError(`no key is in force here that it could be made of: ${executable} key new`);
   if (found.key.node === null)
@@ -179,10 +191,9 @@ function write(path: string, key: ClusterKey, otherwise: string, model?: string)
 }
 
 async function show(
-  typedPath: string | null,
+  found: FoundKey | null,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
-  const found = findKey(typedPath, machine);
   if (found === null) {
     terminal.say(
       `no key: clusters are open, anyone on this network can read, write, falsify and stop them (${executable} key new)`,

@@ -13,12 +13,25 @@ import {
 import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
 import { inspect, type Inspection } from "../storage/inspect.ts";
 import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
-import { checkAccess, listDirectories, machineBootId, openRealDisk } from "../storage/real-disk.ts";
+import {
+  checkAccess,
+  isReadable,
+  isSameFile,
+  listDirectories,
+  machineBootId,
+  openRealDisk,
+} from "../storage/real-disk.ts";
 import { type Identity, orNull, toDiskError } from "../storage/types.ts";
 import { type Clock, hourAndMinute } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
-import { maybeStateDirectory, pathRules, type Machine } from "./places.ts";
+import {
+  maybeStateDirectory,
+  pathRules,
+  type Machine,
+  serviceDataDirectory,
+  usualDirectory,
+} from "./places.ts";
 import { parseClusterName, parseNodeId } from "./settings.ts";
 import { pause } from "./terminal.ts";
 
@@ -38,16 +51,32 @@ export interface NodeHere extends NodeOfCluster {
 /** A directory is in use, perhaps by somebody who left no word. */
 export type Held = { readonly holder: LockHolder | null };
 
-/** Every node of this user on this machine in the usual place, by cluster and id. Where one was
- *  wiped there is none. */
+/** Returns the nodes in this user's state directory and the services whose data this user may read,
+ *  by cluster and ID. Wiped nodes are left out. */
 export function nodesSeen(machine: Machine): readonly NodeHere[] {
+  const services = servicesOf(machine);
   const state = maybeStateDirectory(machine);
-  if (state === null) return [];
+  const own = state === null ? [] : nodesIn(state, machine, false);
+  return [
+    ...own.filter(({ directory }) => !includesDirectory(services, directory)),
+    ...services.filter(({ directory }) => isReadable(directory)),
+  ].filter(({ held, directory }) => held !== null || orNull(() => isVoid(directory)) !== true);
+}
+
+/** Returns the nodes that are installed as services, whether or not this user may read them. */
+function servicesOf(machine: Machine): readonly NodeHere[] {
+  return machine.serviceRoot === undefined
+    ? []
+    : nodesIn(serviceDataDirectory(machine), machine, true);
+}
+
+/** Returns a node for each directory `state/CLUSTER/ID`. */
+function nodesIn(state: string, machine: Machine, areServices: boolean): readonly NodeHere[] {
   const { join } = pathRules(machine);
   return listDirectories(state)
     .filter((cluster) => parseClusterName(cluster).ok)
     .flatMap((cluster) =>
-      listDirectories(join(state, cluster))
+      listDirectories(join(state, cluster), areServices)
         .flatMap((name) => {
           const id = parseNodeId(name);
           return id.ok ? [id.value] : [];
@@ -55,19 +84,34 @@ export function nodesSeen(machine: Machine): readonly NodeHere[] {
         .toSorted((a, b) => a - b)
         .map((id) => {
           const directory = join(state, cluster, String(id));
-          return { cluster, id, directory, dataDir: null, held: heldBy(directory) };
-        })
-        .filter(({ held, directory }) => held !== null || orNull(() => isVoid(directory)) !== true),
+          const dataDir = areServices ? directory : null;
+          return { cluster, id, directory, dataDir, held: heldBy(directory) };
+        }),
     );
 }
 
-/** The same for commands about data. Throws DiskFailure when there is nothing but what this user
- *  may not read. */
-export function nodesHere(machine: Machine): readonly NodeHere[] {
+/** Returns true if one of `nodes` keeps its data in `directory`, possibly under another path. */
+function includesDirectory(nodes: readonly NodeHere[], directory: string): boolean {
+  return nodes.some((node) => isSameFile(node.directory, directory));
+}
+
+/** The same as `nodesSeen`, for commands about data. Throws DiskFailure if there is no node of
+ *  `cluster` (null: of any cluster) except in directories that this user may not read. */
+export function nodesHere(machine: Machine, cluster: string | null = null): readonly NodeHere[] {
   const nodes = nodesSeen(machine);
   const state = maybeStateDirectory(machine);
+  const isMeant = (node: NodeHere): boolean => (cluster ?? node.cluster) === node.cluster;
+  if (!nodes.some(isMeant))
+    for (const { directory } of servicesOf(machine).filter(isMeant)) checkAccess(directory, false);
   if (nodes.length === 0 && state !== null) refuseHidden(state, 1);
   return nodes;
+}
+
+/** Returns the directory in which a command creates a node's data by default: the service's, if
+ *  that node is installed as one. Throws as `usualDirectory` does. */
+export function defaultDirectory(machine: Machine, cluster: string, id: NodeId): string {
+  const service = servicesOf(machine).find((node) => node.cluster === cluster && node.id === id);
+  return service?.directory ?? usualDirectory(machine, cluster, id);
 }
 
 /** Throws DiskFailure when this user may not read that directory, or one so many levels below it:
@@ -93,7 +137,7 @@ export function nodesNear(machine: Machine, told: readonly string[] = []): reado
       return [directory, ...numbered.map((name) => join(directory, name))];
     });
   const found = [...new Set([workingDirectory, ...below, ...told])]
-    .filter((directory) => !usual.some((node) => node.directory === directory))
+    .filter((directory) => !includesDirectory(usual, directory))
     .flatMap((directory) => {
       const identity = identityOf(directory);
       if (identity === null) return [];

@@ -20,7 +20,6 @@ import { Holder, moveReader, runEach, runLocked, runOnce } from "./holder.ts";
 import { silenceTeller } from "./log.ts";
 import { FLAGS, parseDuration, parseIndex, type SettingsReader } from "./settings.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
-import { findKey } from "./target.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 const JSON_FIELDS =
@@ -177,7 +176,6 @@ async function withHolder(
   // Who finds out later has the lock by then, or the key.
   checkCommand(file);
   const { start, end } = guardedStart(program, context);
-  const keyFile = findKey(args.text("key-file"), machine)?.path;
   const peers = args.text("peers");
   const hold = async (session: ClientSession): Promise<number> => {
     const { RAFT_CLUSTER: cluster, RAFT_LOCK: held } = machine.environment;
@@ -186,7 +184,7 @@ async function withHolder(
     // With these a raft inside means the same cluster.
     const environment = {
       RAFT_CLUSTER: session.cluster,
-      ...(keyFile !== undefined && { RAFT_KEY_FILE: keyFile }),
+      ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
       ...(peers !== null && { RAFT_PEERS: peers }),
     };
     const holder = new Holder({

@@ -54,6 +54,8 @@ const machine: Machine = {
   homeDirectory: homeOf,
   executableDirectory: isCompiled ? dirname(process.execPath) : null,
   workingDirectory: process.cwd(),
+  // Tests set the variable so that they never touch a real service.
+  serviceRoot: process.platform === "linux" ? (process.env["RAFT_SERVICE_ROOT"] ?? "/") : undefined,
 };
 const context: CommandContext = {
   typed: process.argv.slice(2),

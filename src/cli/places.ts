@@ -17,6 +17,24 @@ export interface Machine {
   /** The folder of the compiled executable; null when run from source. */
   readonly executableDirectory: string | null;
   readonly workingDirectory: string;
+  /** The directory below which /etc/raft and /var/lib/raft are searched for installed services.
+   *  If it is undefined, none are searched for. */
+  readonly serviceRoot?: string | undefined;
+}
+
+/** The user and group under which a node runs as a systemd service. */
+export const SERVICE_USER = "raft";
+
+/** Returns /var/lib/raft/CLUSTER/ID, or a parent of it if arguments are omitted. For a service that
+ *  keeps its data elsewhere, this is a symbolic link. */
+export function serviceDataDirectory(machine: Machine, cluster = "", id?: NodeId): string {
+  return posix.join(machine.serviceRoot ?? "/", "var/lib/raft", cluster, String(id ?? ""));
+}
+
+/** Returns /etc/raft/CLUSTER, or /etc/raft. The former exists if a service of that cluster is
+ *  installed, and holds its key. */
+export function serviceConfigDirectory(machine: Machine, cluster = ""): string {
+  return posix.join(machine.serviceRoot ?? "/", "etc/raft", cluster);
 }
 
 /** Set by sudo: who typed it. */

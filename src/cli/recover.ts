@@ -159,7 +159,7 @@ function holdersHere(
     const running = nodesRunning(nodesNear(machine, told), cluster);
     return running.filter(({ directory }) => !usual.some((node) => node.directory === directory));
   };
-  const usual = dataDir === null ? nodesHere(machine) : [];
+  const usual = dataDir === null ? nodesHere(machine, cluster) : [];
   const nodes =
     dataDir === null
       ? [...usual, ...inUse(usual)]

@@ -1,7 +1,6 @@
 /** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
 
 import type { NodeId } from "../base/types.ts";
-import { shellQuote } from "../explain/wording.ts";
 import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
@@ -10,9 +9,9 @@ import { randomId, systemEntropy } from "../transport/clock.ts";
 import { connectedInterfaces } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { dataOf, lockOn } from "./local-nodes.ts";
+import { dataOf, defaultDirectory, lockOn } from "./local-nodes.ts";
 import { openOffline, orPlace } from "./offline.ts";
-import { absolutePath, usualDirectory } from "./places.ts";
+import { absolutePath, isUsualDirectory } from "./places.ts";
 import { FLAGS, parseNodeId, type SettingsReader } from "./settings.ts";
 import { successorNotes } from "./successor-notes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
@@ -67,8 +66,8 @@ async function restoreHere(
       `warning: this machine has no network connection, so it cannot check whether cluster ${cluster} is still running elsewhere. If it is, do not start the restored node on that network`,
     );
   const directory =
-    dataDir === null ? usualDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
-  const place = dataDir === null ? "" : ` --data-dir ${shellQuote(directory)}`;
+    dataDir === null ? defaultDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const isUsual = dataDir === null && isUsualDirectory(machine, directory, cluster, id);
   const lock = lockOn(directory, clock);
   let identity: Identity | null = null;
   try {
@@ -92,7 +91,7 @@ async function restoreHere(
   const upTo = founding?.parent?.index ?? 0;
   const name = founding === null ? "" : clusterIdOf(founding).slice(0, 8);
   await terminal.out(
-    `node ${id} has the entries up to ${upTo}, as new cluster ${name}. Next: ${hints.up(id, place)}\n`,
+    `node ${id} has the entries up to ${upTo}, as new cluster ${name}. Next: ${hints.up({ id, dataDir: isUsual ? null : directory })}\n`,
   );
   return 0;
 }

@@ -60,7 +60,7 @@ export const FLAGS = {
   cluster: value("NAME", "which cluster; 1 to 32 of a-z A-Z 0-9 . _ -"),
   "key-file": value(
     "F",
-    "the cluster's key; otherwise raft.key beside the executable or in your configuration folder",
+    "the cluster's key; otherwise a service's key in /etc/raft, or raft.key beside the executable or in your configuration folder",
   ),
   peers: value(
     "HOST,...",
@@ -91,7 +91,7 @@ export const FLAGS = {
     "run in the background; the log is beside the data, the process id is printed",
     "d",
   ),
-  unit: toggle("print a systemd service that runs this very command, and start nothing"),
+  unit: toggle("print a hardened systemd unit and the commands that install it; start nothing"),
   mtu: value("BYTES", "the largest datagram; 1200 to other machines unless typed"),
   heartbeat: value(
     "TIME",

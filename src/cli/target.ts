@@ -4,14 +4,28 @@
 import { dirname } from "node:path";
 import { Hints } from "../explain/hints.ts";
 import { shellQuote } from "../explain/wording.ts";
-import { canChangeMode, isDirectory, readSmallFile, strangerAt } from "../storage/real-disk.ts";
+import {
+  canChangeMode,
+  checkAccess,
+  isDirectory,
+  isReadable,
+  listDirectories,
+  readSmallFile,
+  strangerAt,
+} from "../storage/real-disk.ts";
 import { orNull } from "../storage/types.ts";
 import { openKey, parseKeyFile } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import { nodesSeen } from "./local-nodes.ts";
-import { absolutePath, configurationDirectory, type Machine, pathRules } from "./places.ts";
+import {
+  absolutePath,
+  configurationDirectory,
+  type Machine,
+  pathRules,
+  serviceConfigDirectory,
+} from "./places.ts";
 import { flagsOf, parseClusterName, type SettingsReader } from "./settings.ts";
 
 /** The flags of every command that needs a cluster. */
@@ -20,24 +34,28 @@ export const TARGET_FLAGS = flagsOf("cluster", "key-file", "verbose");
 export interface Target {
   readonly cluster: string;
   readonly key: ClusterKey;
+  /** The key file in use; null for an open cluster. */
+  readonly keyPath: string | null;
   /** Looks the key up again; see `ClientOptions.reloadKey`. */
   readonly reloadKey: () => ClusterKey | null;
   readonly hints: Hints;
 }
 
 /** The nodes that run here are a clue to the cluster. `instead`: the names that count in their
- *  place: for `up`, which starts a node, and for commands about every cluster. */
+ *  place: for `up`, which starts a node, and for commands about every cluster. The latter set
+ *  `isKeyOptional`, because they work without a service's key that this user may not read. */
 export function readTarget(
   args: SettingsReader,
   context: CommandContext,
   instead?: readonly string[],
+  isKeyOptional = false,
 ): Target {
   const named = args.read("cluster", parseClusterName, null);
   args.check();
   const { machine, executable } = context;
-  const found = findKey(args.text("key-file"), machine);
+  const search = { named, typedPath: args.text("key-file"), running: instead, isKeyOptional };
+  const { cluster, found } = findClusterKey(search, machine);
   const fromKeyFile = found?.key.cluster ?? null;
-  const cluster = named ?? fromKeyFile ?? onlyCluster(instead ?? clustersRunning(machine));
   const key = found === null ? openKey(cluster) : { ...found.key, cluster };
   // What nobody typed other commands find as this one did, the nodes of --local in the usual place.
   const isUsual = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
@@ -50,11 +68,11 @@ export function readTarget(
   ];
   const reloadKey = (): ClusterKey | null => {
     // A file that is missing or half written must not downgrade a client to an open cluster.
-    const latest = orNull(() => findKey(args.text("key-file"), machine))?.key;
+    const latest = orNull(() => findClusterKey({ ...search, named: cluster }, machine))?.found?.key;
     return latest === undefined ? null : { ...latest, cluster };
   };
   const hints = new Hints(executable, flags.join("")).with({ keyFile });
-  return { cluster, key, reloadKey, hints };
+  return { cluster, key, keyPath: found?.path ?? null, reloadKey, hints };
 }
 
 /** The cluster that was typed, or the key file's; null when nothing was said. For commands about
@@ -89,18 +107,80 @@ export function onlyCluster(running: readonly string[]): string {
 }
 
 // ---------------------------------------------------------------------------------------------
-// Which key a command uses: `--key-file`, RAFT_KEY_FILE, `raft.key` beside the executable, the
-// user's configuration folder; none of them: the cluster is open.
+// Which key a command uses: `--key-file`, RAFT_KEY_FILE, the key of the cluster's service,
+// `raft.key` beside the executable, the user's configuration folder; none of them: the cluster is
+// open.
 
-const KEY_FILE_NAME = "raft.key";
+/** The name of a key file in the places that are searched. */
+export const KEY_FILE_NAME = "raft.key";
 /** A longer file is no key file. */
 export const KEY_FILE_BYTES_MAX = 4_096;
 /** Anybody on the machine may read or write it. */
 const OTHERS_MODE = 0o006;
 
-interface FoundKey {
+/** A key and the file that it was read from. */
+export interface FoundKey {
   readonly key: ClusterKey;
   readonly path: string;
+}
+
+/** What a command knows before it looks for its cluster and key. */
+export interface KeySearch {
+  /** The value of --cluster, or null. */
+  readonly named: string | null;
+  /** The value of --key-file, or null. */
+  readonly typedPath: string | null;
+  /** The clusters to choose from if nothing names one. Default: those with a running node here. */
+  readonly running?: readonly string[] | undefined;
+  /** Whether to continue without a key if this user may not read the service's. */
+  readonly isKeyOptional?: boolean;
+}
+
+/**
+ * Determines a command's cluster and key file. A service's key takes precedence over the user's own
+ * key for the same cluster, which is usually the original that the service's was copied from and
+ * is outdated after a rotation.
+ *
+ * @throws {CommandError} As `findKey` does, or if the only key is a service's that this user may
+ *   not read.
+ */
+export function findClusterKey(
+  { named, typedPath, running, isKeyOptional = false }: KeySearch,
+  machine: Machine,
+): { readonly cluster: string; readonly found: FoundKey | null } {
+  const readServiceKey = (cluster: string): FoundKey | null => {
+    const path = typedPath === null ? serviceKeyPath(machine, cluster) : null;
+    return path !== null && isReadable(path) ? findKey(path, machine) : null;
+  };
+  const first = (named === null ? null : readServiceKey(named)) ?? findKey(typedPath, machine);
+  const cluster =
+    named ?? first?.key.cluster ?? defaultCluster(running ?? clustersRunning(machine), machine);
+  const found = (named === null ? readServiceKey(cluster) : null) ?? first;
+  const hidden = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
+  // The error names the file's owner, and advises sudo.
+  if (hidden !== null) checkAccess(hidden, false);
+  return { cluster, found };
+}
+
+/** Returns the only cluster that runs here or, if none runs, the only one with a service. */
+export function defaultCluster(running: readonly string[], machine: Machine): string {
+  if (running.length > 0) return onlyCluster(running);
+  const installed = installedClusters(machine);
+  return onlyCluster(installed.length === 1 ? installed : []);
+}
+
+function installedClusters(machine: Machine): readonly string[] {
+  if (machine.serviceRoot === undefined) return [];
+  return listDirectories(serviceConfigDirectory(machine)).filter(
+    (name) => parseClusterName(name).ok,
+  );
+}
+
+/** Returns the path at which a cluster's service keeps its key, whether or not it has one. Returns
+ *  null if no service of that cluster is installed. */
+export function serviceKeyPath(machine: Machine, cluster: string): string | null {
+  if (!installedClusters(machine).includes(cluster)) return null;
+  return pathRules(machine).join(serviceConfigDirectory(machine, cluster), KEY_FILE_NAME);
 }
 
 /** Where a key is looked for when none was typed, in order. */

@@ -6,6 +6,7 @@ import { MEMBERS_MAX } from "../base/limits.ts";
 import type { NodeId } from "../base/types.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../node/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
+import { isSameFile } from "../storage/real-disk.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
@@ -16,6 +17,7 @@ import {
   isUsualDirectory,
   type Machine,
   pathRules,
+  serviceDataDirectory,
   usualDirectory,
 } from "./places.ts";
 import {
@@ -60,6 +62,8 @@ export interface UpSettings {
   readonly isParent: boolean;
   /** This is such a process. */
   readonly isChild: boolean;
+  /** The key file in use; null for an open cluster. */
+  readonly keyPath: string | null;
   readonly hints: Hints;
   /** The arguments of `raft http` for the gateway, except `--peers`; null without `--http`. */
   readonly gatewayArgs: readonly string[] | null;
@@ -91,7 +95,11 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
     reader.problems.push("--http-token-file has no effect without --http");
   // All problems of flags are said before any of files.
   reader.check();
-  const { cluster, key, hints } = readTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
+  const { cluster, key, keyPath, hints } = readTarget(
+    reader,
+    context,
+    isLocal ? [LOCAL_CLUSTER] : [],
+  );
   if (key.node === null) {
     throw new CommandError(
       `${hints.keyFile} is for sending and reading: a node needs the cluster's own raft.key, from the machine of another node`,
@@ -100,8 +108,12 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
   }
   const typed = reader.text("data-dir");
   const numbered = isLocal ? null : id;
-  const place =
+  const named =
     typed === null ? usualDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
+  // A service goes by its state directory, even if that is a link, so that advice names the
+  // service.
+  const service = serviceDataDirectory(machine, cluster, id);
+  const place = !isLocal && isSameFile(named, service) ? service : named;
   const isElsewhere = !isUsualDirectory(machine, place, cluster, numbered);
   const directoryOf = (of: NodeId): string =>
     isLocal ? pathRules(machine).join(place, String(of)) : place;
@@ -121,6 +133,7 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
     nodes: [nodeOf(first), ...others.map(nodeOf)],
     isParent,
     isChild,
+    keyPath,
     hints: (local === null ? hints : hints.forLocal(local)).with({
       directoryOf: (of) => (isElsewhere && (isLocal || of === id) ? directoryOf(of) : null),
       areElsewhere: isElsewhere,

@@ -2,9 +2,9 @@
  *  with --local. */
 
 import { spawn } from "node:child_process";
-import { addressText, userAndHost } from "../base/hosts.ts";
+import { addressText } from "../base/hosts.ts";
 import { printable, shellQuote } from "../base/text.ts";
-import type { NodeId } from "../base/types.ts";
+import { serviceNameOf } from "../explain/hints.ts";
 import { reasonAt, unusableSentence } from "../explain/refusals.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../node/events.ts";
 import { startNode } from "../node/start.ts";
@@ -18,18 +18,18 @@ import {
   openAppend,
   readEnd,
 } from "../storage/real-disk.ts";
-import { userAtHost } from "../transport/machine.ts";
 import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
-import { CommandError, EXIT_MEANINGS, type ExitCode } from "./exit-codes.ts";
+import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { GatewayProcess } from "./gateway-process.ts";
 import { heldBy, identityOf, nodeSeenIn, nodesNear, takenError } from "./local-nodes.ts";
 import { createNarrator } from "./narrate.ts";
-import { isUsualDirectory, type Machine, pathRules, placeWithoutSudo } from "./places.ts";
+import { isUsualDirectory, pathRules, placeWithoutSudo } from "./places.ts";
 import { parseNodeId } from "./settings.ts";
 import { DETACHED_VARIABLE } from "./signals.ts";
 import { pause, sayByDay } from "./terminal.ts";
 import { runLocal } from "./up-local.ts";
 import { readUpSettings, UP_FLAGS, type UpSettings } from "./up-settings.ts";
+import { printUnit } from "./up-unit.ts";
 
 export const upCommand: RaftCommand = {
   name: "up",
@@ -61,9 +61,9 @@ export const upCommand: RaftCommand = {
   endsItself: true,
   async run(args, context) {
     const settings = readUpSettings(args, context);
+    if (args.on("unit")) return printUnit(args, settings, context);
     refuseSudo(settings, context);
     if (settings.hints.local === null) sayOtherData(settings, context);
-    if (args.on("unit")) return printUnit(settings, context);
     if (args.on("detach")) return detach(settings, context);
     context.terminal.neverBlock();
     return settings.isParent ? runLocal(settings, context) : runNode(settings, context);
@@ -101,23 +101,6 @@ function sayOtherData({ nodes, hints }: UpSettings, { terminal, machine }: Comma
   );
 }
 
-async function printUnit(
-  { nodes }: UpSettings,
-  { terminal, machine, selfCommand, typed }: CommandContext,
-): Promise<ExitCode> {
-  const [{ id, key }] = nodes;
-  const { cluster } = key;
-  const command = [...selfCommand, ...typed.filter((word) => word !== "--unit")];
-  const user = userAndHost(userAtHost()).user || String(process.getuid?.() ?? "");
-  const unit = renderSystemdUnit({ id, cluster, user, command, machine });
-  await terminal.out(`${unit}\n`);
-  const name = `raft-${cluster}-${id}`;
-  terminal.say(
-    `to install it, send that to  sudo tee /etc/systemd/system/${name}.service  and type  sudo systemctl enable --now ${name}`,
-  );
-  return 0;
-}
-
 /** Starts the node, tells what happens to it, and ends when it has ended. */
 async function runNode(
   { nodes, hints, gatewayArgs, isChild }: UpSettings,
@@ -126,7 +109,9 @@ async function runNode(
   const { terminal, signal, clock } = context;
   const [options] = nodes;
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
-  const ending = isDetached ? hints.command(`stop ${options.id}`) : undefined;
+  const service = serviceNameOf(options.dataDir);
+  const stopService = service === null ? undefined : `sudo systemctl stop ${service}`;
+  const ending = isDetached ? hints.command(`stop ${options.id}`) : stopService;
   const narrate = createNarrator(options.id, options.key.cluster, hints, ending);
   // Days are said by whoever has the terminal.
   const say = isChild ? (line: string) => terminal.say(line) : sayByDay(terminal, clock);
@@ -295,57 +280,4 @@ export function withoutDetach(typed: readonly string[]): readonly string[] {
   return typed
     .map((word) => (/^-[dv]+$/.test(word) ? word.replaceAll("d", "") : word))
     .filter((word) => word !== "-" && word !== "--detach");
-}
-
-// ---------------------------------------------------------------------------------------------
-// `raft up ... --unit`: the same node as a service of systemd, as text to be installed. Pure.
-
-/** They stand for flags, or say where data and key lie. */
-const CARRIED = /^RAFT_|^XDG_(STATE|CONFIG)_HOME$/;
-/** Started again it would end in the same way: what was typed is wrong, or the data is damaged. */
-const NEVER_AGAIN = [2, 7] as const;
-
-interface ServiceOptions {
-  readonly id: NodeId;
-  readonly cluster: string;
-  /** Who owns the data. */
-  readonly user: string;
-  /** The executable's own path, and what was typed after it, without --unit. */
-  readonly command: readonly string[];
-  readonly machine: Machine;
-}
-
-export function renderSystemdUnit(options: ServiceOptions): string {
-  const { id, cluster, user, command, machine } = options;
-  const { environment, workingDirectory } = machine;
-  const variables = Object.entries(environment)
-    .filter(([name]) => CARRIED.test(name))
-    .map(([name, value]) => `Environment=${quoted(`${name}=${value}`)}`);
-  const ends = NEVER_AGAIN.map((code) => `${code}: ${EXIT_MEANINGS[code]}`).join("; ");
-  return [
-    "[Unit]",
-    `Description=raft, node ${id} of cluster ${cluster}`,
-    "Wants=network-online.target",
-    "After=network-online.target",
-    "StartLimitIntervalSec=0",
-    "",
-    "[Service]",
-    `ExecStart=${command.map((word) => quoted(word).replaceAll("$", "$$$$")).join(" ")}`,
-    `WorkingDirectory=${workingDirectory.replaceAll("%", "%%")}`,
-    `User=${user}`,
-    ...variables,
-    "Restart=on-failure",
-    "RestartSec=10s",
-    `# ${ends}`,
-    `RestartPreventExitStatus=${NEVER_AGAIN.join(" ")}`,
-    "",
-    "[Install]",
-    "WantedBy=multi-user.target",
-  ].join("\n");
-}
-
-/** One word as systemd reads it: % begins a specifier there, and quotes are those of C. */
-function quoted(word: string): string {
-  const escaped = word.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("%", "%%");
-  return /^[\w@%+=:,./-]+$/.test(escaped) ? escaped : `"${escaped}"`;
 }

@@ -9,7 +9,7 @@ import { isDirectory, listDirectories } from "../storage/real-disk.ts";
 import type { RaftCommand } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
 import { clusterFlag, Hints } from "../explain/hints.ts";
-import { dataOf, nodeSeenIn, nodesSeen, refuseHidden, type NodeHere } from "./local-nodes.ts";
+import { dataOf, nodeSeenIn, nodesHere, refuseHidden, type NodeHere } from "./local-nodes.ts";
 import { absolutePath, isUsualDirectory, type Machine, maybeStateDirectory } from "./places.ts";
 import { FLAGS } from "./settings.ts";
 import { type Column, left, renderTable } from "./table.ts";
@@ -54,7 +54,7 @@ export function nodesWithData(
   machine: Machine,
 ): readonly NodeHere[] {
   const place = typed === null ? null : absolutePath(machine, typed);
-  const found = place === null ? nodesSeen(machine) : nodesUnder(place, cluster);
+  const found = place === null ? nodesHere(machine, cluster) : nodesUnder(place, cluster);
   const nodes = found.filter((node) => (cluster ?? node.cluster) === node.cluster);
   for (const { directory } of nodes) {
     const need = dataOf(directory)?.need ?? null;

@@ -43,7 +43,7 @@ export const wipeCommand: RaftCommand = {
     const dataDir = args.text("data-dir");
     const nodes =
       dataDir === null
-        ? chooseNodes(nodesHere(context.machine), cluster, typed, context.executable)
+        ? chooseNodes(nodesHere(context.machine, cluster), cluster, typed, context.executable)
         : [nodeOf(absolutePath(context.machine, dataDir), typed, cluster)];
     const running = nodes.find(({ held }) => held !== null);
     if (running !== undefined) {

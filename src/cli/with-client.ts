@@ -53,6 +53,8 @@ export interface ClientSession {
   readonly cluster: string;
   /** Whether the cluster has a key. */
   readonly auth: "open" | "key";
+  /** The key file in use; null for an open cluster. */
+  readonly keyPath: string | null;
   readonly hints: Hints;
   /** How long one call may take. */
   readonly timeoutMs: number;
@@ -96,8 +98,8 @@ export async function withClient<Code extends number = ExitCode>(
   const timeoutMs = args.read("timeout", parseTimeout, usualTimeoutMs);
   const peers = args.read("peers", parsePeers, []);
   const multicastPort = args.multicastPort();
-  const target = readTarget(args, context, ofAllClusters ? [] : running);
-  const { cluster, key } = target;
+  const target = readTarget(args, context, ofAllClusters ? [] : running, ofAllClusters);
+  const { cluster, key, keyPath } = target;
   const client = await RaftClient.connect({
     key,
     reloadKey: target.reloadKey,
@@ -117,7 +119,8 @@ export async function withClient<Code extends number = ExitCode>(
   const timeoutGiven = args.text("timeout") !== null;
   const endWait = saysWait ? tellLongWait(client, wanted, context) : () => {};
   try {
-    return await use({ client, cluster, auth: key.auth, hints, timeoutMs, timeoutGiven, explain });
+    const { auth } = key;
+    return await use({ client, cluster, auth, keyPath, hints, timeoutMs, timeoutGiven, explain });
   } catch (error) {
     throw explain(error);
   } finally {

@@ -38,6 +38,18 @@ export function clusterFlag(cluster: string): string {
   return cluster === "raft" ? "" : ` --cluster ${cluster}`;
 }
 
+/** Returns the name of a node's systemd service. */
+export function serviceName(cluster: string, id: NodeId): string {
+  return `raft-${cluster}-${id}`;
+}
+
+/** Returns the name of the service that keeps its data in `directory`, or null if that is not the
+ *  state directory of a service. */
+export function serviceNameOf(directory: string): string | null {
+  const [, cluster, id] = /^\/var\/lib\/raft\/([\w.-]+)\/(\d+)$/.exec(directory) ?? [];
+  return cluster === undefined ? null : serviceName(cluster, Number(id));
+}
+
 export class Hints {
   /** "./raft" */
   readonly executable: string;
@@ -77,6 +89,9 @@ export class Hints {
   /** How a node is started: a new one by its id, one that was there where its data is. `more`:
    *  further flags, as they are typed. */
   up(node: Node, more = ""): string {
+    const service = serviceNameOf(this.#directoryOf(node) ?? "");
+    if (service !== null && this.local === null && more === "")
+      return `sudo systemctl start ${service}`;
     const which = this.local === null ? `--id ${idOf(node)}` : `--local ${this.local}`;
     const place = this.#dataFlag(node, this.local !== null);
     return this.command(`up ${which}`, `${place}${this.#typed.timingFlags()}${more}`);
@@ -109,13 +124,17 @@ export class Hints {
     return `${this.executable} ${rest}${this.clusterFlag}${more}`;
   }
 
+  #directoryOf(node: Node): string | null {
+    return this.#typed.directoryOf(idOf(node)) ?? (typeof node === "number" ? null : node.dataDir);
+  }
+
   /** Where data is not in the usual place a command without this would mean another node, an empty
    *  one. `ofAll`: the nodes of `--local` have theirs side by side. */
   #dataFlag(node: Node, ofAll = false): string {
-    const { directoryOf, areElsewhere } = this.#typed;
+    const { areElsewhere } = this.#typed;
     const known: Partial<PeerName> = typeof node === "number" ? {} : node;
-    const { dataDir = null, userHost = "" } = known;
-    const directory = directoryOf(idOf(node)) ?? dataDir;
+    const { userHost = "" } = known;
+    const directory = this.#directoryOf(node);
     if (directory !== null)
       return ` --data-dir ${shellQuote(ofAll ? directory.replace(/.\d+$/, "") : directory)}`;
     return areElsewhere && userHost === null ? ` --data-dir ${UNKNOWN_DIRECTORY}` : "";

@@ -1,7 +1,13 @@
 /** Starting a node: opens the data directory and the sockets, refuses with a sentence, and sets the
  *  loop going. */
 
-import { type Address, addressText, DISCOVERY_PORT, fallbackPorts, isLoopback } from "../base/hosts.ts";
+import {
+  type Address,
+  addressText,
+  DISCOVERY_PORT,
+  fallbackPorts,
+  isLoopback,
+} from "../base/hosts.ts";
 import type { Enter } from "../base/types.ts";
 import {
   Discovery,

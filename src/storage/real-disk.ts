@@ -587,11 +587,12 @@ export function checkRoom(path: string): void {
   if (free.bytes <= 0 || !free.hasInodes) throw explained(new DiskFailure("ENOSPC", path), path);
 }
 
-/** Names of the directories in `directory`, sorted; none when it is missing or may not be read. */
-export function listDirectories(directory: string): readonly string[] {
+/** Names of the directories in `directory`, sorted; none when it is missing or may not be read.
+ *  `includesLinks` adds all symbolic links. */
+export function listDirectories(directory: string, includesLinks = false): readonly string[] {
   const found = orNull(() => fs.readdirSync(directory, { withFileTypes: true })) ?? [];
   return found
-    .filter((entry) => entry.isDirectory())
+    .filter((entry) => entry.isDirectory() || (includesLinks && entry.isSymbolicLink()))
     .map((entry) => entry.name)
     .sort();
 }
@@ -755,6 +756,35 @@ export function machineBootId(): string | null {
 export function fileIdentity(path: string): string | null {
   const stat = orNull(() => fs.statSync(path, { bigint: true }));
   return stat === null ? null : `${stat.dev}:${stat.ino}`;
+}
+
+/** Returns true if two paths are equal or lead to the same file or directory. */
+export function isSameFile(a: string, b: string): boolean {
+  return a === b || (fileIdentity(a) !== null && fileIdentity(a) === fileIdentity(b));
+}
+
+/** Returns `path` with all symbolic links resolved, or null if it does not exist or is hidden. */
+export function realPath(path: string): string | null {
+  return orNull(() => fs.realpathSync(path));
+}
+
+/** Returns the topmost existing parent of `path` that "others" may not enter, or null. */
+export function closedParentOf(path: string): string | null {
+  const parent = dirname(path);
+  if (parent === path) return null;
+  const isClosed = orNull(() => (fs.statSync(parent).mode & 0o001) === 0) === true;
+  return closedParentOf(parent) ?? (isClosed ? parent : null);
+}
+
+/** Returns true if every user can read and execute the file at `path`. */
+export function isPublicExecutable(path: string): boolean {
+  const mode = orNull(() => fs.statSync(path).mode) ?? 0;
+  return (mode & 0o005) === 0o005 && closedParentOf(path) === null;
+}
+
+/** Returns true if this user may read what is at `path`. */
+export function isReadable(path: string): boolean {
+  return isOpen(path, fs.constants.R_OK);
 }
 
 /**

@@ -38,8 +38,8 @@ describe("key rotation", () => {
       return join(machine.directory, name, "raft");
     });
     const withClientKey = { env: { XDG_CONFIG_HOME: join(machine.directory, "clients") } };
-    await machine.founded(1);
-    const [port] = await freePorts(1);
+    const [port, nodePort] = await freePorts(2);
+    await machine.founded(1, "--http", String(nodePort));
     const consumer = machine.start(["each", "consumer", "--", "cat"]);
     const follower = machine.start(["log", "-f", "--raw"], withClientKey);
     const sender = machine.start(["send", "--timeout", "30s", "-"], withClientKey);
@@ -51,8 +51,10 @@ describe("key rotation", () => {
     const expectWorking = async (stage: string): Promise<void> => {
       sender.write(`${stage} by send\n`);
       const request = { method: "POST", body: `${stage} by http\n` };
-      const post = () => fetch(`http://127.0.0.1:${port}/log`, request).catch(() => null);
-      await until("the gateway appends", async () => (await post())?.ok);
+      for (const gateway of [port, nodePort]) {
+        const post = () => fetch(`http://127.0.0.1:${gateway}/log`, request).catch(() => null);
+        await until("the gateway appends", async () => (await post())?.ok);
+      }
       for (const reader of [consumer, follower])
         for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${stage} by ${via}`));
     };

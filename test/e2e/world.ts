@@ -264,6 +264,7 @@ export class World {
       HOME: this.directory,
       XDG_STATE_HOME: join(this.directory, "state"),
       XDG_CONFIG_HOME: join(this.directory, "config"),
+      RAFT_SERVICE_ROOT: this.directory,
       USER: "ana",
       NO_COLOR: "1",
       RAFT_CLUSTER: this.cluster,
