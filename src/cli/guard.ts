@@ -15,7 +15,6 @@ import { existsSync, readdirSync } from "node:fs";
 import { constants } from "node:os";
 import { processStat } from "../storage/real-disk.ts";
 import { type Clock, sleep } from "../transport/clock.ts";
-import { tookText } from "../explain/wording.ts";
 import { type CommandContext, GUARD } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { DETACHED_VARIABLE, type EndingSignal, LIBC, outlivesTerminal } from "./signals.ts";
@@ -292,13 +291,6 @@ class Guarded {
   }
 
   #terminate(): void {
-    const { name, command } = this.#program;
-    const { periodMs } = this.#run;
-    const waited = tookText(periodMs / 2);
-    const left = tookText((periodMs * 3) / 10);
-    this.#context.terminal.say(
-      `no majority confirms ${name} for ${waited}: ending ${command[0]}, it has ${left}`,
-    );
     this.#isLost = true;
     this.#send({ type: "given up" });
     this.#child?.kill("SIGTERM");

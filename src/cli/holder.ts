@@ -13,7 +13,7 @@ import { userAtHost } from "../transport/machine.ts";
 import { CommandError } from "./exit-codes.ts";
 import type { Ended, Run, Running } from "./guard.ts";
 import type { EndingSignal } from "./signals.ts";
-import { ASK, POSITION_EVERY_MS, Progress, TERMINATE } from "./tenure.ts";
+import { ASK, KILL, POSITION_EVERY_MS, Progress, TERMINATE } from "./tenure.ts";
 import { pause } from "./terminal.ts";
 
 /** What nobody answered is asked again after this. */
@@ -39,6 +39,8 @@ export interface HolderEnvironment {
   readonly sinceBootMs: () => number;
   /** "ana@lab-07" */
   readonly userHost: string;
+  /** The name of the command, for messages. */
+  readonly file: string;
   readonly start: (run: Run) => Running;
   readonly takeSignals: (take: (signal: EndingSignal) => void) => void;
   readonly say: (line: string) => void;
@@ -216,13 +218,19 @@ class Hold {
 
   /** Runs a command for as long as the lock is confirmed. */
   async run(run: Omit<Run, "periodMs">): Promise<Ended> {
-    const { periodMs } = this.#row;
+    const { name, periodMs } = this.#row;
+    const { say, file } = this.#holder.env;
     const ended = await this.#holder.run({ ...run, periodMs }, (running) => {
       this.#running = running;
       if (this.#isLost) running.lost();
       else if (this.#askedMs !== null) running.confirmed(this.#askedMs);
       // What got its SIGTERM ends, whatever is answered: others need not wait for longer.
-      void running.givenUp.then(() => this.#over.abort());
+      void running.givenUp.then(() => {
+        this.#over.abort();
+        const waited = tookText(periodMs * TERMINATE);
+        const left = tookText(periodMs * (KILL - TERMINATE));
+        say(`no majority confirms ${name} for ${waited}: ending ${file}, it has ${left}`);
+      });
     });
     this.#running = null;
     return ended;
@@ -246,10 +254,9 @@ class Hold {
 export async function runLocked(
   holder: Holder,
   name: string,
-  [file = ""]: readonly string[],
   { periodMs, waits }: Pick<Wish, "periodMs" | "waits">,
 ): Promise<number> {
-  const { say } = holder.env;
+  const { say, file } = holder.env;
   for (;;) {
     const patienceMs = waits ? Infinity : 0;
     const wish = { kind: "lock", periodMs, waits, patienceMs } as const;
@@ -278,9 +285,8 @@ export async function runLocked(
 export async function runOnce(
   holder: Holder,
   key: string,
-  [file = ""]: readonly string[],
 ): Promise<number> {
-  const { client, clock, say } = holder.env;
+  const { client, clock, say, file } = holder.env;
   const wish = { kind: "once", periodMs: PERIOD_MS, waits: false } as const;
   const { isYours, row } = await holder.claim(key, { ...wish, patienceMs: ONCE_PATIENCE_MS });
   const { token } = row;

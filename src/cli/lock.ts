@@ -47,7 +47,7 @@ export const lockCommand: RaftCommand = {
     const periodMs = readPeriod(args);
     const waits = !args.on("no-wait");
     return withHolder(args, context, { name, isBound: true, command }, (holder) =>
-      runLocked(holder, name, command, { periodMs, waits }),
+      runLocked(holder, name, { periodMs, waits }),
     ).catch(throwWithOwnCode);
   },
 };
@@ -80,7 +80,7 @@ export const onceCommand: RaftCommand = {
     if (key === undefined) return list(args, context, "once");
     if (args.on("forget")) return forget(args, context, key, "once");
     const program = { name: key, isBound: false, command };
-    const run = (holder: Holder): Promise<number> => runOnce(holder, key, command);
+    const run = (holder: Holder): Promise<number> => runOnce(holder, key);
     return withHolder(args, context, program, run).catch(throwWithOwnCode);
   },
 };
@@ -175,6 +175,8 @@ async function withHolder(
     throw new CommandError("Windows lacks what ends a command for certain", 8);
   // Who finds out later has the lock by then, or the key.
   checkCommand(file);
+  // A stopped or unread terminal must not keep this process from renewing the lease.
+  terminal.neverBlock();
   const { start, end } = guardedStart(program, context);
   const peers = args.text("peers");
   const hold = async (session: ClientSession): Promise<number> => {
@@ -192,6 +194,7 @@ async function withHolder(
       clock,
       sinceBootMs,
       userHost: userAtHost(),
+      file,
       start: (run) => start({ ...run, environment: { ...environment, ...run.environment } }),
       takeSignals,
       say: (line) => terminal.say(line),

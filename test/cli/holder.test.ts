@@ -75,6 +75,7 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
     clock,
     sinceBootMs: () => time.nowMs,
     userHost: "ben@lab-08",
+    file: "./hold.sh",
     start(run) {
       const ended = Promise.withResolvers<Ended>();
       const givenUp = Promise.withResolvers<void>();
@@ -139,7 +140,7 @@ describe("raft lock", () => {
           : { isYours: true, row: row() };
       },
     });
-    const code = codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    const code = codeOf(runLocked(holder, "vip", LOCK));
     await time.run(5_900);
     expect(calls).toEqual([0, 0, 1, 2, 3, 4, 5].map((second) => `${second * 1_000} claim`));
     await time.run(200);
@@ -157,7 +158,7 @@ describe("raft lock", () => {
     const { time, runs, count, holder } = stage({
       holds: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
-    void codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    void codeOf(runLocked(holder, "vip", LOCK));
     await time.run(T - 1);
     expect(count("holds")).toBe(10);
     expect(runs[0]?.told.slice(0, 3)).toEqual(["confirmed 0", "confirmed 500", "confirmed 1000"]);
@@ -168,14 +169,14 @@ describe("raft lock", () => {
     const { time, runs, count, holder } = stage({
       claim: async () => ({ isYours: true, row: longer }),
     });
-    void codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    void codeOf(runLocked(holder, "vip", LOCK));
     await time.run(4 * T - 1);
     expect([runs[0]?.run.periodMs, count("holds")]).toEqual([4 * T, 10]);
   });
 
   it("asks on after a signal that it has passed on: the command may need its time (schedule 9)", async () => {
     const { time, runs, count, holder, signal } = stage();
-    const code = codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    const code = codeOf(runLocked(holder, "vip", LOCK));
     await time.run(1_000);
     signal();
     const before = count("holds");
@@ -191,7 +192,7 @@ describe("raft lock", () => {
   it("claims again when the lock was lost before the command began (schedule 16)", async () => {
     let isHeld = false;
     const { time, runs, count, holder } = stage({ holds: async () => isHeld });
-    const code = codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    const code = codeOf(runLocked(holder, "vip", LOCK));
     await time.run(10);
     expect(runs[0]?.told).toEqual(["lost"]);
     isHeld = true;
@@ -204,7 +205,7 @@ describe("raft lock", () => {
 
   it("asks no more once the command got SIGTERM for it, and gives it back when nothing is left", async () => {
     const { time, runs, count, holder } = stage();
-    const code = codeOf(runLocked(holder, "vip", ["./hold.sh"], LOCK));
+    const code = codeOf(runLocked(holder, "vip", LOCK));
     await time.run(1_000);
     runs[0]?.giveUp();
     await time.run(1);
@@ -224,7 +225,7 @@ describe("raft lock", () => {
     ];
     for (const [claim, code] of answers) {
       const { time, count, holder } = stage({ claim });
-      expect(await time.settled(codeOf(runLocked(holder, "vip", ["x"], wish)))).toBe(code);
+      expect(await time.settled(codeOf(runLocked(holder, "vip", wish)))).toBe(code);
       expect(count("claim")).toBe(1);
     }
   });
@@ -235,7 +236,7 @@ describe("raft once", () => {
 
   it("ends after ten minutes without a leader", async () => {
     const { time, runs, holder } = stage({ claim: () => Promise.reject(refused(4)) });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
+    const code = codeOf(runOnce(holder, "backup"));
     expect(await time.settled(code, 11 * minutes)).toBe(4);
     expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
   });
@@ -247,7 +248,7 @@ describe("raft once", () => {
         throw refused(time.nowMs < 9 * minutes ? 5 : 4);
       },
     });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
+    const code = codeOf(runOnce(holder, "backup"));
     await time.run(12 * minutes);
     expect([runs.length, claimants.size]).toEqual([1, 1]);
     runs[0]?.end({ exit: 7 });
@@ -274,7 +275,7 @@ describe("raft once", () => {
           return time.nowMs < 3_500 ? [] : [row({ name: "backup", kind: "once", holder })];
         },
       });
-      const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
+      const code = codeOf(runOnce(holder, "backup"));
       await time.run(signalMs);
       signal();
       expect(await time.settled(code)).toBe(130);
@@ -289,7 +290,7 @@ describe("raft once", () => {
       holds: async () => time.nowMs < 40_000,
       done: async (...args) => void noted.push(...args),
     });
-    const code = codeOf(runOnce(holder, "backup", ["./backup.sh"]));
+    const code = codeOf(runOnce(holder, "backup"));
     await time.run(39_900);
     expect(count("holds")).toBe(80);
     await time.run(1_100);

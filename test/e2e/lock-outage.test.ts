@@ -1,0 +1,33 @@
+/** What `raft lock` and `raft each` do when the cluster stops responding. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { describe, it } from "vitest";
+import { cluster, onTerminal, until } from "./harness.ts";
+import { linesOf } from "./lock-writer.ts";
+
+const CTRL_S = "\u0013";
+
+/** A script that ignores SIGTERM and appends its process ID to the file `$0`. */
+const STUBBORN = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
+
+function isAlive(pid: string): boolean {
+  return existsSync(`/proc/${pid}`);
+}
+
+describe.skipIf(process.platform !== "linux")("the watchdog", () => {
+  it("kills the command although a terminal is stopped or an entry is not read", async () => {
+    const made = await cluster(1);
+    const files = ["stopped", "unread"].map((name) => join(made.directory, name));
+    const [stopped = "", unread = ""] = files;
+    const terminal = onTerminal(made, ["lock", "stopped", "--", "sh", "-c", STUBBORN, stopped]);
+    // The entry is larger than a pipe's buffer.
+    await made.must(["send", "-"], { stdin: "x".repeat(500_000) });
+    made.start(["each", "unread", "--from", "1", "--", "sh", "-c", STUBBORN, unread]);
+    const pids = await Promise.all(files.map((file) => until("it runs", () => linesOf(file)[0])));
+
+    terminal.type(CTRL_S);
+    await made.node(1).pause();
+
+    await until("both commands have been killed", () => !pids.some(isAlive));
+  });
+});
