@@ -1,6 +1,7 @@
 /** What `lock`, `once` and `each` do: claim a name, run commands because of it, and give it back
  *  when nothing of them is left. tenure.ts has the times, guard.ts the processes. */
 
+import { constants } from "node:os";
 import { listOf } from "../base/lists.ts";
 import { type NameKind, type NameRow, PERIOD_MS } from "../base/names.ts";
 import type { LogIndex } from "../base/types.ts";
@@ -10,11 +11,11 @@ import { type LogEntry, RaftError } from "../client/types.ts";
 import { shellQuote, tookText } from "../explain/wording.ts";
 import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../transport/clock.ts";
 import { userAtHost } from "../transport/machine.ts";
-import { CommandError } from "./exit-codes.ts";
-import type { Ended, Run, Running } from "./guard.ts";
-import type { EndingSignal } from "./signals.ts";
+import { CommandError, type ExitCode } from "./exit-codes.ts";
+import type { ReceivedSignal, Run, Running } from "./guard.ts";
 import { ASK, KILL, POSITION_EVERY_MS, Progress, TERMINATE } from "./tenure.ts";
 import { pause } from "./terminal.ts";
+import type { Ended } from "./watchdog.ts";
 
 /** What nobody answered is asked again after this. */
 const SILENCE_MS = 1_000;
@@ -42,7 +43,7 @@ export interface HolderEnvironment {
   /** The name of the command, for messages. */
   readonly file: string;
   readonly start: (run: Run) => Running;
-  readonly takeSignals: (take: (signal: EndingSignal) => void) => void;
+  readonly takeSignals: (take: (signal: ReceivedSignal) => void) => void;
   readonly say: (line: string) => void;
   /** A command line to be typed here. */
   readonly command: (words: string) => string;
@@ -66,14 +67,35 @@ export class Holder {
   readonly env: HolderEnvironment;
   /** Told to end by a signal; what runs gets that too. */
   readonly #ending = new AbortController();
+  #stopSignal: number | null = null;
   #running: Running | null = null;
+  #isConsumer = false;
 
   constructor(env: HolderEnvironment) {
     this.env = env;
-    env.takeSignals((signal) => {
-      this.#ending.abort();
-      this.#running?.pass(signal);
+    env.takeSignals(({ number, isFatal }) => {
+      const isStop = isFatal && this.#isStopSignal(number);
+      if (isStop) {
+        this.#stopSignal ??= number;
+        this.#ending.abort();
+      }
+      this.#running?.pass(number, isStop);
     });
+  }
+
+  /** Reports whether a fatal signal asks raft itself to stop, and is not only for the command. */
+  #isStopSignal(signal: number): boolean {
+    const { SIGHUP, SIGINT, SIGQUIT, SIGTERM } = constants.signals;
+    if ([SIGINT, SIGQUIT, SIGTERM].includes(signal)) return true;
+    // What a signal does to a consumer must not depend on whether it arrives between two entries.
+    return this.#isConsumer ? signal === SIGHUP : this.#running === null;
+  }
+
+  /** Returns 128 + N if `error` reports that signal N stopped this holder; otherwise throws it. */
+  exitCodeAfterSignal(error: unknown): number {
+    const isStopped = error instanceof CommandError && error.exitCode === 130;
+    if (!isStopped || this.#stopSignal === null) throw error;
+    return 128 + this.#stopSignal;
   }
 
   get ending(): AbortSignal {
@@ -84,6 +106,7 @@ export class Holder {
    *  waited for. */
   async claim(name: string, { waits, patienceMs, kind, ...wish }: Wish): Promise<Claimed> {
     const { client, userHost, say } = this.env;
+    this.#isConsumer = kind === "reader";
     // By this the cluster knows what is ours, also when the answer to a claim was lost. Another
     // claim is another's: a token that was given up is not to be had again.
     const claimant = { process: randomId(systemEntropy), userHost, ...wish };
@@ -156,7 +179,7 @@ export class Holder {
     const running = this.env.start(run);
     this.#running = running;
     // The signal came while the name was claimed.
-    if (this.ending.aborted) running.pass("SIGTERM");
+    if (this.#stopSignal !== null) running.pass(this.#stopSignal, true);
     begun(running);
     const ended = await running.ended;
     this.#running = null;
@@ -265,13 +288,11 @@ export async function runLocked(
     say(`${name} is yours (token ${row.token}): ${file} runs`);
     const hold = new Hold(holder, row);
     const ended = await hold.run({ input: null, environment: lockVariables(row) });
-    // Of a shell that a signal has ended that is no wonder.
-    if (ended.hasLeft && ended.exit === 0)
-      say(`what ${file} left running has ended too: it must stay in the foreground`);
     if (ended.isLost) say(`${name} is lost and ${file} has ended`);
     await hold.end();
     if (ended.isLost) throw new CommandError("", 125);
     if (ended.began) return ended.exit;
+    if (ended.error !== null) throw startFailure(file, ended);
     // Lost before the command began: it is claimed again.
     holder.throwIfEnding();
   }
@@ -282,10 +303,7 @@ export async function runLocked(
 
 /** Runs the command if this process has the key, and resolves to its exit code; 0 when another has
  *  it, or had. */
-export async function runOnce(
-  holder: Holder,
-  key: string,
-): Promise<number> {
+export async function runOnce(holder: Holder, key: string): Promise<number> {
   const { client, clock, say, file } = holder.env;
   const wish = { kind: "once", periodMs: PERIOD_MS, waits: false } as const;
   const { isYours, row } = await holder.claim(key, { ...wish, patienceMs: ONCE_PATIENCE_MS });
@@ -300,12 +318,15 @@ export async function runOnce(
   const run = { periodMs: Infinity, input: null, environment: {} };
   // By its questions everybody sees that it is at work; whatever is answered, it goes on.
   const hold = new Hold(holder, row);
-  const { began, exit } = await holder.run(run, (running) => running.confirmed(0));
+  const ended = await holder.run(run, (running) => running.confirmed(0));
+  const { began, exit } = ended;
   await hold.end();
   if (!began) {
     await holder.takeBack(key, "once", row.holder?.process);
-    return 130;
+    throw ended.error === null ? new CommandError("", 130) : startFailure(file, ended);
   }
+  // The job stays unfinished, because its outcome is unknown.
+  if (ended.isLost) throw new CommandError(`${file} may still be running`, 125);
   const tookMs = clock.monotonicMs() - startedMs;
   await holder.insist(() => client.done(key, token, { exit, tookMs }), ONCE_PATIENCE_MS);
   return exit;
@@ -410,16 +431,18 @@ class Reader {
 
   /** Resolves to false when it is over, and the entry not done. */
   async #handle({ index, bytes }: LogEntry): Promise<boolean> {
-    const { clock, say } = this.#holder.env;
+    const { clock, say, file } = this.#holder.env;
     const { name } = this.#row;
     const environment = { ...lockVariables(this.#row), RAFT_INDEX: String(index) };
     for (let againMs = AGAIN_MS; ; againMs = Math.min(2 * againMs, AGAIN_MS_MAX)) {
       while (!this.#progress.mayBegin(clock.monotonicMs()) && !this.#over.aborted)
         await pause(POSITION_EVERY_MS / 10, this.#over, clock);
       if (this.#over.aborted) return false;
-      const { exit } = await this.#hold.run({ input: bytes, environment });
+      const ended = await this.#hold.run({ input: bytes, environment });
+      const { exit } = ended;
       // Whatever it says after a signal: it may have ended before it was done.
-      if (this.#over.aborted) return false;
+      if (this.#over.aborted || ended.isLost) return false;
+      if (ended.error !== null) say(startFailure(file, ended).message);
       if (exit === 0) {
         this.#progress.done(index, clock.monotonicMs());
         return true;
@@ -477,6 +500,10 @@ class Reader {
 }
 
 // ---------------------------------------------------------------------------------------------
+
+function startFailure(file: string, { error, exit }: Ended): CommandError {
+  return new CommandError(`cannot run ${file}: ${error}`, exit as ExitCode);
+}
 
 /** "vip belongs to ana@lab-07 since 14:02 (token 4711)" */
 function belongsText({ name, holder, sinceMs, token }: NameRow): string {

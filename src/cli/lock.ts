@@ -15,9 +15,10 @@ import { entriesBetween } from "../storage/child.ts";
 import { userAtHost } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { checkCommand, guardedStart, type Program, sinceBootMs } from "./guard.ts";
+import { Guard, type Program } from "./guard.ts";
 import { Holder, moveReader, runEach, runLocked, runOnce } from "./holder.ts";
 import { silenceTeller } from "./log.ts";
+import { sinceBootMs } from "./posix.ts";
 import { FLAGS, parseDuration, parseIndex, type SettingsReader } from "./settings.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
@@ -30,7 +31,7 @@ export const lockCommand: RaftCommand = {
   summary: "runs a command on one machine at a time; without one it lists who has which lock",
   notes: [
     "Typed on several machines it runs the command on one. When that ends, or its machine dies, the next one begins; whoever loses touch with the majority has ended its command by then.",
-    "It ends with the command's exit code, or with 125 when it lost the lock, and does not queue again: a service needs Restart=always, or a loop. What the command leaves running ends too. More: `raft help lock`",
+    "It ends with the command's exit code, or with 125 when it lost the lock, and does not queue again: a service needs Restart=always, or a loop. The lock is held until the command's background processes have exited too. More: `raft help lock`",
   ],
   words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
   args: { "no-wait": FLAGS["no-wait"], ttl: FLAGS.ttl, json: FLAGS.json, ...CLIENT_FLAGS },
@@ -164,7 +165,7 @@ async function withHolder(
   use: (holder: Holder) => Promise<number>,
 ): Promise<number> {
   const [file] = program.command;
-  const { executable, typed, machine, terminal, clock, takeSignals } = context;
+  const { executable, typed, machine, terminal, clock } = context;
   args.check();
   if (file === undefined)
     throw new UsageError(
@@ -174,10 +175,9 @@ async function withHolder(
   if (machine.platform === "win32")
     throw new CommandError("Windows lacks what ends a command for certain", 8);
   // Who finds out later has the lock by then, or the key.
-  checkCommand(file);
+  const guard = new Guard(program, context);
   // A stopped or unread terminal must not keep this process from renewing the lease.
   terminal.neverBlock();
-  const { start, end } = guardedStart(program, context);
   const peers = args.text("peers");
   const hold = async (session: ClientSession): Promise<number> => {
     const { RAFT_CLUSTER: cluster, RAFT_LOCK: held } = machine.environment;
@@ -195,19 +195,19 @@ async function withHolder(
       sinceBootMs,
       userHost: userAtHost(),
       file,
-      start: (run) => start({ ...run, environment: { ...environment, ...run.environment } }),
-      takeSignals,
+      start: (run) => guard.start({ ...run, environment: { ...environment, ...run.environment } }),
+      takeSignals: (handle) => guard.takeSignals(handle),
       say: (line) => terminal.say(line),
       command: (words) => session.hints.command(words),
       onSilence: silenceTeller(session, context),
     });
-    try {
-      return await use(holder);
-    } finally {
-      await end();
-    }
+    return use(holder).catch((error: unknown) => holder.exitCodeAfterSignal(error));
   };
-  return withClient(args, context, hold, { saysWait: false });
+  try {
+    return await withClient(args, context, hold, { saysWait: false });
+  } finally {
+    await guard.close();
+  }
 }
 
 // ---------------------------------------------------------------------------------------------

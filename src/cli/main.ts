@@ -89,7 +89,7 @@ exit(told);
  *  node) says so with 0. */
 function exit(code: number): never {
   const isInterrupted = code === 0 && endedBy === "SIGINT" && takesSignal === null;
-  const byIt = [130, 128 + constants.signals[endedBy ?? "SIGINT"]];
+  const byIt = [128 + constants.signals[endedBy ?? "SIGINT"], ...(takesSignal ? [] : [130])];
   if (endedBy !== null && (byIt.includes(code) || isInterrupted)) dieBy(endedBy);
   process.exit(code);
 }
@@ -98,7 +98,7 @@ function exit(code: number): never {
 async function runTyped(typed: readonly string[]): Promise<number> {
   const [first, ...rest] = typed;
   try {
-    if (first === GUARD) return await (await import("./guard.ts")).guard(rest, context);
+    if (first === GUARD) return await (await import("./watchdog.ts")).runWatchdog(context);
     if (first === undefined)
       return print(renderShortScreen(context.executable, version, COMMAND_NAMES));
     if (first === "--version" || first === "-V") return await runTyped(["version", ...rest]);
@@ -121,10 +121,13 @@ async function runChecked(
   invoked: string,
   rest: readonly string[],
 ): Promise<number> {
+  let ownArguments = rest;
   try {
     const checked = checkArguments(rest, command.args, command.words, invoked);
     if (checked.type === "help") return print(renderCommandHelp(context.executable, command));
     if (checked.type === "wrong") throw new UsageError(checked.problems.join("\n"));
+    // In this form, the flags of a program that raft runs come after "--".
+    ownArguments = checked.canonical;
     changes = command.changes === true;
     const running = runCommand(
       {
@@ -142,7 +145,7 @@ async function runChecked(
     if (!changes) ends.push(endAfter(unread.signal, 0));
     return (await Promise.race(ends)).result as number;
   } catch (error) {
-    return explain(error, invoked, rest);
+    return explain(error, invoked, ownArguments);
   }
 }
 

@@ -13,20 +13,19 @@ export const LIBC = process.platform === "darwin" ? "libSystem.B.dylib" : "libc.
 /** Set for what runs in the background: nobody can type Ctrl-C there, and no terminal hangs up. */
 export const DETACHED_VARIABLE = "RAFT_DETACHED";
 
-let survivesHangUp = false;
+/** The signals that were ignored before `onEndingSignal` installed its handlers. */
+let ignoredBeforeHandlers: readonly number[] = [];
 
 /** Calls `end` for each of them that comes. */
 export function onEndingSignal(end: (signal: EndingSignal) => void): void {
+  const { SIGHUP, SIGINT, SIGTERM } = constants.signals;
+  ignoredBeforeHandlers = [SIGHUP, SIGINT, SIGTERM].filter(wasIgnoredAtStartup);
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => end(signal));
-  survivesHangUp = process.env[DETACHED_VARIABLE] !== undefined || isHangUpIgnored();
+  const survivesHangUp =
+    process.env[DETACHED_VARIABLE] !== undefined || ignoredBeforeHandlers.includes(SIGHUP);
   process.on("SIGHUP", () => {
     if (!survivesHangUp) end("SIGHUP");
   });
-}
-
-/** Whether this command goes on when its terminal is closed: so should what it starts. */
-export function outlivesTerminal(): boolean {
-  return survivesHangUp;
 }
 
 /** Returns only where a process cannot do that: as the first one of a container, and on Windows,
@@ -45,18 +44,24 @@ export function dieWithParent(): void {
   dlopen(LIBC, { prctl }).symbols.prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL, 0, 0, 0);
 }
 
-/** Asked of the C library, because macOS has no /proc. It tells how a signal was handled only when
- *  that is changed. */
-function isHangUpIgnored(): boolean {
-  const { SIGHUP } = constants.signals;
-  const [byDefault, ignored] = [0, 1];
+function openSigaction() {
+  return dlopen(LIBC, { sigaction: { args: ["i32", "ptr", "ptr"], returns: "i32" } }).symbols;
+}
+
+let libc: ReturnType<typeof openSigaction> | undefined;
+
+/**
+ * Reports whether this process was started with `signal` ignored. The result is only valid if
+ * nothing but `onEndingSignal` has changed the signal's disposition. Always false on Windows.
+ */
+export function wasIgnoredAtStartup(signal: number): boolean {
+  if (ignoredBeforeHandlers.includes(signal)) return true;
   try {
-    const { symbols } = dlopen(LIBC, { signal: { args: ["i32", "usize"], returns: "usize" } });
-    const before = Number(symbols.signal(SIGHUP, ignored));
-    if (before !== ignored) symbols.signal(SIGHUP, byDefault);
-    return before === ignored;
+    // The handler is the first field of `struct sigaction`, and SIG_IGN is 1.
+    const action = new BigUint64Array(32);
+    (libc ??= openSigaction()).sigaction(signal, null, action);
+    return action[0] === 1n;
   } catch {
-    // Windows: nothing is ignored there.
     return false;
   }
 }

@@ -3,6 +3,7 @@
 import { createConsola } from "consola/core";
 import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
+import { isatty } from "node:tty";
 import { Worker } from "node:worker_threads";
 import { brokenAtWords, cutText, dayOf } from "../explain/wording.ts";
 import { type Clock, systemClock } from "../transport/clock.ts";
@@ -35,53 +36,61 @@ export interface ResultsLost {
   readonly reason: string | null;
 }
 
-/** The process's own streams. `onLost` is called once, when stdout takes nothing more. */
+/**
+ * The process's own streams. `onLost` is called once, when stdout takes nothing more.
+ *
+ * Each stream is opened on first use, because opening `process.stdout` or `process.stderr` makes a
+ * pipe non-blocking for every process that shares it, such as the command of `raft lock`.
+ */
 export function openTerminal(onLost: (lost: ResultsLost) => void): Terminal {
-  const { stdin, stdout, stderr } = process;
+  const talkIsTerminal = isatty(2);
   let thread: OutputThread | null = null;
+  let results: Results | null = null;
+  let openedStderr: NodeJS.WriteStream | null = null;
+  // A terminal that was closed takes no more talk: that alone is no reason to fail.
+  const stderr = () => (openedStderr ??= process.stderr.on("error", () => undefined));
+  const columns = () => (talkIsTerminal ? terminalColumns(stderr()) : Infinity);
   const talk = createConsola({
     level: 5,
-    stdout: stderr,
-    stderr,
     throttle: 0,
     reporters: [
       {
         log(line) {
           const text = `${line.args.join(" ")}\n`;
-          if (thread === null) stderr.write(text);
+          if (thread === null) stderr().write(text);
           else thread.write(2, text);
         },
       },
     ],
   });
-  const results = new Results(stdout, onLost);
-  // A terminal that was closed takes no more talk: that alone is no reason to fail.
-  stderr.on("error", () => undefined);
   return {
     async out(text) {
-      if (thread === null) await results.write(text);
+      if (thread === null) await (results ??= new Results(process.stdout, onLost)).write(text);
       else thread.write(1, text);
     },
     async flush() {
       if (thread !== null) return thread.flush();
-      await results.written;
-      await new Promise((resolve) => void stderr.write("", resolve));
+      await results?.written;
+      if (openedStderr !== null) await new Promise((resolve) => void stderr().write("", resolve));
     },
-    say: (line) => talk.log(brokenAtWords(line, terminalColumns(stderr))),
+    say: (line) => talk.log(brokenAtWords(line, columns())),
     neverBlock: () => void (thread ??= new OutputThread()),
     progress(text) {
-      if (stderr.isTTY) stderr.write(`\r\u001b[K${cutText(text, terminalColumns(stderr))}`);
+      if (talkIsTerminal) stderr().write(`\r\u001b[K${cutText(text, columns())}`);
     },
     async ask(question) {
-      stderr.write(question);
-      const { value } = await createInterface({ input: stdin })[Symbol.asyncIterator]().next();
+      stderr().write(question);
+      const lines = createInterface({ input: process.stdin });
+      const { value } = await lines[Symbol.asyncIterator]().next();
       return value?.trim() ?? null;
     },
-    input: stdin,
-    endInput: () => void stdin.destroy(),
-    inputIsTerminal: stdin.isTTY === true,
-    outIsTerminal: stdout.isTTY === true,
-    talkIsTerminal: stderr.isTTY === true,
+    get input() {
+      return process.stdin;
+    },
+    endInput: () => void process.stdin.destroy(),
+    inputIsTerminal: isatty(0),
+    outIsTerminal: isatty(1),
+    talkIsTerminal,
   };
 }
 

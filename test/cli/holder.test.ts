@@ -2,9 +2,10 @@
  *  The numbered schedules are those by which two commands would run, or none, if it were done
  *  otherwise. */
 
+import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { NameKind, NameRow } from "../../src/base/names.ts";
-import type { Ended, Run } from "../../src/cli/guard.ts";
+import type { ReceivedSignal, Run } from "../../src/cli/guard.ts";
 import {
   Holder,
   type HolderEnvironment,
@@ -14,7 +15,7 @@ import {
   runOnce,
 } from "../../src/cli/holder.ts";
 import { renderNames } from "../../src/cli/lock.ts";
-import type { EndingSignal } from "../../src/cli/signals.ts";
+import type { Ended } from "../../src/cli/watchdog.ts";
 import { type LogEntry, RaftError } from "../../src/client/types.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 import { pageOf } from "../http/fake-log.ts";
@@ -22,13 +23,13 @@ import { at } from "./context.ts";
 
 const T = 5_000;
 const LOCK = { periodMs: T, waits: true };
-const DONE: Ended = { began: true, exit: 0, isLost: false, hasLeft: false };
+const DONE: Ended = { began: true, exit: 0, isLost: false, error: null };
 const NOT_BEGUN: Ended = { ...DONE, began: false };
 
 /** A command that runs until a test ends it. */
 interface FakeRun {
   readonly run: Run;
-  /** What it was told: "confirmed 500", "lost", "SIGTERM". */
+  /** What it was told: "confirmed 500", "lost", "signal 15". */
   readonly told: string[];
   readonly giveUp: () => void;
   readonly end: (ended?: Partial<Ended>) => void;
@@ -43,7 +44,7 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
   const said: string[] = [];
   const runs: FakeRun[] = [];
   const claimants = new Set<string>();
-  let take = (_signal: EndingSignal): void => {};
+  let take = (_signal: ReceivedSignal): void => {};
   const usual: Client = {
     claim: async (name, kind) => ({ isYours: true, row: row({ name, kind }) }),
     holds: async () => true,
@@ -89,7 +90,7 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
       return {
         confirmed: (askedMs) => void told.push(`confirmed ${Math.round(askedMs)}`),
         lost: () => void told.push("lost"),
-        pass: (signal) => void told.push(signal),
+        pass: (signal) => void told.push(`signal ${signal}`),
         givenUp: givenUp.promise,
         ended: ended.promise,
       };
@@ -100,7 +101,9 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
     onSilence: () => {},
   });
   const count = (call: string): number => calls.filter((one) => one.includes(` ${call}`)).length;
-  return { time, calls, count, said, runs, claimants, holder, signal: () => take("SIGTERM") };
+  const signal = (name: NodeJS.Signals = "SIGTERM"): void =>
+    take({ number: constants.signals[name], isFatal: true });
+  return { time, calls, count, said, runs, claimants, holder, signal };
 }
 
 function row(changes: Partial<NameRow> = {}): NameRow {
@@ -183,7 +186,7 @@ describe("raft lock", () => {
     await time.run(90_000);
     expect(count("holds") - before).toBe(180);
     expect(count("release")).toBe(0);
-    expect(runs[0]?.told).toContain("SIGTERM");
+    expect(runs[0]?.told).toContain("signal 15");
     runs[0]?.end({ exit: 143 });
     expect(await time.settled(code)).toBe(143);
     expect(count("release")).toBe(1);

@@ -102,11 +102,14 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await holder.kill();
   });
 
-  it("ends what the command has left running, also what has forked away from it", async () => {
+  it("terminates what a failed command left running, even in another session", async () => {
     const file = join(made.directory, "away");
-    const away = `setsid sh -c '${WRITER}' "$0" & sleep 0.3`;
+    const away = `setsid sh -c '${WRITER}' "$0" & until [ -s "$0" ]; do sleep 0.05; done; exit 3`;
     const { code, stderr } = await made.run(["lock", "away", "--", "sh", "-c", away, file]);
-    expect([code, stderr]).toEqual([0, expect.stringMatching(/must stay in the foreground/)]);
+    expect([code, stderr]).toEqual([
+      3,
+      expect.stringMatching(/sh failed; terminating the processes/),
+    ]);
     const before = linesOf(file).length;
     await sleep(200);
     expect([before > 0, linesOf(file).length]).toEqual([true, before]);

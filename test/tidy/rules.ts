@@ -55,14 +55,14 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "touches files",
     pattern: /from "(node:)?fs(\/promises)?"|\bBun\.(file|write)\b/,
     // The others ask the kernel: about network interfaces, and which processes there are.
-    files: ["src/storage/real-disk.ts", "src/transport/machine.ts", "src/cli/guard.ts"],
+    files: ["src/storage/real-disk.ts", "src/transport/machine.ts", "src/cli/posix.ts"],
   },
   {
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
       ...["src/storage/lock.ts", "src/storage/real-disk.ts"],
-      ...["src/cli/signals.ts", "src/cli/guard.ts"],
+      ...["src/cli/signals.ts", "src/cli/posix.ts"],
     ],
   },
   {

@@ -1,0 +1,287 @@
+/** Runs the same commands under flock(1), timeout(1) and raft, and compares what they observe. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { constants } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { executable, until, World } from "./harness.ts";
+import { linesOf } from "./lock-writer.ts";
+
+const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
+const isSupported = process.platform === "linux" && missing.length === 0;
+if (!isSupported) console.warn("skipped: needs Linux with bash, flock, timeout and perl");
+
+let made: World;
+let names = 0;
+beforeAll(async () => {
+  made = new World();
+  await made.founded(1);
+});
+afterAll(() => made.end());
+
+/** The words that precede the command. */
+const WRAPPERS = {
+  flock: () => ["flock", "--close", join(made.directory, `flock-${names++}`)],
+  timeout: () => ["timeout", "--foreground", "600"],
+  lock: () => [executable, "lock", `lock-${names++}`, "--"],
+  once: () => [executable, "once", `once-${names++}`, "--"],
+};
+type Wrapper = keyof typeof WRAPPERS;
+
+function newDirectory(): string {
+  return mkdtempSync(join(made.directory, "run-"));
+}
+
+/** Starts a bash script, in which `"$@"` is the wrapper, in a new directory and process group. */
+function startScript(wrapper: Wrapper, script: string) {
+  const cwd = newDirectory();
+  const child = spawn("bash", ["-c", script, "bash", ...WRAPPERS[wrapper]()], {
+    cwd,
+    env: made.env,
+    stdio: ["ignore", "pipe", "ignore"],
+    detached: true,
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let output = "";
+  child.stdout.setEncoding("latin1").on("data", (text: string) => void (output += text));
+  const result = once(child, "close").then(() => output.replaceAll(cwd, "."));
+  return { child, pid: child.pid ?? 0, result, output: () => output };
+}
+
+/** Expects the script to print the same under raft as under each reference, and returns that. */
+async function compare(script: string, references: readonly Wrapper[]): Promise<string> {
+  const wrappers = [...references, "lock", "once"] as const;
+  const outputs = await Promise.all(wrappers.map((one) => startScript(one, script).result));
+  const [expected = ""] = outputs;
+  expect(Object.fromEntries(wrappers.map((one, at) => [one, outputs[at]]))).toEqual(
+    Object.fromEntries(wrappers.map((one) => [one, expected])),
+  );
+  return expected;
+}
+
+describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
+  it.each<[string, string, string | RegExp]>([
+    [
+      "empty, flag-like and non-UTF-8 arguments",
+      String.raw`"$@" printf '[%s]' '' -- --help --json -v 007 'a b' $'\xff\xc3' é ''`,
+      "[][--][--help][--json][-v][007][a b][\xff\xc3][\xc3\xa9][]",
+    ],
+    ["its own name as argument 0", `"$@" cat /proc/self/cmdline`, "cat\0/proc/self/cmdline\0"],
+    [
+      "the environment, in order, with non-UTF-8 values and BUN_* variables",
+      String.raw`env A=$'\xff' $'\xfe=1' EMPTY= a.b=c BUN_FEATURE_FLAG_NO_ORPHANS=0 \
+        RAFT_DETACHED=1 NODE_ENV=x "$@" env | grep -avE '^RAFT_(CLUSTER|LOCK|LOCK_TOKEN)='`,
+      "A=\xff\n\xfe=1\nEMPTY=\na.b=c\nBUN_FEATURE_FLAG_NO_ORPHANS=0\n",
+    ],
+    [
+      "inherited descriptors, and no others",
+      `echo 3 >a; echo 70 >b; "$@" sh -c 'ls /proc/$$/fd; cat - /dev/fd/70 <&3; echo 5 >&5' 3<a 70<b 5>&1`,
+      /^3\n5\n70\n.*3\n70\n5\n$/ms,
+    ],
+    ["the highest possible descriptor", `ulimit -n 256; "$@" bash -c 'echo a >&255' 255>&1`, "a\n"],
+    ["no descriptor of the wrapper", `"$@" sh -c 'ls /proc/$$/fd; :'`, /^0\n1\n2\n/],
+    ["closed standard streams", `"$@" sh -c 'ls /proc/$$/fd >&4 & wait' 4>&1 <&- 2>&-`, /^1\n4\n/],
+    [
+      "pipes that stay blocking and can be opened by name",
+      `echo hello | "$@" sh -c 'cat /dev/stdin >/dev/stdout; grep -h flags /proc/$$/fdinfo/[012]' \
+        2> >(cat >/dev/null) | cat`,
+      /^hello\nflags:\t00\nflags:\t01\nflags:\t0\d*0001\n$/,
+    ],
+    ["standard input that is not consumed", `seq 3 | { "$@" true; cat; }`, "1\n2\n3\n"],
+    [
+      "the umask, priority, limits and a non-UTF-8 working directory",
+      String.raw`mkdir $'\xff'; cd $'\xff'; umask 027; ulimit -n 500
+        ulimit -St 900; ulimit -Ss 4096
+        nice -n 3 "$@" sh -c 'umask; nice; pwd -P; cat /proc/self/limits'`,
+      /^0027\n\d+\n\.\/\xff\n.*Max open files +500 /s,
+    ],
+    [
+      "the signal mask",
+      `perl -MPOSIX -e 'sigprocmask(SIG_BLOCK, POSIX::SigSet->new(SIGUSR2, 40)); exec @ARGV' \
+        "$@" grep -E 'Sig(Blk|Ign)' /proc/self/status`,
+      "SigBlk:\t0000008000000800\n",
+    ],
+    [
+      "its exit code",
+      `for code in 0 3 130 255; do "\${@/#once-/once-$code}" sh -c "exit $code"; echo $?; done`,
+      "0\n3\n130\n255\n",
+    ],
+    ["128 + N after signal N", `"$@" sh -c 'kill -USR2 $$'; echo $?`, "140\n"],
+    [
+      "a shell if it has no #! line",
+      `echo 'echo $0 $1' >job; chmod +x job; "$@" ./job a`,
+      "./job a",
+    ],
+    [
+      "a reader that the calling shell started for it",
+      `("$@" echo hello > >(cat >copy; sleep 0.3; cat copy)); :`,
+      "hello\n",
+    ],
+  ])("gets %s, as under flock and timeout", async (_, script, expected) => {
+    expect(await compare(script, ["flock", "timeout"])).toMatch(expected);
+  });
+
+  it("inherits ignored signals, as under flock", async () => {
+    const script = `trap '' HUP INT QUIT USR1 TERM 40; "$@" grep SigIgn /proc/self/status`;
+    expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t000000800000420[7]/);
+  });
+
+  it("fails with 126 or 127 if it cannot be run, as under timeout, and keeps its key free", async () => {
+    const script = String.raw`touch plain; printf '#!/missing\n' >orphan; chmod +x orphan
+      for file in '' missing ./missing ./orphan ./plain plain . ./plain/x; do
+        PATH=$PATH:. "$@" "$file" --json; echo $?
+      done; "$@" echo ran`;
+    expect(await compare(script, ["timeout"])).toBe(
+      "127\n127\n127\n127\n126\n126\n126\n126\nran\n",
+    );
+  });
+});
+
+/** A command that prints the name of each signal that it gets, and exits after SIGTERM. */
+const REPORTER = String.raw`perl -e '$| = 1;
+  $SIG{$_} = sub { print "$_[0]\n"; exit 7 if $_[0] eq "TERM" } for grep !/^(TSTP|__)/, keys %SIG;
+  print "ready\n"; sleep 1 while 1'`;
+
+/** Sends signals one by one to a wrapper or its group. Returns what the command reported. */
+async function reportedSignals(wrapper: Wrapper, signals: readonly number[], toGroup: boolean) {
+  const { child, pid, output, result } = startScript(wrapper, `exec "$@" ${REPORTER}`);
+  const reported = (): string[] => output().split("\n").slice(1, -1);
+  await until("the command is ready", () => output().startsWith("ready\n"));
+  for (const [at, signal] of [...signals, constants.signals.SIGTERM].entries()) {
+    process.kill(toGroup ? -pid : pid, signal);
+    await until(`signal ${signal} arrives`, () => reported().length > at);
+  }
+  await result;
+  return { reported: reported(), code: child.exitCode };
+}
+
+describe.skipIf(!isSupported)("a signal to raft lock", () => {
+  const NAMES = "HUP INT QUIT ABRT USR1 USR2 ALRM CONT URG XCPU VTALRM PROF WINCH IO".split(" ");
+  const NUMBERS = NAMES.map((name) => constants.signals[`SIG${name}` as NodeJS.Signals]);
+
+  it("reaches the command as under timeout", async () => {
+    const signals = NUMBERS.slice(0, 3);
+    const expected = await reportedSignals("timeout", signals, false);
+    expect(await reportedSignals("lock", signals, false)).toEqual(expected);
+  });
+
+  it("reaches the command exactly once", async () => {
+    const { reported, code } = await reportedSignals("lock", NUMBERS, false);
+    expect([reported, code]).toEqual([[...NAMES, "TERM"], 7]);
+  });
+
+  it("reaches the command exactly once if it is sent to the process group", async () => {
+    const { reported, code } = await reportedSignals("lock", [...NUMBERS, 13, 16, 40], true);
+    expect([reported, code]).toEqual([[...NAMES, "PIPE", "STKFLT", "NUM40", "TERM"], 7]);
+  });
+
+  it("reaches a command that has left the process group", async () => {
+    const { pid, output, result } = startScript("lock", `exec "$@" setsid ${REPORTER}`);
+    await until("the command is ready", () => output() !== "");
+    process.kill(-pid, "SIGTERM");
+    expect(await result).toBe("ready\nTERM\n");
+  });
+
+  it("ends it while it waits for the lock, unless the signal is ignored", async () => {
+    const holder = made.start(["lock", "busy", "--", "sleep", "600"]);
+    await holder.waitForLine(/is yours/);
+    const within = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
+    const waiting = made.start(["lock", "busy", "--", "true"], { within });
+    await waiting.waitForLine(/: waiting$/);
+    waiting.signal("SIGINT");
+    waiting.signal("SIGWINCH");
+    expect(await waiting.stop("SIGUSR1")).toBe(128 + constants.signals.SIGUSR1);
+    expect(await holder.stop()).toBe(143);
+  });
+});
+
+describe.skipIf(!isSupported)("on a terminal", () => {
+  it.each<Wrapper>(["flock", "lock"])(
+    "%s supports Ctrl-Z, fg, Ctrl-C and stty",
+    async (wrapper) => {
+      let text = "";
+      const cwd = newDirectory();
+      writeFileSync(
+        join(cwd, "job"),
+        'echo ready; read -r word; echo "heard $word"; exec sleep 600',
+      );
+      const prefix = WRAPPERS[wrapper]().join(" ");
+      const shell = Bun.spawn(["bash", "--norc", "--noediting", "-i"], {
+        cwd,
+        env: made.env,
+        terminal: { data: (_, chunk) => void (text += Buffer.from(chunk).toString()) },
+      });
+      onTestFinished(() => shell.kill("SIGHUP"));
+      const type = async (keys: string, expected: RegExp): Promise<void> => {
+        text = "";
+        shell.terminal?.write(keys);
+        await until(
+          () => `${expected} in ${text}`,
+          () => expected.test(text),
+        );
+      };
+      // A lease must outlast the suspension, however slow the machine is.
+      await type(`${prefix.replace(/ --$/, " --ttl 600s --")} sh job\n`, /ready/);
+      await type("\u001a", /Stopped/);
+      await type("fg\nhello\n", /heard hello/);
+      await type("\u0003", /[$#] $/);
+      await type('echo "exit $?"\n', /exit 130/);
+      await type(`${prefix} stty -echoctl; stty\n`, /speed.*-echoctl/s);
+    },
+  );
+});
+
+describe.skipIf(!isSupported)("background processes", () => {
+  const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
+
+  it("keep the lock until they exit if the command succeeded", async () => {
+    const cwd = newDirectory();
+    const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
+    const running = made.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
+    await running.waitForLine(/^sh has exited; holding daemon until .* \(PID \d+\)$/);
+    expect((await made.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
+    writeFileSync(join(cwd, "go"), "");
+    expect((await running.exited).code).toBe(0);
+    expect(existsSync(join(cwd, "delivered"))).toBe(true);
+  });
+
+  it("are terminated if raft lock is stopped while it waits for them", async () => {
+    const running = made.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
+    const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
+    expect(await running.stop()).toBe(0);
+    expect(existsSync(`/proc/${pid}`)).toBe(false);
+  });
+
+  it("finish before raft each goes on to the next entry, which it passes through a pipe", async () => {
+    const cwd = newDirectory();
+    const { index } = await (await made.client()).send(["one", "two"]);
+    const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
+      { sleep 0.2; echo "deliver $entry" >>log; } &`;
+    const words = ["each", "mailer", "--from", String(index), "--", "sh", "-c", script];
+    const running = made.start(words, { cwd });
+    await until("four lines are written", () => linesOf(join(cwd, "log")).length === 4);
+    const log = readFileSync(join(cwd, "log"), "utf8");
+    expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
+    running.signal("SIGUSR1");
+    expect(await running.stop()).toBe(143);
+  });
+});
+
+describe.skipIf(!isSupported)("SIGKILL to every process that is called raft", () => {
+  it("spares the watchdog, which kills the command's children", async () => {
+    const running = made.start([
+      "lock",
+      "named",
+      "--",
+      "sh",
+      "-c",
+      "sleep 600 & echo $PPID $!; wait",
+    ]);
+    const [, watchdog, child] = await running.waitForLine(/^(\d+) (\d+)$/);
+    for (const file of ["comm", "cmdline"])
+      expect(readFileSync(`/proc/${watchdog}/${file}`, "utf8")).not.toContain("raft");
+    await running.kill();
+    await until("the child is gone", () => !existsSync(`/proc/${child}`));
+  });
+});
