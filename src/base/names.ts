@@ -28,6 +28,21 @@ const USER_HOST_BYTES_MAX = 40;
 export const PERIOD_MS = 5_000;
 export const PERIOD_MS_MAX = 600_000;
 
+/** The key of a run-once job is remembered until this many other jobs have ended after it. */
+export const REMEMBERED_JOBS_MAX = 10_000;
+
+/**
+ * The outcome that the leader records for an unfinished job to make room for a new one. It is an
+ * ordinary `done` record, so nodes of every release apply it alike. Clients never report this
+ * duration.
+ */
+export const UNKNOWN_OUTCOME = { exit: 255, tookMs: 2 ** 32 - 1 } as const;
+
+/** Reports whether the leader has ended this job without knowing its outcome. */
+export function hasUnknownOutcome({ done }: NameRow): boolean {
+  return done?.exit === UNKNOWN_OUTCOME.exit && done.tookMs === UNKNOWN_OUTCOME.tookMs;
+}
+
 const UTF8 = new TextEncoder();
 
 export const NAME_RULE = "a name has 1 to 64 bytes, none of them a control character";

@@ -2,6 +2,7 @@
  *  key, or for every entry. Without a command each lists what there is. */
 
 import {
+  hasUnknownOutcome,
   isName,
   NAME_RULE,
   type NameKind,
@@ -59,6 +60,7 @@ export const onceCommand: RaftCommand = {
   notes: [
     "The same line in the crontab of every machine: one runs the command, the others end with 0. If that machine dies meanwhile nobody repeats it, and the list says since when it is not heard of.",
     "It ends with the command's exit code, and whatever that is the job counts as done: another key repeats it. Without a leader it waits for up to ten minutes.",
+    "A key is remembered until 10,000 other jobs have ended after it, which is about a week with one job per minute. Then it can run again.",
   ],
   words: { hint: "[KEY -- COMMAND...]", min: 0, max: Infinity, programFor: "KEY" },
   args: {
@@ -267,10 +269,11 @@ function isSilent({ done, live, periodMs }: NameRow): boolean {
 }
 
 function jobTook({ row, nowMs }: Shown): string {
-  return isSilent(row) ? "-" : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
+  return isSilent(row) || hasUnknownOutcome(row) ? "-" : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
 }
 
 function jobEnd({ row, nowMs }: Shown): string {
+  if (hasUnknownOutcome(row)) return "unknown";
   if (row.done !== null) return String(row.done.exit);
   if (!isSilent(row)) return "it runs";
   return `not heard of since ${momentOf(nowMs - (row.live?.heardMs ?? 0), nowMs)}`;
@@ -302,6 +305,7 @@ function list(args: SettingsReader, context: CommandContext, kind: NameKind): Pr
     if (args.on("json")) {
       const told = names.map(({ live, ...row }) => ({
         ...row,
+        ...(hasUnknownOutcome({ ...row, live }) && { done: { exit: null, tookMs: null } }),
         heardMs: live?.heardMs ?? null,
         waiting: live?.waiting ?? null,
       }));

@@ -11,6 +11,7 @@ import {
   type NameKind,
   type NameRow,
   shortUserHost,
+  UNKNOWN_OUTCOME,
 } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import { hourAndMinute, sleep } from "../transport/clock.ts";
@@ -128,7 +129,9 @@ export class LockClient {
     token: LogIndex,
     { exit, tookMs }: { readonly exit: number; readonly tookMs: number },
   ): Promise<void> {
-    const change = { type: "done", name, token, exit, tookMs: Math.round(tookMs) } as const;
+    // The record has room for about 49 days.
+    const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
+    const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
     return this.#change(change, (row) => row.done !== null);
   }
 

@@ -16,6 +16,7 @@ import {
   nameChange,
   type NameRow,
   PERIOD_MS_MAX,
+  UNKNOWN_OUTCOME,
 } from "../base/names.ts";
 import { encode } from "../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
@@ -161,6 +162,11 @@ export class Names {
       const text = `there is no entry ${change.position} yet, the last one is ${log.lastIndex}`;
       return refusal("bad request", text);
     }
+    const isNewJob = change.type === "claim" && change.kind === "once" && row === undefined;
+    if (isNewJob && log.names.isFull("once")) {
+      this.#endLongestSilentJob(nowMs);
+      if (log.names.isFull("once")) return refusal(log.acceptsEntries ? "busy" : "disk full");
+    }
     if (log.names.after(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
       const isNew = change.type === "claim" && row === undefined;
       const isFull = isNew && log.names.isFull(change.kind);
@@ -177,6 +183,19 @@ export class Names {
       this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + change.periodMs);
     }
     return { index, response: this.#told([log.names.get(change.name)]) };
+  }
+
+  /**
+   * Makes room for a new job. The ended job joins the finished ones, so its key stays taken for as
+   * long as theirs. If its command is still running, only its exit code is lost.
+   */
+  #endLongestSilentJob(nowMs: MonotonicMs): void {
+    const jobs = [...this.#parts.log.names.open].filter(({ kind }) => kind === "once");
+    const { name, token } = jobs.reduce((a, b) => {
+      const order = this.#heardAtMs(a.token) - this.#heardAtMs(b.token) || a.token - b.token;
+      return order < 0 ? a : b;
+    });
+    this.#change({ type: "done", name, token, ...UNKNOWN_OUTCOME }, nowMs);
   }
 
   /**

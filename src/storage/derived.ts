@@ -5,7 +5,13 @@ import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import { idAt, writeId } from "../base/ids.ts";
 import { placeIn } from "../base/lists.ts";
-import { type HeldLock, isHeldBy, type NameChange, type NameRow } from "../base/names.ts";
+import {
+  type HeldLock,
+  isHeldBy,
+  type NameChange,
+  type NameRow,
+  REMEMBERED_JOBS_MAX,
+} from "../base/names.ts";
 import type { LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { readU64, writeU64 } from "./bytes.ts";
@@ -391,10 +397,9 @@ function copied<T extends Uint8Array | Int32Array>(target: T, source: T): T {
 // is taken back with it. A leader writes only what changes something at the end of its log: the
 // rules stand once, here.
 
-/** Locks and readers; and as many jobs that are not done. One more is refused. */
+/** Locks and readers; and as many jobs that are not done. One more is refused, so the leader ends
+ *  the longest-silent job before it appends the claim of a new one. */
 const NAMES_MAX = 1_024;
-/** Jobs that are done: the last so many are remembered. */
-const DONE_MAX = 10_000;
 
 /** What a segment's head has of it. */
 export interface NamesHead {
@@ -526,7 +531,7 @@ export class NameTable {
     const row = this.current.get(name);
     this.current.delete(name);
     if (next !== null) this.put(next);
-    const [oldest] = this.done.size > DONE_MAX ? this.done.values() : [];
+    const [oldest] = this.done.size > REMEMBERED_JOBS_MAX ? this.done.values() : [];
     if (oldest !== undefined) this.done.delete(oldest.name);
     const given = next === null || next.holder === null ? row : oldest;
     this.freed = Math.max(freed, given?.token ?? 0);

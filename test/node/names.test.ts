@@ -2,7 +2,13 @@
  *  tests are those of other designs' mistakes. */
 
 import { describe, expect, it, vi } from "vitest";
-import { type NameAsk, nameChange, type NameKind } from "../../src/base/names.ts";
+import {
+  hasUnknownOutcome,
+  type NameAsk,
+  nameChange,
+  type NameKind,
+  REMEMBERED_JOBS_MAX,
+} from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { MemberParts } from "../../src/node/member.ts";
 import { Names } from "../../src/node/names.ts";
@@ -281,5 +287,49 @@ describe("the leader of a restored cluster", () => {
 
   it("does not withhold locks for long if its clock is far behind", () => {
     expect(restoredLeader(-HOUR_MS).claim(ANA)).toBe(11);
+  });
+});
+
+describe("a leader with 1,024 unfinished jobs", () => {
+  const startJob = (leader: Leader, name: string) =>
+    leader.names.offer({ ...claim(ANA, "once"), name }, () => {}, leader.nowMs);
+
+  function leaderWithFullTable(): Leader {
+    const leader = new Leader();
+    for (let at = 0; at < 1_024; at++) startJob(leader, `job ${at}`);
+    leader.commit();
+    return leader;
+  }
+
+  it("ends the longest-silent job to admit a new one, and keeps its key taken", () => {
+    const leader = leaderWithFullTable();
+    const { names } = leader.log;
+    leader.pass(T);
+    leader.ask({ type: "look", name: "job 0", token: names.get("job 0")!.token });
+
+    startJob(leader, "new");
+
+    expect(names.get("new")).toMatchObject({ holder: ANA, done: null });
+    expect(names.get("job 0")?.done).toBeNull();
+    expect(hasUnknownOutcome(names.get("job 1")!)).toBe(true);
+    const { lastIndex } = leader.log;
+    for (const name of ["job 1", "job 2", "new"]) expect(startJob(leader, name)).toBeNull();
+    expect(leader.log.lastIndex).toBe(lastIndex);
+  });
+
+  it("forgets an unfinished job by the same limit as a finished one", () => {
+    const leader = leaderWithFullTable();
+    for (let at = 0; at < REMEMBERED_JOBS_MAX; at++) startJob(leader, `later ${at}`);
+    expect(leader.log.names.get("job 0")).toBeDefined();
+    startJob(leader, "one more");
+    expect(leader.log.names.get("job 0")).toBeUndefined();
+    expect(leader.log.names.get("one more")).toBeDefined();
+  });
+
+  it("reports a full disk instead of ending a job", () => {
+    const leader = leaderWithFullTable();
+    leader.log.acceptsEntries = false;
+    expect(startJob(leader, "new")?.response).toMatchObject({ code: "disk full" });
+    expect(leader.log.names.get("job 0")?.done).toBeNull();
   });
 });

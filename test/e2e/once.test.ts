@@ -1,0 +1,33 @@
+/** The limits and the output of `raft once`. */
+import { describe, expect, it } from "vitest";
+import { REMEMBERED_JOBS_MAX } from "../../src/base/names.ts";
+import { cluster, world } from "./harness.ts";
+
+describe.skipIf(process.platform === "win32")("raft once", () => {
+  it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {
+    const made = await cluster(1);
+    const client = await made.client({ timeoutMs: 60_000 });
+    const claimant = { process: "ab".repeat(16), userHost: "cron@lab", periodMs: 5_000 };
+    await client.claim("oldest", "once", claimant);
+    const keys = Array.from({ length: 1_023 }, (_, at) => `job ${at}`);
+    await Promise.all(keys.map((key) => client.claim(key, "once", claimant)));
+
+    expect(await made.must(["once", "new", "--", "echo", "ran"])).toBe("ran\n");
+
+    await made.node(1).stop();
+    await made.again(1).ready();
+    expect(await made.must(["once", "oldest", "--", "echo", "ran again"])).toBe("");
+    expect(await made.must(["once"])).toMatch(/^oldest +cron@lab .* - +unknown$/m);
+    const { names } = JSON.parse(await made.must(["once", "--json"])) as { names: object[] };
+    expect(names).toContainEqual(
+      expect.objectContaining({ name: "oldest", done: { exit: null, tookMs: null } }),
+    );
+  });
+
+  it("states in its help how many keys it remembers", async () => {
+    const made = world();
+    const limit = REMEMBERED_JOBS_MAX.toLocaleString("en-US");
+    expect(await made.must(["once", "--help"])).toContain(limit);
+    expect(await made.must(["help", "lock"])).toContain(limit);
+  });
+});
