@@ -61,6 +61,7 @@ export const onceCommand: RaftCommand = {
     "The same line in the crontab of every machine: one runs the command, the others end with 0. If that machine dies meanwhile nobody repeats it, and the list says since when it is not heard of.",
     "It ends with the command's exit code, and whatever that is the job counts as done: another key repeats it. Without a leader it waits for up to ten minutes.",
     "A key is remembered until 10,000 other jobs have ended after it, which is about a week with one job per minute. Then it can run again.",
+    "Unless standard error is a terminal or -v is given, raft itself prints only errors.",
   ],
   words: { hint: "[KEY -- COMMAND...]", min: 0, max: Infinity, programFor: "KEY" },
   args: {
@@ -181,6 +182,8 @@ async function withHolder(
   // A stopped or unread terminal must not keep this process from renewing the lease.
   terminal.neverBlock();
   const peers = args.text("peers");
+  // cron mails all output, so `once` reports progress only to a person.
+  const isQuiet = !program.isBound && !terminal.talkIsTerminal && !args.on("verbose");
   const hold = async (session: ClientSession): Promise<number> => {
     const { RAFT_CLUSTER: cluster, RAFT_LOCK: held } = machine.environment;
     if (cluster === session.cluster && held === program.name)
@@ -199,9 +202,9 @@ async function withHolder(
       file,
       start: (run) => guard.start({ ...run, environment: { ...environment, ...run.environment } }),
       takeSignals: (handle) => guard.takeSignals(handle),
-      say: (line) => terminal.say(line),
+      say: isQuiet ? () => {} : (line) => terminal.say(line),
       command: (words) => session.hints.command(words),
-      onSilence: silenceTeller(session, context),
+      onSilence: isQuiet ? () => {} : silenceTeller(session, context),
     });
     return use(holder).catch((error: unknown) => holder.exitCodeAfterSignal(error));
   };

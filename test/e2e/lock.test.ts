@@ -13,7 +13,7 @@ beforeAll(async () => {
   made = new World();
   await made.founded(1);
   // Some seconds later nobody can tell how this one ended.
-  const killed = made.start(["once", "killed", "--", "sleep", "1"]);
+  const killed = made.start(["once", "killed", "-v", "--", "sleep", "1"]);
   await killed.waitForLine(/sleep runs/);
   await killed.kill();
 });

@@ -1,7 +1,7 @@
 /** The limits and the output of `raft once`. */
 import { describe, expect, it } from "vitest";
 import { REMEMBERED_JOBS_MAX } from "../../src/base/names.ts";
-import { cluster, world } from "./harness.ts";
+import { cluster, onTerminal, refused, until, world } from "./harness.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {
@@ -22,6 +22,18 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     expect(names).toContainEqual(
       expect.objectContaining({ name: "oldest", done: { exit: null, tookMs: null } }),
     );
+  });
+
+  it("prints only errors unless it runs on a terminal or with -v", async () => {
+    const made = await cluster(1);
+    const job = ["once", "nightly", "--", "true"];
+    const silent = { code: 0, stdout: "", stderr: "" };
+    expect(await made.run(job)).toMatchObject(silent);
+    expect(await made.run(job)).toMatchObject(silent);
+    expect((await made.run(job.toSpliced(1, 0, "-v"))).stderr).toMatch(/^nightly: done by ana@/);
+    const { text } = onTerminal(made, job);
+    await until("it reports who ran the job", () => text().includes("nightly: done by ana@"));
+    await refused(made, ["once", "other", "--", "./missing"], 127, /no command/);
   });
 
   it("states in its help how many keys it remembers", async () => {
