@@ -28,12 +28,14 @@ const ONCE_PATIENCE_MS = 600_000;
 /** A command that failed gets its entry again after this, then after twice as long each time. */
 const AGAIN_MS = 1_000;
 const AGAIN_MS_MAX = 60_000;
+/** The interval at which a consumer that waits to retry an entry checks whether it was moved. */
+const MOVE_CHECK_INTERVAL_MS = 1_000;
 
 /** What a holder needs; tests bring their own. */
 export interface HolderEnvironment {
   readonly client: Pick<
     RaftClient,
-    "claim" | "done" | "forget" | "holds" | "names" | "pages" | "release" | "setPosition"
+    "claim" | "done" | "forget" | "holds" | "lookup" | "names" | "pages" | "release" | "setPosition"
   >;
   readonly clock: Clock;
   /** A clock that also counts sleep. */
@@ -55,7 +57,7 @@ export interface HolderEnvironment {
 interface Wish {
   readonly kind: NameKind;
   readonly periodMs: number;
-  /** Of a new reader. */
+  /** The position of a new consumer. An existing one is moved forward to it. */
   readonly position?: LogIndex;
   /** While another has it. */
   readonly waits: boolean;
@@ -122,6 +124,8 @@ export class Holder {
       if (claimed.isYours || !waits) return claimed;
       const { row } = claimed;
       if (row.token !== waiting.waitFor) say(`${belongsText(row)}: waiting`);
+      if (wish.position !== undefined && wish.position > (row.position ?? 0))
+        await client.setPosition(name, row.token, wish.position).catch(refuseOthers);
       waiting = { waitFor: row.token, signal: this.ending };
     }
   }
@@ -394,7 +398,6 @@ class Reader {
   readonly #holder: Holder;
   readonly #hold: Hold;
   readonly #row: NameRow;
-  readonly #place: LogIndex;
   readonly #progress: Progress;
   /** Aborted when the lock is over, or all of it. */
   readonly #over: AbortSignal;
@@ -405,7 +408,6 @@ class Reader {
     this.#holder = holder;
     this.#hold = hold;
     this.#row = row;
-    this.#place = place;
     this.#progress = new Progress(row.position ?? 0);
     this.#progress.passed(place);
     this.#over = AbortSignal.any([hold.over, holder.ending]);
@@ -413,23 +415,29 @@ class Reader {
 
   /** Resolves when the lock is over, or the whole command. */
   async run(): Promise<void> {
-    const { client, onSilence } = this.#holder.env;
     void this.#keepSaving();
-    // Whoever begins before the first entry begins where the log does.
-    const from = this.#place === 0 ? {} : { from: this.#place + 1 };
-    const options = { ...from, all: true, signal: this.#over, onSilence };
     try {
-      for await (const page of client.pages(options, true))
-        for (const entry of page.entries()) {
-          if (entry.kind !== "entry") this.#progress.passed(entry.index);
-          else if (!(await this.#handle(entry))) return;
-        }
+      while (!this.#over.aborted) await this.#handleEntries();
     } catch (error) {
       throw this.#explained(error);
     }
   }
 
-  /** Resolves to false when it is over, and the entry not done. */
+  /** Handles the entries after the current position, until the consumer stops or is moved. */
+  async #handleEntries(): Promise<void> {
+    const { client, onSilence } = this.#holder.env;
+    const { position } = this.#progress;
+    // Whoever begins before the first entry begins where the log does.
+    const from = position === 0 ? {} : { from: position + 1 };
+    const options = { ...from, all: true, signal: this.#over, onSilence };
+    for await (const page of client.pages(options, true))
+      for (const entry of page.entries()) {
+        if (entry.kind !== "entry") this.#progress.passed(entry.index);
+        else if (!(await this.#handle(entry))) return;
+      }
+  }
+
+  /** Resolves to false if the entry is not done, because the consumer stopped or was moved. */
   async #handle({ index, bytes }: LogEntry): Promise<boolean> {
     const { clock, say, file } = this.#holder.env;
     const { name } = this.#row;
@@ -437,6 +445,7 @@ class Reader {
     for (let againMs = AGAIN_MS; ; againMs = Math.min(2 * againMs, AGAIN_MS_MAX)) {
       while (!this.#progress.mayBegin(clock.monotonicMs()) && !this.#over.aborted)
         await pause(POSITION_EVERY_MS / 10, this.#over, clock);
+      if (this.#over.aborted || (await this.#followMove(index))) return false;
       if (this.#over.aborted) return false;
       const ended = await this.#hold.run({ input: bytes, environment });
       const { exit } = ended;
@@ -451,17 +460,22 @@ class Reader {
       say(
         `${index} failed (exit ${exit}): again in ${tookText(againMs)} (leave it out: ${leaveOut})`,
       );
-      await pause(againMs, this.#over, clock);
-      if (await this.#isLeftOut(index)) return true;
+      for (let leftMs = againMs; leftMs > 0; leftMs -= MOVE_CHECK_INTERVAL_MS) {
+        await pause(MOVE_CHECK_INTERVAL_MS, this.#over, clock);
+        if (this.#over.aborted || (await this.#followMove(index))) return false;
+      }
     }
   }
 
-  /** Somebody has moved the reader past it. */
-  async #isLeftOut(index: LogIndex): Promise<boolean> {
-    const rows = await this.#holder.env.client.names("reader").catch(refuseOthers);
-    const row = rows?.find(({ name }) => name === this.#row.name);
-    if ((row?.position ?? 0) < index) return false;
-    this.#progress.passed(index);
+  /** Adopts the cluster's position if `each --from` has moved it past `index`, and reports that. */
+  async #followMove(index: LogIndex): Promise<boolean> {
+    const { client, say } = this.#holder.env;
+    const { name } = this.#row;
+    const position = (await client.lookup(name).catch(refuseOthers))?.position ?? 0;
+    if (position < index) return false;
+    this.#progress.passed(position);
+    this.#progress.written(position);
+    say(`${name} was moved: continuing with entry ${position + 1}`);
     return true;
   }
 

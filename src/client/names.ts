@@ -135,6 +135,20 @@ export class LockClient {
     return this.#change(change, (row) => row.done !== null);
   }
 
+  /**
+   * Returns the committed state of one lock, consumer or job, or undefined if the name is not in
+   * use. It does not renew a lease.
+   *
+   * @throws {RaftError} If no leader responds in time.
+   * @example
+   * const position = (await client.lookup("mailer"))?.position;
+   */
+  async lookup(name: string, options: TimeOptions = {}): Promise<NameRow | undefined> {
+    if (!isName(name)) throw new RaftError(NAME_RULE, 8);
+    const { rows } = await this.#ask({ type: "look", name, token: 0 }, this.endMs(options));
+    return rows[0];
+  }
+
   /** Everything that is claimed, and readers that nobody runs. */
   async names(kind?: NameKind): Promise<readonly NameRow[]> {
     const { rows } = await this.#ask({ type: "look", name: null, token: 0 });

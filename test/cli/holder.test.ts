@@ -53,8 +53,9 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
     done: async () => {},
     forget: async () => {},
     names: async () => [],
-    async *pages({ signal } = {}) {
-      yield pageOf(entries);
+    lookup: async () => undefined,
+    async *pages({ signal, from } = {}) {
+      yield pageOf(entries.filter(({ index }) => typeof from !== "number" || index >= from));
       await new Promise((resolve) => signal?.addEventListener("abort", resolve));
     },
   };
@@ -381,13 +382,19 @@ describe("raft each", () => {
   });
 
   it("goes on behind an entry that somebody leaves out", async () => {
-    const moved = { ...reader, position: 4_801 };
-    const { time, runs, holder } = reading({ names: async () => [moved] });
+    let position = 4_800;
+    const { time, runs, holder } = reading({ lookup: async () => ({ ...reader, position }) });
     void each(holder);
+    // After six failures, the next attempt is 32 s away.
+    for (let failures = 0; failures < 6; failures++) {
+      await time.run(failures === 0 ? 10 : 500 * 2 ** failures + 10);
+      runs[failures]?.end({ exit: 1 });
+    }
     await time.run(10);
-    runs[0]?.end({ exit: 1 });
+    position = 4_801;
     await time.run(1_100);
-    expect(runs[1]?.run.environment["RAFT_INDEX"]).toBe("4803");
+    const indexes = runs.map(({ run }) => run.environment["RAFT_INDEX"]);
+    expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
   });
 
   it("is moved with the token of whoever runs it", async () => {
