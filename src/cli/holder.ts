@@ -276,12 +276,17 @@ class Hold {
 // ---------------------------------------------------------------------------------------------
 // raft lock
 
-/** Runs the command under that lock, and resolves to its exit code. Throws a CommandError: 124 when
- *  another has the lock and `waits` is false, 125 when it was lost. */
+/**
+ * Runs the command under that lock, and resolves to its exit code. If `restarts` is set, a lost
+ * lock is acquired again and the command runs again.
+ *
+ * @throws {CommandError} 124 if another client holds the lock and `waits` is false; 125 if the lock
+ *   was lost; 125 to 127 if the command cannot be started; 130 if a signal ended the wait.
+ */
 export async function runLocked(
   holder: Holder,
   name: string,
-  { periodMs, waits }: Pick<Wish, "periodMs" | "waits">,
+  { periodMs, waits, restarts }: Pick<Wish, "periodMs" | "waits"> & { readonly restarts: boolean },
 ): Promise<number> {
   const { say, file } = holder.env;
   for (;;) {
@@ -294,7 +299,11 @@ export async function runLocked(
     const ended = await hold.run({ input: null, environment: lockVariables(row) });
     if (ended.isLost) say(`${name} is lost and ${file} has ended`);
     await hold.end();
-    if (ended.isLost) throw new CommandError("", 125);
+    if (ended.isLost) {
+      if (!restarts || holder.ending.aborted) throw new CommandError("", 125);
+      say(`waiting to acquire ${name} again`);
+      continue;
+    }
     if (ended.began) return ended.exit;
     if (ended.error !== null) throw startFailure(file, ended);
     // Lost before the command began: it is claimed again.
@@ -531,7 +540,8 @@ function lockVariables({ name, token }: NameRow): Readonly<Record<string, string
 
 /** Nobody answers, or nobody leads: that passes. */
 function isSilence(error: unknown): error is RaftError {
-  return error instanceof RaftError && [3, 4, 5].includes(error.exitCode);
+  if (!(error instanceof RaftError) || error.isClusterReplaced) return false;
+  return [3, 4, 5].includes(error.exitCode);
 }
 
 /** What the cluster refuses is no more than that. */

@@ -32,13 +32,19 @@ export const lockCommand: RaftCommand = {
   summary: "runs a command on one machine at a time; without one it lists who has which lock",
   notes: [
     "Typed on several machines it runs the command on one. When that ends, or its machine dies, the next one begins; whoever loses touch with the majority has ended its command by then.",
-    "It ends with the command's exit code, or with 125 when it lost the lock, and does not queue again: a service needs Restart=always, or a loop. The lock is held until the command's background processes have exited too. More: `raft help lock`",
+    "It ends with the command's exit code, or with 125 when it lost the lock. With --restart it waits for the lock again instead, as a service should. The lock is held until the command's background processes have exited too. More: `raft help lock`",
   ],
   words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
-  args: { "no-wait": FLAGS["no-wait"], ttl: FLAGS.ttl, json: FLAGS.json, ...CLIENT_FLAGS },
+  args: {
+    restart: FLAGS.restart,
+    "no-wait": FLAGS["no-wait"],
+    ttl: FLAGS.ttl,
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+  },
   json: JSON_FIELDS,
   examples: [
-    ["lock api -- python3 service.py", "on one of the machines where this is typed"],
+    ["lock api --restart -- python3 service.py", "on one of the machines where this is typed"],
     ["lock", "who has which lock, and how many wait for it"],
   ],
   exits: [3, 4, 124, 125, 126, 127, 130],
@@ -48,8 +54,11 @@ export const lockCommand: RaftCommand = {
     if (name === undefined) return list(args, context, "lock");
     const periodMs = readPeriod(args);
     const waits = !args.on("no-wait");
+    const restarts = args.on("restart");
+    if (restarts && !waits)
+      throw new UsageError("--restart waits for the lock, so it cannot be combined with --no-wait");
     return withHolder(args, context, { name, isBound: true, command }, (holder) =>
-      runLocked(holder, name, { periodMs, waits }),
+      runLocked(holder, name, { periodMs, waits, restarts }),
     ).catch(throwWithOwnCode);
   },
 };
@@ -272,7 +281,9 @@ function isSilent({ done, live, periodMs }: NameRow): boolean {
 }
 
 function jobTook({ row, nowMs }: Shown): string {
-  return isSilent(row) || hasUnknownOutcome(row) ? "-" : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
+  return isSilent(row) || hasUnknownOutcome(row)
+    ? "-"
+    : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
 }
 
 function jobEnd({ row, nowMs }: Shown): string {

@@ -126,6 +126,7 @@ export const FLAGS = {
     "how long a machine may be silent before another gets the lock; 5s unless typed, 600s at most",
   ),
   "no-wait": toggle("end with 124 when another has the lock"),
+  restart: toggle("wait for the lock again after losing it, and then run the command again"),
   forget: toggle("forget a reader that nobody runs, and its place"),
   // status, leader, stop, members, wipe
   watch: toggle("again every second, until Ctrl-C", "w"),

@@ -22,7 +22,7 @@ import { pageOf } from "../http/fake-log.ts";
 import { at } from "./context.ts";
 
 const T = 5_000;
-const LOCK = { periodMs: T, waits: true };
+const LOCK = { periodMs: T, waits: true, restarts: false };
 const DONE: Ended = { began: true, exit: 0, isLost: false, error: null };
 const NOT_BEGUN: Ended = { ...DONE, began: false };
 
@@ -219,6 +219,22 @@ describe("raft lock", () => {
     runs[0]?.end({ exit: 137, isLost: true });
     expect(await time.settled(code)).toBe(125);
     expect(count("release")).toBe(1);
+  });
+
+  it.each<[NodeJS.Signals, number, number]>([
+    ["SIGHUP", 2, 3],
+    ["SIGUSR1", 2, 3],
+    ["SIGTERM", 1, 125],
+  ])("with --restart, after %s and a lost lock, has run %i times", async (name, count, exit) => {
+    const { time, runs, claimants, holder, signal } = stage();
+    const code = codeOf(runLocked(holder, "vip", { ...LOCK, restarts: true }));
+    await time.run(10);
+    signal(name);
+    runs[0]?.end({ exit: 143, isLost: true });
+    await time.run(10);
+    runs[1]?.end({ exit: 3 });
+    expect(await time.settled(code)).toBe(exit);
+    expect([runs.length, claimants.size]).toEqual([count, count]);
   });
 
   it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {

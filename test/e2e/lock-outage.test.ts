@@ -1,7 +1,7 @@
 /** What `raft lock` and `raft each` do when the cluster stops responding. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { cluster, onTerminal, until } from "./harness.ts";
 import { linesOf } from "./lock-writer.ts";
 
@@ -29,5 +29,28 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
     await made.node(1).pause();
 
     await until("both commands have been killed", () => !pids.some(isAlive));
+  });
+});
+
+describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
+  it("runs the command again after an outage, but not in a recovered cluster", async () => {
+    const made = await cluster(1);
+    const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
+    const service = made.start(["lock", "api", "--restart", "--", ...command]);
+    await until("the command runs", () => service.stdoutLines.length === 1);
+
+    await made.node(1).pause();
+    await service.waitForLine(/^waiting to acquire api again$/);
+    made.node(1).resume();
+
+    await until("the command runs again", () => service.stdoutLines.length >= 2);
+    const [first = 0, second = 0] = service.stdoutLines.map(Number);
+    expect(second).toBeGreaterThan(first);
+
+    await made.node(1).stop();
+    await made.must(["recover", "--yes"]);
+    await made.again(1).ready();
+    expect((await service.exited).code).toBe(125);
+    expect(service.stderrLines.join("\n")).toMatch(/restored|recovered|replaced/);
   });
 });
