@@ -14,20 +14,29 @@ import { systemEntropy } from "../../src/transport/clock.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { keyTagOf, newKey, openKey } from "../../src/transport/key.ts";
 import type { AppendRequest } from "../../src/transport/requests.ts";
+import { SIMILAR_NAMES } from "../similar-names.ts";
 import { hintOf, refusal } from "./fake-world.ts";
 
 describe("request ids", () => {
   it("a printed one comes back as it was, in any process", () => {
+    const place = fc.oneof(
+      fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
+    );
     fc.assert(
       fc.property(
-        fc.integer({ min: 1, max: 2 ** 50 }),
-        fc.integer({ min: 1, max: 2 ** 50 }),
+place, place,
         (firstSequence, bornAt) => {
           const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
           expect(parseRequestId(renderRequestId(id))).toEqual(id);
         },
       ),
     );
+  });
+
+  it("that differ only in case, spacing or Unicode form are different", () => {
+    const ids = SIMILAR_NAMES.map((text) => parseRequestId(text).clientId);
+    expect(new Set(ids).size).toBe(SIMILAR_NAMES.length);
   });
 
   it("any other text is a name of the user's own: the same client for the same text, without a session start", () => {

@@ -8,6 +8,8 @@ const VALUES = [
   ..."100.1% 1,2,5 1,,2 1,1 , raft g4 a/b .. .x 10.0.0.1 10.0.0.1:7401 2=lab-08:7402".split(" "),
   ..."host:99999 = a=b=c : [::1]:80 - -- true leader add promote new show".split(" "),
   ...["%s%n", "", " ", "olá, mundo", "\u001b[31m", "a\nb", "\ud800", "'\"$`\\"],
+  ..."16 17 65535 65536 4294967296 9007199254740991 9007199254740992 RAFT __proto__".split(" "),
+  ...["x".repeat(32), "é".repeat(32), `${"é".repeat(32)}x`],
   ...["9".repeat(40), "x".repeat(33), "é".repeat(200), "x".repeat(5_000)],
 ];
 

@@ -54,7 +54,8 @@ const original = await directory();
 
 const damage = fc.record({
   file: fc.constantFrom(...original.disk.list()),
-  at: fc.nat(),
+  /** An offset, wrapped to the used length of the file; negative ones count from its end. */
+  at: fc.oneof(fc.nat(), fc.integer({ min: -9, max: 9 }), fc.constantFrom(511, 512, 4_095, 4_096)),
   /** Null: the file ends there. */
   bytes: fc.option(fc.uint8Array({ minLength: 1, maxLength: 600 })),
 });
@@ -66,7 +67,8 @@ export async function recover(directories: number, seed?: number): Promise<void>
     async (damages) => {
       const disk = original.disk.copy();
       for (const { file, at, bytes } of damages) {
-        const place = at % Math.max(1, usedOf(disk, file).length);
+        const length = Math.max(1, usedOf(disk, file).length);
+        const place = ((at % length) + length) % length;
         if (bytes === null) disk.cutFile(file, place);
         else disk.overwrite(file, place, bytes);
       }

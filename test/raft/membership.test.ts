@@ -63,7 +63,11 @@ describe("changes of a configuration", () => {
   });
 
   it("any change moves at most one voting pair, so that old and new majorities share a voter", () => {
-    const id = fc.integer({ min: 1, max: 6 });
+    const id = fc.oneof(
+      fc.integer({ min: 1, max: 6 }),
+      fc.integer({ min: MEMBERS_MAX - 1, max: MEMBERS_MAX + 2 }),
+    );
+    const voters = fc.constantFrom(1, 2, 3, MEMBERS_MAX - 1, MEMBERS_MAX);
     const incarnation = fc.constantFrom("a", "b", "c");
     const change: fc.Arbitrary<MembershipChange> = fc.oneof(
       fc.record({
@@ -77,13 +81,14 @@ describe("changes of a configuration", () => {
       }),
     );
     fc.assert(
-      fc.property(fc.array(change, { maxLength: 40 }), (changes) => {
-        let members: readonly Member[] = membersOf([1, 2, 3]);
+      fc.property(voters, fc.array(change, { maxLength: 40, size: "max" }), (count, changes) => {
+        let members: readonly Member[] = membersOf(Array.from({ length: count }, (_, at) => at + 1));
         for (const next of changes) {
           const changed = changeMembers({ index: 0, members }, next);
           if ("problem" in changed) continue;
           expect(votingPairsChanged(members, changed.members)).toBeLessThanOrEqual(1);
           expect(changed.members.some((member) => member.role === "voter")).toBe(true);
+          expect(changed.members.length).toBeLessThanOrEqual(MEMBERS_MAX);
           members = changed.members;
         }
       }),

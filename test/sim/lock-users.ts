@@ -21,7 +21,8 @@ import { clockRate } from "./nemesis/processes.ts";
 import type { Evidence } from "./watch.ts";
 import { noted } from "./workload.ts";
 
-const LOCKS = ["vip", "api"];
+/** Two different locks, although their names differ only in case. */
+const LOCKS = ["vip", "VIP"];
 const PROGRAMS = 3;
 
 /** What runs under a lock. */

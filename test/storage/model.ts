@@ -165,7 +165,7 @@ export class Model {
   /** Somebody claims one of a few names, or gives back what may be his. */
   private nameRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
     const { lastIndex } = this.log;
-    const name = "abc"[this.pick(3)]!;
+    const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
     const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
     const rest = { periodMs: 5_000, position: null, after: lastIndex };
     const token = this.log.names.get(name)?.token ?? 1;

@@ -55,9 +55,14 @@ function stage(unaskedBytes?: number, shared = flow()) {
 
 describe("a chunk stream", () => {
   it("hands on exactly what was sent, once, whatever is lost, doubled or reordered", () => {
+    const offset = fc.integer({ min: -1, max: 1 });
+    const anySize = fc.record({ parts: fc.constant(0), bytes: fc.integer({ min: 1, max: 60_000 }) });
+    const nearWindow = offset.map((bytes) => ({ parts: 0, bytes: WINDOW_BYTES + bytes }));
+    // Acknowledgements have one bit for each part.
+    const nearParts = fc.record({ parts: fc.constantFrom(1, 2, 8, 9, 16, 64), bytes: offset });
     const faults = fc.record({
       seed: fc.nat(1_000_000),
-      sizes: fc.array(fc.integer({ min: 1, max: 60_000 }), { minLength: 1, maxLength: 4 }),
+      sizes: fc.array(fc.oneof(anySize, nearWindow, nearParts), { minLength: 1, maxLength: 4 }),
       partBytes: fc.integer({ min: 64, max: 1_200 }),
       loss: fc.constantFrom(0, 0.1, 0.3, 0.6),
       copies: fc.constantFrom(1, 2),
@@ -65,8 +70,8 @@ describe("a chunk stream", () => {
     fc.assert(
       fc.property(faults, ({ seed, sizes, partBytes, loss, copies }) => {
         const random = seededRandom(seed);
-        const frames = sizes.map((size, i) =>
-          Uint8Array.from({ length: size }, (_, k) => k * 7 + i),
+        const frames = sizes.map(({ parts, bytes }, i) =>
+          Uint8Array.from({ length: parts * partBytes + bytes }, (_, k) => k * 7 + i),
         );
         const shared = flow();
         const [sender, receiver] = [new ChunkSender(), receiverFor(shared)];

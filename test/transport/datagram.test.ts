@@ -139,16 +139,26 @@ describe("a sealed datagram", () => {
 
 describe("the replay window", () => {
   it("lets each counter through once, as a set of all counters would, unless it is older than the window", () => {
-    const steps = fc.array(
-      fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: 30_000 })),
-      { maxLength: 400, size: "max" },
+    // Each counter lies at a distance from the highest so far, mostly at the edge of a 32-bit word
+    // of the bitmap or of the window itself.
+    const edge = fc.constantFrom(0, 32, REPLAY_WINDOW - 32, REPLAY_WINDOW, REPLAY_WINDOW + 32);
+    const distance = fc.oneof(
+      fc.tuple(edge, fc.integer({ min: -2, max: 2 })).map(([at, offset]) => at + offset),
+      fc.nat(40),
+      fc.nat(3 * REPLAY_WINDOW),
     );
+    const steps = fc.array(fc.tuple(fc.constantFrom(1, -1, -1), distance), {
+      maxLength: 400,
+      size: "max",
+    });
+    const starts = fc.constantFrom(0, 2 ** 31 - 9_000, 2 ** 32 - 9_000, 2 ** 48);
     fc.assert(
-      fc.property(steps, (counters) => {
+      fc.property(starts, steps, (start, moves) => {
         const window = new ReplayWindow();
         const seen = new Set<number>();
         let highest = 0;
-        for (const counter of counters) {
+        for (const [direction, by] of moves) {
+          const counter = Math.max(1, (highest || start) + direction * by);
           const fresh = !seen.has(counter) && counter + REPLAY_WINDOW > highest;
           expect(window.isFresh(counter)).toBe(fresh);
           if (!fresh) continue;

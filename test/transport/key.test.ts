@@ -78,7 +78,8 @@ describe("keys that are made of others", () => {
   it("of an open cluster depend on its name alone: it says so, and never passes for a secret", () => {
     expect(renderKeyFile(openKey("raft"))).toBe(renderKeyFile(openKey("raft")));
     expect(openKey("raft").auth).toBe("open");
-    expect(hexOf(openKey("raft").client)).not.toBe(hexOf(openKey("g4").client));
+    for (const other of ["g4", "Raft", "raft."])
+      expect(hexOf(openKey("raft").client)).not.toBe(hexOf(openKey(other).client));
   });
 
   it("of a connection differ with everything that they mix", () => {
@@ -97,8 +98,9 @@ describe("keys that are made of others", () => {
   });
 
   it("of a name are checked before use", () => {
-    expect(clusterNameProblem("raft-1.a_B")).toBeNull();
-    for (const bad of ["", "-x", "a b", "x".repeat(33), "é"])
+    for (const good of ["raft-1.a_B", "x", "x".repeat(32)])
+      expect(clusterNameProblem(good)).toBeNull();
+    for (const bad of ["", "-x", "a b", "x".repeat(33), "é", "raft\n"])
       expect(clusterNameProblem(bad)).toContain("is not a cluster name");
   });
 });

@@ -1,0 +1,64 @@
+/** Requests exactly at the size limits, and names that are easy to confuse, on a real cluster. */
+import { expect, it } from "vitest";
+import {
+  ENTRIES_PER_RECORD_MAX,
+  ENTRY_BYTES_MAX,
+  PAYLOADS_BYTES_MAX,
+} from "../../src/base/limits.ts";
+import { encodePayloads } from "../../src/storage/record.ts";
+import { SIMILAR_NAMES } from "../similar-names.ts";
+import { cluster } from "./harness.ts";
+
+const timeoutMs = 30_000;
+
+it("replicates calls that are exactly at each size limit, and rejects one unit more", async () => {
+  const made = await cluster(2);
+  const client = await made.client({ timeoutMs });
+  const largest = new Uint8Array(ENTRY_BYTES_MAX).fill(7);
+  const empty = new Uint8Array(0);
+  // The second entry has a three-byte header and fills the request.
+  const restBytes = PAYLOADS_BYTES_MAX - encodePayloads([largest]).length - 3;
+  const fullest = [largest, new Uint8Array(restBytes)];
+  expect(encodePayloads(fullest)).toHaveLength(PAYLOADS_BYTES_MAX);
+  const most = Array.from({ length: ENTRIES_PER_RECORD_MAX }, () => empty);
+
+  const tooLarge = [
+    [new Uint8Array(ENTRY_BYTES_MAX + 1)],
+    [largest, new Uint8Array(restBytes + 1)],
+    [...most, empty],
+  ];
+  for (const entries of tooLarge)
+    await expect(client.send(entries)).rejects.toMatchObject({ exitCode: 8 });
+  const accepted = [[largest], fullest, most];
+  for (const entries of accepted) await client.send(entries);
+  for (const node of made.ids) {
+    const lengths = await Array.fromAsync(client.log({ node }), ({ bytes }) => bytes.length);
+    expect(lengths).toEqual(accepted.flat().map(({ length }) => length));
+  }
+});
+
+it("keeps similar lock names and request IDs apart, also after a restart", async () => {
+  const made = await cluster(1);
+  const client = await made.client({ timeoutMs });
+  const claimant = { userHost: "ana@lab-07", periodMs: 600_000 };
+  for (const [at, name] of SIMILAR_NAMES.entries()) {
+    const process = at.toString(16).padStart(32, "a");
+    expect(await client.claim(name, "lock", { ...claimant, process })).toMatchObject({
+      isYours: true,
+      row: { name },
+    });
+    expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
+  }
+  const tooLong = client.claim(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
+    ...claimant,
+    process: "b".repeat(32),
+  });
+  await expect(tooLong).rejects.toMatchObject({ exitCode: 8 });
+
+  await made.node(1).kill();
+  await made.again(1).ready();
+  const names = (await client.names("lock")).map(({ name }) => name);
+  expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
+  for (const requestId of SIMILAR_NAMES)
+    expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });
+});
