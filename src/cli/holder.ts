@@ -436,9 +436,7 @@ class Reader {
   async #handleEntries(): Promise<void> {
     const { client, onSilence } = this.#holder.env;
     const { position } = this.#progress;
-    // Whoever begins before the first entry begins where the log does.
-    const from = position === 0 ? {} : { from: position + 1 };
-    const options = { ...from, all: true, signal: this.#over, onSilence };
+    const options = { from: position + 1, all: true, signal: this.#over, onSilence };
     for await (const page of client.pages(options, true))
       for (const entry of page.entries()) {
         if (entry.kind !== "entry") this.#progress.passed(entry.index);

@@ -88,9 +88,13 @@ export class RaftClient extends AdminClient {
     return new Session(this.#sessions);
   }
 
-  /** The committed entries as of the call, or the part that is asked for. */
+  /**
+   * Reads the entries that are committed at the time of the call, from index 1 by default.
+   *
+   * @throws {RaftError} With `first` set if an entry that is still to be read has been trimmed.
+   */
   log(options: LogOptions = {}): AsyncGenerator<LogEntry, void> {
-    return entriesOf(this.pages(options));
+    return entriesOf(this.#pages(options));
   }
 
   /**
@@ -115,13 +119,28 @@ export class RaftClient extends AdminClient {
     }
   }
 
-  /** The committed entries, and then every one as it commits, until `signal` is aborted. */
+  /**
+   * Reads the committed entries, from index 1 by default, and then each new one as it commits,
+   * until `signal` is aborted. It waits through elections and outages, and never skips an entry.
+   *
+   * @throws {RaftError} With `first` set if an entry that is still to be read has been trimmed, at
+   *   the start or later; with `isClusterReplaced` after a restore or recovery. In both cases,
+   *   state that was built from the log can no longer be brought up to date from it.
+   *
+   * @example
+   * for await (const entry of client.follow()) apply(entry);
+   */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void> {
-    return entriesOf(this.pages(options, true));
+    return entriesOf(this.#pages(options, true));
   }
 
-  /** What `log` gives, or with `follows` what `follow` does, many entries at once. */
+  /** What `log` gives, or with `follows` what `follow` does, many entries at once. Unlike them, it
+   *  starts at the oldest retained entry by default. */
   pages(options: FollowOptions = {}, follows = false): AsyncGenerator<LogPage, void> {
+    return this.#pages({ ...options, from: options.from ?? "oldest" }, follows);
+  }
+
+  #pages(options: FollowOptions, follows = false): AsyncGenerator<LogPage, void> {
     if (follows) return this.#follow(options);
     return readLog((request) => this.#read(request, options), options);
   }

@@ -172,7 +172,7 @@ export async function* readLog(
     yield cursor.take(page, until, reading.all);
 }
 
-function cursorAt(from: LogOptions["from"] = "oldest"): Cursor {
+function cursorAt(from: LogOptions["from"] = 1): Cursor {
   return from === "oldest" ? new Cursor(1, false) : new Cursor(Math.max(1, from));
 }
 

@@ -98,7 +98,8 @@ export interface LogPage {
 
 export interface LogOptions {
   /** The first index to read. If that entry has been trimmed, the read fails with `RaftError.first`
-   *  set; "oldest" starts at the oldest retained entry instead. Default: "oldest". */
+   *  set; "oldest" starts at the oldest retained entry instead. Default: 1, or "oldest" with
+   *  `last`. */
   readonly from?: LogIndex | "oldest";
   /** Last index, inclusive. */
   readonly to?: LogIndex;

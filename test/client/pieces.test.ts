@@ -24,13 +24,10 @@ describe("request ids", () => {
       fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
     );
     fc.assert(
-      fc.property(
-place, place,
-        (firstSequence, bornAt) => {
-          const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
-          expect(parseRequestId(renderRequestId(id))).toEqual(id);
-        },
-      ),
+      fc.property(place, place, (firstSequence, bornAt) => {
+        const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
+        expect(parseRequestId(renderRequestId(id))).toEqual(id);
+      }),
     );
   });
 

@@ -81,21 +81,39 @@ describe("log", () => {
     expect(cluster.requests.length).toBeLessThan(6);
   });
 
-  it("a log that was trimmed begins where it begins, unless an earlier index was named", async () => {
+  it("skips trimmed entries only with from: oldest or last", async () => {
     const { cluster, read } = await filled(5);
     cluster.trim(4);
-    expect(await read()).toEqual(["4 e2", "5 e3", "6 e4"]);
+    await expect(read()).rejects.toMatchObject({ exitCode: 8, first: 4 });
+    expect(await read({ from: "oldest" })).toEqual(["4 e2", "5 e3", "6 e4"]);
     expect(await read({ last: 9 })).toEqual(["4 e2", "5 e3", "6 e4"]);
     await expect(read({ from: 2 })).rejects.toMatchObject({
       exitCode: 8,
       first: 4,
       message: "entries before 4 were let go, and 2 was asked for: raft log --from 4",
     });
-    await expect(read({ to: 3 })).rejects.toMatchObject({ exitCode: 8, first: 4 });
+    await expect(read({ from: "oldest", to: 3 })).rejects.toMatchObject({ exitCode: 8, first: 4 });
   });
 });
 
 describe("follow", () => {
+  it("fails at the start if the log was trimmed and no start is given", async () => {
+    const { cluster, client } = await filled(5);
+    cluster.trim(4);
+    const first = cluster.time.settled(client.follow().next());
+    await expect(first).rejects.toMatchObject({ exitCode: 8, first: 4 });
+  });
+
+  it("fails if a trim overtakes it after it started at the oldest entry", async () => {
+    const { cluster, client } = await filled(5);
+    cluster.trim(6);
+    const followed = client.follow({ from: "oldest" });
+    expect((await cluster.time.settled(followed.next())).value).toMatchObject({ index: 6 });
+    cluster.trim(9);
+    const overtaken = cluster.time.settled(followed.next());
+    await expect(overtaken).rejects.toMatchObject({ exitCode: 8, first: 9 });
+  });
+
   it("ends where what comes next is gone from the log, and skips nothing", async () => {
     const { cluster, client } = await filled(5);
     cluster.answer("read", ({ from }) =>

@@ -1,4 +1,5 @@
-/** Requests exactly at the size limits, and names that are easy to confuse, on a real cluster. */
+/** Size limits, names that are easy to confuse and the start of a trimmed log, on a real
+ *  cluster. */
 import { expect, it } from "vitest";
 import {
   ENTRIES_PER_RECORD_MAX,
@@ -7,7 +8,7 @@ import {
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/storage/record.ts";
 import { SIMILAR_NAMES } from "../similar-names.ts";
-import { cluster } from "./harness.ts";
+import { cluster, refused, until } from "./harness.ts";
 
 const timeoutMs = 30_000;
 
@@ -61,4 +62,19 @@ it("keeps similar lock names and request IDs apart, also after a restart", async
   expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
   for (const requestId of SIMILAR_NAMES)
     expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });
+});
+
+it("tells readers that need the whole log that its start has been trimmed", async () => {
+  const made = await cluster(1);
+  const client = await made.client({ timeoutMs });
+  await client.send("trimmed");
+  const { index } = await client.send("kept");
+  await client.keepFrom(index);
+  await until("the log is trimmed", async () => (await client.kept()).firstIndex === index);
+
+  await expect(client.follow().next()).rejects.toMatchObject({ exitCode: 8, first: index });
+  expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
+  expect(await made.must(["log", "--raw"])).toBe("kept\n");
+  await refused(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
+  await refused(made, ["each", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
 });

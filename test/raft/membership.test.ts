@@ -82,7 +82,9 @@ describe("changes of a configuration", () => {
     );
     fc.assert(
       fc.property(voters, fc.array(change, { maxLength: 40, size: "max" }), (count, changes) => {
-        let members: readonly Member[] = membersOf(Array.from({ length: count }, (_, at) => at + 1));
+        let members: readonly Member[] = membersOf(
+          Array.from({ length: count }, (_, at) => at + 1),
+        );
         for (const next of changes) {
           const changed = changeMembers({ index: 0, members }, next);
           if ("problem" in changed) continue;

@@ -56,7 +56,10 @@ function stage(unaskedBytes?: number, shared = flow()) {
 describe("a chunk stream", () => {
   it("hands on exactly what was sent, once, whatever is lost, doubled or reordered", () => {
     const offset = fc.integer({ min: -1, max: 1 });
-    const anySize = fc.record({ parts: fc.constant(0), bytes: fc.integer({ min: 1, max: 60_000 }) });
+    const anySize = fc.record({
+      parts: fc.constant(0),
+      bytes: fc.integer({ min: 1, max: 60_000 }),
+    });
     const nearWindow = offset.map((bytes) => ({ parts: 0, bytes: WINDOW_BYTES + bytes }));
     // Acknowledgements have one bit for each part.
     const nearParts = fc.record({ parts: fc.constantFrom(1, 2, 8, 9, 16, 64), bytes: offset });
