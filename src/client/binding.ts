@@ -73,7 +73,8 @@ export class ClusterBinding {
     }
     if (this.isOwn(from)) return true;
     // Operators must be able to see and stop a superseded node through any client.
-    if (isSuperseded(from) && response.type !== "records" && response.type !== "entry") return true;
+    if (isSuperseded(from) && response.type !== "records" && response.type !== "entries")
+      return true;
     if (this.#clusterId !== null) return !this.isForeign(from);
     if (!showsLog(from, response)) return true;
     if (this.conflict(nowMs) !== null) return false;

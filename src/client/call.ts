@@ -58,7 +58,7 @@ const ANSWERS = {
   trim: "kept",
   names: "names",
   sessions: "sessions",
-  readEntry: "entry",
+  readEntries: "entries",
   resume: "done",
 } as const satisfies Record<Request["type"], Response["type"]>;
 

@@ -400,7 +400,7 @@ export class Calls {
   /** Which nodes may receive a request that is not for the leader; undefined means all. A read
    *  binds an unbound client, so a superseded node gets one only if discovery finds no other. */
   #eligibleFor({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
-    if (request.type !== "read" && request.type !== "readEntry") return undefined;
+    if (request.type !== "read") return undefined;
     const isDiscovering = this.#binding.clusterId === null && nowMs - startedMs < LOOK_MS;
     return (node) => !this.#binding.isForeign(node) && !(isDiscovering && isSuperseded(node));
   }

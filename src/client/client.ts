@@ -10,6 +10,7 @@ import { Calls } from "./calls.ts";
 import { RefusedError, whomItMisses } from "./failures.ts";
 import { heardClusters } from "./finder.ts";
 import { AdminClient } from "./operator.ts";
+import { PointReads } from "./point-reads.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
 import { type Entry, Session, Sessions } from "./session.ts";
 import { Survey } from "./survey.ts";
@@ -23,7 +24,6 @@ import {
   RaftError,
   type Receipt,
   type SendOptions,
-  type TimeOptions,
 } from "./types.ts";
 import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./wire.ts";
 
@@ -39,6 +39,7 @@ export class RaftClient extends AdminClient {
   readonly #own: Session;
   readonly #options: ClientOptions;
   readonly #env: ClientEnvironment;
+  readonly #pointReads: PointReads;
   #closed = false;
 
   private constructor(
@@ -53,6 +54,7 @@ export class RaftClient extends AdminClient {
     this.#options = options;
     this.#env = env;
     this.#own = this.session();
+    this.#pointReads = new PointReads(calls.clock, (indexes) => this.#readEntries(indexes));
   }
 
   /** Opens the wire and starts to look for nodes; does not wait for one. `env` is the real one
@@ -99,6 +101,7 @@ export class RaftClient extends AdminClient {
 
   /**
    * Reads one entry, linearizably. Unlike `log`, this transfers no other entries.
+   * Concurrent calls share a request, and calls for the same index may return the same array.
    *
    * @returns The entry's bytes, or null if `index` is beyond the end of the log, holds an internal
    *   entry, or lies in the gap after a restore or recovery.
@@ -107,15 +110,21 @@ export class RaftClient extends AdminClient {
    * @example
    * const bytes = await client.entry(42);
    */
-  async entry(index: LogIndex, options: TimeOptions = {}): Promise<Uint8Array | null> {
+  async entry(index: LogIndex): Promise<Uint8Array | null> {
+    // An invalid index would fail the reads that share its request.
+    if (!Number.isSafeInteger(index) || index < 1) return null;
+    return this.#pointReads.read(index);
+  }
+
+  async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     try {
-      const request = { type: "readEntry", index } as const;
-      return (await this.calls.ask(request, "leader", this.endMs(options))).payload;
+      const request = { type: "readEntries", indexes } as const;
+      return (await this.calls.ask(request, "leader", this.endMs())).payloads;
     } catch (error) {
       // A leader that runs an older version does not know the request.
       if (!(error instanceof RefusedError) || error.refusal.code !== "bad request") throw error;
-      for await (const { bytes } of this.log({ ...options, from: index, to: index })) return bytes;
-      return null;
+      for await (const { bytes } of this.log({ from: indexes[0], to: indexes[0] })) return [bytes];
+      return [null];
     }
   }
 

@@ -115,8 +115,8 @@ export function callFailure(call: Call, around: Circumstances): RaftError {
     const { code, text } = refusal;
     if (code === "trimmed" && request.type === "read")
       return letGo(request.from, refusal.number ?? 1, around);
-    if (code === "trimmed" && request.type === "readEntry")
-      return letGo(request.index, refusal.number ?? 1, around);
+    if (code === "trimmed" && request.type === "readEntries")
+      return letGo(request.indexes[0]!, refusal.number ?? 1, around);
     const detail = text || code;
     const isPassing = code === "outdated" || code === "configuration changed";
     if (isPassing) return new RefusedError(refusal, `not done: ${detail}`, 4);

@@ -30,6 +30,8 @@ const LEADER_WAIT_MS = 1_000;
 /** Answered in one turn: many readers that ask at once would hold the loop for longer than an
  *  election timeout. */
 const TURN_BYTES_MAX = 1 << 20;
+/** Finding a small record on disk costs about as much as reading this many bytes. */
+const SEEK_COST_BYTES = 16 << 10;
 /** What waits for a later turn, or for an old record that the log still looks for, is tried again
  *  after this. */
 const NEXT_TURN_MS = 1;
@@ -84,16 +86,37 @@ export class Reads {
     if (waiting.index !== null) this.#settle(id, waiting, nowMs);
   }
 
-  /** Accepts a linearizable read of the entry at `index`, and responds with its payload alone. */
-  offerEntry(index: LogIndex, answer: Answer, nowMs: MonotonicMs): void {
+  /** Accepts a linearizable read of single entries. It waits and fails like a read of the first
+   *  one; of the others, the response has as many as this turn allows. */
+  offerEntries(indexes: readonly LogIndex[], answer: Answer, nowMs: MonotonicMs): void {
+    const [from] = indexes;
+    if (from === undefined) return answer(refused("bad request", "no index"));
     const respond: Answer = (response) =>
       answer(
         response.type === "records"
-          ? { type: "entry", payload: userPayloadAt(response.bytes, index) }
+          ? { type: "entries", payloads: this.#payloads(indexes, response.bytes) }
           : response,
       );
     const consistency = "linearizable";
-    this.offer({ type: "read", from: index, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
+    this.offer({ type: "read", from, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
+  }
+
+  /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
+  #payloads(indexes: readonly LogIndex[], first: Uint8Array): (Uint8Array | null)[] {
+    const { core, log } = this.#parts;
+    const payloads = userPayloadsAt(first, indexes);
+    while (payloads.length < indexes.length && this.#turnBytes < TURN_BYTES_MAX) {
+      const index = indexes[payloads.length]!;
+      if (index > core.commitIndex) payloads.push(null);
+      else {
+        const read = index < log.firstEntry ? null : log.read(index, 0);
+        if (read === null) break;
+        this.#turnBytes += Math.max(read.bytes.length, SEEK_COST_BYTES);
+        const { bytes } = upTo(read, core.commitIndex);
+        payloads.push(...userPayloadsAt(bytes, indexes.slice(payloads.length)));
+      }
+    }
+    return payloads;
   }
 
   /** Another node leads. What waits for an index from the one before, which may be dead, asks
@@ -201,16 +224,17 @@ export class Reads {
   }
 }
 
-/** Returns the user entry at `index` from the first record in `bytes`, or null if it has none. */
-function userPayloadAt(bytes: Uint8Array, index: LogIndex): Uint8Array | null {
-  const head = readHead(bytes, 0);
-  if (typeof head === "string" || head.kind !== RECORD_KIND.user) return null;
-  let payload: Uint8Array | null = null;
-  let current = head.firstIndex;
-  eachPayload(bytes, 0, (from, to) => {
-    if (current++ === index) payload = bytes.subarray(from, to);
+/** Returns the payloads for the leading `indexes` that `record` holds, or `[null]` if it has no
+ *  user entry at the first one. */
+function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint8Array | null)[] {
+  const head = readHead(record, 0);
+  if (typeof head === "string" || head.kind !== RECORD_KIND.user) return [null];
+  const payloads: Uint8Array[] = [];
+  let index = head.firstIndex;
+  eachPayload(record, 0, (from, to) => {
+    if (index++ === indexes[payloads.length]) payloads.push(record.subarray(from, to));
   });
-  return payload;
+  return payloads.length > 0 ? payloads : [null];
 }
 
 /** The leading records that are committed as a whole; mostly all are. */

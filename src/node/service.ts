@@ -106,7 +106,8 @@ export class Service {
     }
     if (this.#parts.ending.isLeaving) return answer(refused("stopping", "this node is stopping"));
     if (request.type === "read") return member.reads.offer(request, answer, nowMs);
-    if (request.type === "readEntry") return member.reads.offerEntry(request.index, answer, nowMs);
+    if (request.type === "readEntries")
+      return member.reads.offerEntries(request.indexes, answer, nowMs);
     if (request.type === "readIndex") {
       if (member.core.role !== "leader") return answer(refused("not leader"));
       return member.reads.offer(null, answer, nowMs);

@@ -105,6 +105,9 @@ const append = {
   payloads: bytes(PAYLOADS_BYTES_MAX),
 };
 
+/** The maximum number of indexes in one `readEntries` request. */
+export const POINT_READS_PER_REQUEST_MAX = 64;
+
 export const requests = variants({
   append: [APPEND_CODE, append],
   /** Committed records from `from` on (the record that contains it). */
@@ -150,8 +153,8 @@ export const requests = variants({
   /** Asks the leader for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
-  /** A linearizable read of one entry, without the rest of its record. */
-  readEntry: [14, { index: ordinal }],
+  /** A linearizable read of single entries, without the rest of their records. */
+  readEntries: [14, { indexes: list(ordinal, POINT_READS_PER_REQUEST_MAX) }],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
   resume: [13, { successors: list(id16, SUCCESSORS_MAX) }],
 });
@@ -320,6 +323,13 @@ export type NodeReport = ValueOf<typeof report>;
 
 const APPENDED_CODE = 0;
 
+/** Copied, because the datagram's memory is reused before the caller sees the response. */
+const copiedPayload = converted(
+  bytes(ENTRY_BYTES_MAX),
+  (payload): Uint8Array => new Uint8Array(payload),
+  (payload) => payload,
+);
+
 export const responses = variants({
   appended: [
     APPENDED_CODE,
@@ -394,19 +404,8 @@ export const responses = variants({
       ),
     },
   ],
-  entry: [
-    10,
-    {
-      /** Null if no user entry is committed at the index. Copied, like the rows of `sessions`. */
-      payload: maybe(
-        converted(
-          bytes(ENTRY_BYTES_MAX),
-          (payload): Uint8Array => new Uint8Array(payload),
-          (payload) => payload,
-        ),
-      ),
-    },
-  ],
+  /** The payloads for a non-empty prefix of the requested indexes. */
+  entries: [10, { payloads: list(maybe(copiedPayload), POINT_READS_PER_REQUEST_MAX) }],
 });
 export type Response = ValueOf<typeof responses>;
 

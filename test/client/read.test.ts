@@ -96,6 +96,41 @@ describe("log", () => {
   });
 });
 
+describe("pages", () => {
+  it("continues after a gap if the requested range ends inside it", async () => {
+    const { cluster, client } = await filled(100);
+    cluster.host.push("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.configuration);
+    cluster.commit(["end"]);
+    const { value } = await cluster.time.settled(client.pages({ from: 102, to: 1_101 }).next());
+    expect(value?.next).toBe(1e9 + 1);
+  });
+});
+
+describe("entry", () => {
+  it("merges concurrent reads, and fails only those whose entries are trimmed", async () => {
+    const { cluster, client } = await filled(5);
+    cluster.answer("readEntries", ({ indexes }) =>
+      indexes[0]! < 3
+        ? refusal("trimmed", "", { number: 3 })
+        : { type: "entries", payloads: indexes.slice(0, 2).map((index) => Uint8Array.of(index)) },
+    );
+    const reads = [5, 2, 3, 5, 4].map((index) => client.entry(index).then(String, () => "failed"));
+    expect(await cluster.time.settled(Promise.all(reads))).toEqual(["5", "failed", "3", "5", "4"]);
+    const sent = cluster.requests.flatMap(({ request }) =>
+      request.type === "readEntries" ? [request.indexes] : [],
+    );
+    expect(sent).toEqual([[2, 3, 4, 5], [3, 4, 5], [5]]);
+  });
+
+  it("reads a page instead if the leader does not know the request", async () => {
+    const { cluster, client } = await filled(5);
+    cluster.answer("readEntries", () => refusal("bad request", "unknown type"));
+    const bytes = await cluster.time.settled(client.entry(4));
+    expect(new TextDecoder().decode(bytes!)).toBe("e2");
+    for (const index of [1, 7]) expect(await cluster.time.settled(client.entry(index))).toBeNull();
+  });
+});
+
 describe("follow", () => {
   it("fails at the start if the log was trimmed and no start is given", async () => {
     const { cluster, client } = await filled(5);

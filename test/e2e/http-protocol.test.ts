@@ -63,6 +63,23 @@ const noNamespace = noLanReason ?? noProcReason();
 if (noNamespace !== null) console.warn(`skipped: HTTP between two machines (${noNamespace})`);
 
 describe("GET /log/INDEX", () => {
+  it("returns the right entry to each of many concurrent readers", async () => {
+    // The large entries push the first ones out of the node's cache, and exceed one response.
+    const large = Array.from({ length: 16 }, (_, at) => String(at % 10).repeat(1_000_000));
+    const small = Array.from({ length: 40 }, (_, at) => (at === 7 ? "" : `entry ${at}`));
+    const { index } = await api.post(small.join("\n"), NDJSON);
+    for (const entry of large) await api.post(entry);
+    await api.post(small.join("\n"), NDJSON);
+    const entries = [...small, ...large, ...small];
+    const client = await made.client();
+    const indexes = [1, ...entries.map((_, at) => index + at), index + entries.length];
+    const read = await Promise.all(indexes.map((one) => client.entry(one)));
+    const texts = read.map((bytes) => bytes && Buffer.from(bytes).toString());
+    const summary = (text: string | null) => text && `${text.slice(0, 10)} ${text.length}`;
+    expect(texts.map(summary)).toEqual([null, ...entries, null].map(summary));
+    expect(await (await api.fetch(`/log/${index + 7}`)).text()).toBe("");
+  });
+
   it.skipIf(noNamespace !== null)("transfers one entry, not its record or page", async () => {
     const [machine] = lan(1);
     const node = machine!.up(1, "--size", "1", "--http", "8080");
@@ -188,7 +205,7 @@ for (const [name, { args, configuration }] of Object.entries(proxies)) {
     expect(headers.get("raft-next")).toBe(String(index + 2));
     expect(headers.get("raft-cluster-id")).toMatch(/^[0-9a-f]{32}$/);
 
-    const stream = proxy.follow(index + 2, "Host: localhost\r\n");
+    const stream = proxy.follow(index + 2);
     for (const entry of ["one", "two"]) {
       await proxy.post(entry);
       await stream.waitFor(`"entry":"${entry}"`);

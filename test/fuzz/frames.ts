@@ -161,7 +161,7 @@ export const requests: readonly Request[] = [
   { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
-  { type: "readEntry", index },
+  { type: "readEntries", indexes: [5, index] },
   { type: "resume", successors: [hex16(0xdd)] },
 ];
 
@@ -198,8 +198,7 @@ export const responses: readonly Response[] = [
     commitIndex: 5,
   },
   { type: "sessions", rows: bytes },
-  { type: "entry", payload: bytes },
-  { type: "entry", payload: null },
+  { type: "entries", payloads: [bytes, null] },
   { type: "refused", code: "stopping", text: "going", leader: null, number: 5 },
   {
     type: "refused",

@@ -1,0 +1,58 @@
+/** Reads single entries. The reads of one event-loop iteration share a request, as appends do. */
+
+import type { LogIndex } from "../base/types.ts";
+import type { Clock } from "../transport/clock.ts";
+import { POINT_READS_PER_REQUEST_MAX } from "../transport/requests.ts";
+import { RaftError } from "./types.ts";
+
+/** An entry's bytes, or null if there is no user entry at the index. */
+type Payload = Uint8Array | null;
+
+/** Reads a non-empty prefix of `indexes`. An error about an entry concerns the first index. */
+type ReadPrefix = (indexes: readonly LogIndex[]) => Promise<readonly Payload[]>;
+
+export class PointReads {
+  readonly #clock: Clock;
+  readonly #readPrefix: ReadPrefix;
+  /** The reads that have not been sent. Later reads must not join one that has been sent, because
+   *  its response may be older than their call. */
+  #queued = new Map<LogIndex, PromiseWithResolvers<Payload>>();
+
+  constructor(clock: Clock, readPrefix: ReadPrefix) {
+    this.#clock = clock;
+    this.#readPrefix = readPrefix;
+  }
+
+  /** Reads the entry at `index`. Concurrent callers may get the same array. */
+  read(index: LogIndex): Promise<Payload> {
+    if (this.#queued.size === 0) this.#clock.soon(() => this.#flush());
+    const read = this.#queued.get(index) ?? Promise.withResolvers();
+    this.#queued.set(index, read);
+    return read.promise;
+  }
+
+  #flush(): void {
+    // In ascending order, the node reads each record only once.
+    const reads = [...this.#queued]
+      .map(([index, result]) => ({ index, result }))
+      .sort((a, b) => a.index - b.index);
+    this.#queued = new Map();
+    while (reads.length > 0) void this.#complete(reads.splice(0, POINT_READS_PER_REQUEST_MAX));
+  }
+
+  async #complete(
+    reads: { readonly index: LogIndex; readonly result: PromiseWithResolvers<Payload> }[],
+  ): Promise<void> {
+    while (reads.length > 0) {
+      try {
+        const payloads = await this.#readPrefix(reads.map(({ index }) => index));
+        for (const payload of payloads) reads.shift()?.result.resolve(payload);
+      } catch (error) {
+        const isTrimmedOrCorrupt =
+          error instanceof RaftError && (error.first !== null || error.exitCode === 7);
+        for (const { result } of reads.splice(0, isTrimmedOrCorrupt ? 1 : reads.length))
+          result.reject(error);
+      }
+    }
+  }
+}
