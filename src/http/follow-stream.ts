@@ -1,7 +1,7 @@
 /** The response body of `GET /log?follow=1`. */
 
 import type { Clock } from "../transport/clock.ts";
-import type { Exchange, TransferBudget } from "./limits.ts";
+import { type Exchange, IDLE_TIMEOUT_S, type TransferBudget } from "./limits.ts";
 import { FOLLOWED, type Following, type Part } from "./parts.ts";
 import { Problem, problemOf } from "./problem.ts";
 
@@ -42,7 +42,11 @@ export function followStream(
         const { done, value } = await chunks.next();
         cancelKeepalive();
         if (cancelled.signal.aborted) return;
-        if (done === true) return controller.close();
+        if (done === true) {
+          // The connection may outlive the response.
+          exchange.setIdleTimeout(IDLE_TIMEOUT_S);
+          return controller.close();
+        }
         // A chunk keeps its entire part in memory.
         budget.track(exchange, value.buffer.byteLength);
         controller.enqueue(value);

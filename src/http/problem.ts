@@ -70,7 +70,7 @@ export function isGeneratedId(requestId: string): boolean {
 function detailOf({ what, first, exitCode, requestId, isClusterReplaced }: RaftError): string {
   if (first !== null) return `entries before ${first} were let go: from=${first}`;
   if (isClusterReplaced)
-    return `${what}. This gateway never switches clusters; restart it to serve the new one`;
+    return `${what}. This gateway never switches clusters. To use the new one, restart raft http, or use the gateway of one of its nodes`;
   if (exitCode !== 5) return what;
   return requestId === null || isGeneratedId(requestId)
     ? `${what}. The request had no Idempotency-Key, so sending it again may add it twice`

@@ -62,8 +62,8 @@ export class Api {
   }
 
   /** Starts to follow the log. HTTP/1.0 keeps chunk headers out of the text. */
-  follow(from: number, headers = "") {
-    return record(this.open(`GET /log?follow=1&from=${from} HTTP/1.0\r\n${headers}\r\n`));
+  follow(from: number) {
+    return record(this.open(`GET /log?follow=1&from=${from} HTTP/1.0\r\nHost: localhost\r\n\r\n`));
   }
 }
 
@@ -98,16 +98,18 @@ export async function startGateway(made: World, ...flags: string[]) {
   return { api, gateway };
 }
 
-/** Returns the process ID of the gateway that `parent` has started. Needs /proc. */
-export function gatewayPid(parent: Running): number {
-  const pid = readdirSync("/proc").find(
-    (name) =>
-      /^\d+$/.test(name) &&
-      readProc(name, "status").includes(`\nPPid:\t${parent.pid}\n`) &&
-      readProc(name, "cmdline").includes("\0http\0"),
-  );
-  if (pid === undefined) throw new Error(`process ${parent.pid} has no gateway process`);
-  return Number(pid);
+/** Returns the IDs of the child processes of `parent`. Needs /proc. */
+export function childPids(parent: Running): number[] {
+  const isChild = (name: string): boolean =>
+    /^\d+$/.test(name) && readProc(name, "status").includes(`\nPPid:\t${parent.pid}\n`);
+  return readdirSync("/proc").filter(isChild).map(Number);
+}
+
+/** Returns the process ID of the gateway that `node` has started. Needs /proc. */
+export function gatewayPid(node: Running): number {
+  const [pid] = childPids(node);
+  if (pid === undefined) throw new Error(`process ${node.pid} has no gateway process`);
+  return pid;
 }
 
 /** Reports whether a process exists and is not a zombie. */

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { noProcReason, processUse } from "../bench/process-use.ts";
 import { onTerminal, until, world } from "./harness.ts";
-import { Api, gatewayPid, isAlive, startWithGateway } from "./http-harness.ts";
+import { Api, childPids, gatewayPid, isAlive, startWithGateway } from "./http-harness.ts";
 
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
@@ -52,7 +52,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
 
   it("bounds the memory of unfinished uploads, and recovers without a restart", async () => {
     const { api, node } = await startWithGateway(world());
-    const pids = [node.pid, gatewayPid(node)];
+    const pids = [node.pid, ...childPids(node)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
     const before = memory();
     const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";
@@ -73,6 +73,20 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
       async () => (await api.post(almostAll)).status === 200,
     );
     expect(gatewayPid(node)).toBe(pids[1]);
+  });
+
+  it("disconnects clients that do not read large responses if memory is short", async () => {
+    const { api } = await startWithGateway(world());
+    // JSON makes each of these bytes six times as large, which no socket buffer holds.
+    const { index } = await api.post(new Uint8Array(1 << 20));
+    const path = `/log?from=${index}`;
+    await until("the memory for responses is exhausted", async () => {
+      api.open(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`).pause();
+      return (await api.status(path)) === 503;
+    });
+    expect(await api.post("small")).toMatchObject({ status: 200 });
+    const isServed = async (): Promise<boolean> => (await api.status(path)) === 200;
+    await until("large responses are served again", isServed, 60_000, 500);
   });
 
   it("drains and exits with the nodes of --local on Ctrl-C", async () => {
@@ -96,11 +110,14 @@ describe("a graceful stop", () => {
     const made = world();
     const { api, node } = await startWithGateway(made);
     const acknowledged: string[] = [];
+    const unknown: string[] = [];
     const senders = Array.from({ length: 16 }, async (_, sender) => {
       for (let count = 0; ; count++) {
         const body = `${sender}-${count}`;
         const init = { method: "POST", body, keepalive: true };
         const response = await api.fetch("/log", init).catch(() => null);
+        // On a busy machine, an append may outlast the time for draining.
+        if (response?.status === 504) unknown.push(body);
         if (response?.status !== 200) return;
         acknowledged.push(body);
       }
@@ -111,6 +128,7 @@ describe("a graceful stop", () => {
     await Promise.all([...senders, node.exited]);
     await made.again(1).ready();
     const logged = (await made.must(["log", "--raw"])).trimEnd().split("\n");
-    expect(logged.toSorted()).toEqual(acknowledged.toSorted());
+    const known = logged.filter((body) => !unknown.includes(body));
+    expect(known.toSorted()).toEqual(acknowledged.toSorted());
   });
 });
