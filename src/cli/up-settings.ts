@@ -31,7 +31,7 @@ import {
   SEND_TIMEOUT_MS,
   type SettingsReader,
 } from "./settings.ts";
-import { LOCAL_CLUSTER, readTarget } from "./target.ts";
+import { LOCAL_CLUSTER, readTarget, type Target } from "./target.ts";
 
 export const UP_FLAGS = flagsOf(
   ...(["id", "local", "size", "voters", "cluster", "peers", "data-dir", "key-file"] as const),
@@ -139,7 +139,10 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
       areElsewhere: isElsewhere,
       timingFlags: () => timingFlags(flags.timings),
     }),
-    gatewayArgs: isChild || http === null ? null : readGatewayArgs(reader, machine, http, cluster),
+    gatewayArgs:
+      isChild || http === null
+        ? null
+        : readGatewayArgs(reader, machine, http, { cluster, keyPath }),
   };
 }
 
@@ -148,16 +151,15 @@ function readGatewayArgs(
   reader: SettingsReader,
   machine: Machine,
   address: Address,
-  cluster: string,
+  { cluster, keyPath }: Pick<Target, "cluster" | "keyPath">,
 ): readonly string[] {
   const tokenFile = readTokenFile(reader, machine);
-  const keyFile = reader.text("key-file");
   return [
     addressText(address),
     `--cluster=${cluster}`,
     // Overrides RAFT_TIMEOUT, which `raft up` does not use.
     `--timeout=${SEND_TIMEOUT_MS}ms`,
-    ...(keyFile === null ? [] : [`--key-file=${keyFile}`]),
+    ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
     ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
   ];
 }
