@@ -19,7 +19,8 @@ export const verifyCommand: RaftCommand = {
   name: "verify",
   summary: "checks what nodes of this machine hold, or a backup; changes nothing",
   notes: [
-    "Of a running node it checks the identity and the segments that are no longer written to. The node itself reads its old entries once a day, and repairs what has rotted; `raft status` then says so.",
+    "Of a running node it checks the identity and the segments that are no longer written to. The node itself reads its entries once a day and checks its segment headers continuously. It repairs what is corrupt, and `raft status` then says so.",
+    "`raft restore` accepts exactly the logs that pass this check.",
   ],
   words: { hint: "[DIR]", min: 0, max: 1 },
   args: { ...TARGET_FLAGS, "data-dir": FLAGS["data-dir"] },

@@ -60,10 +60,8 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
     ...unheardStrangers(known, heard, leader).map(strangerRow),
   ].sort((a, b) => Number(isStranger(a)) - Number(isStranger(b)) || a.id - b.id);
   const voting = rows.filter(({ member }) => member === "voter");
-  const reachable = voting.filter(
-    ({ role, mute, cutOff }) => role !== "unreachable" && mute === null && cutOff === null,
-  );
-  const dependable = reachable.filter((row) => canStore(row) && !row.corrupt).length;
+  const reachable = voting.filter(mayVote);
+  const dependable = voting.filter(isDependable).length;
   const renewed = voting.filter(
     ({ id, role }) => role === "unreachable" && strangers.some(({ report }) => report.id === id),
   );
@@ -93,6 +91,15 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
     rows,
     reports,
   };
+}
+
+function mayVote({ member, role, mute, cutOff }: StatusRow): boolean {
+  return member === "voter" && role !== "unreachable" && mute === null && cutOff === null;
+}
+
+/** Returns whether a member counts toward the quorum that must remain after a failure. */
+function isDependable(row: StatusRow): boolean {
+  return mayVote(row) && canStore(row) && !row.corrupt;
 }
 
 /** Returns false if a member's disk is full or its replication is stalled. */
@@ -197,7 +204,7 @@ function healthOf(
   const stalledMs = Math.max(Math.min(seenMs, uptimeMs), health?.writePendingMs ?? 0);
   return {
     stalledMs: stalledMs < Math.max(STALLED_MS, withinMs) ? null : Math.round(stalledMs),
-    corrupt: health?.corrupt ?? false,
+    corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
     mute: mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED : null),
   };
 }
@@ -435,8 +442,8 @@ export function lacksRoom({ leader, rows, voters }: ClusterStatus): boolean {
 }
 
 /** Explains why a member is stalled or corrupt, unless another fact already does. */
-function storageFacts(row: StatusRow, { leader, reports, rows }: ClusterStatus): readonly Fact[] {
-  const { id, stalledMs, corrupt, diskFull, cutOff, mute } = row;
+function storageFacts(row: StatusRow, { leader, reports, rows, voters }: ClusterStatus): readonly Fact[] {
+  const { id, stalledMs, diskFull, cutOff, mute } = row;
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
   const own = healthOfNode(id);
@@ -447,12 +454,17 @@ function storageFacts(row: StatusRow, { leader, reports, rows }: ClusterStatus):
       other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
   );
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
-  const facts: Fact[] = corrupt ? [{ type: "corrupt log", id, intactFrom }] : [];
+  const facts: Fact[] = [];
+  if (row.corrupt && own?.corrupt === true) facts.push({ type: "corrupt log", id, intactFrom });
+  if (row.corrupt && own?.corruptHeader === true) {
+    const isReplaceable = leader !== null && rows.filter(isDependable).length >= majorityOf(voters);
+    facts.push({ type: "corrupt header", peer, isReplaceable });
+  }
   if (stalledMs === null || diskFull) return facts;
   if ((own?.writePendingMs ?? 0) >= STALLED_MS)
     return [...facts, { type: "stalled", peer, stalledMs, cause: "disk" }];
   if (cutOff !== null || mute !== null) return facts;
-  const cause = healthOfNode(leader)?.corrupt === true ? "leader's log" : "unknown";
+  const cause = rows.some((other) => other.id === leader && other.corrupt) ? "leader's log" : "unknown";
   return [...facts, { type: "stalled", peer, stalledMs, cause }];
 }
 

@@ -113,6 +113,11 @@ export type Fact = Readonly<
   /** A member's log has corruption that is not repaired yet. `intactFrom` is the first index after
    *  it, or null if deleting the entries before that index is not advisable. */
   | { type: "corrupt log"; id: NodeId; intactFrom: LogIndex | null }
+  /** A segment header and its copy are both corrupt. `isReplaceable`: the other voters form a
+   *  quorum without this member. */
+  | { type: "corrupt header"; peer: PeerName; isReplaceable: boolean }
+  /** This node has repaired `count` segment headers since it started. */
+  | { type: "headers repaired"; count: number }
   /** Too few voters still have their data; so many of these would have to bring theirs back.
    *  `best`: who holds most; after a start without the others it does not know what is
    *  committed. */
@@ -369,6 +374,20 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       ? ""
       : `\nIf no member has a copy, delete all entries before index ${intactFrom}, including the intact ones:\n    ${hints.command(`keep --from ${intactFrom}`)}`),
 
+  "corrupt header": ({ peer, isReplaceable }, { hints }) => {
+    const heading = `node ${peer.id} has a corrupt segment header that it cannot repair, and may not be able to start again.`;
+    if (!isReplaceable)
+      return `${heading}\nKeep it running until the other voters are healthy, and back up the log now:\n    ${hints.command("backup DIR")}`;
+    return block(
+      heading,
+      [`To replace its data, ${onHost(peer, false)}:`, renewText(peer, hints)],
+      ["Then, on any node of the cluster:", hints.command(`members replace ${peer.id}`)],
+    );
+  },
+
+  "headers repaired": ({ count }) =>
+    `repaired ${count} corrupt segment header${count === 1 ? "" : "s"}; this disk may be failing`,
+
   "does not vote": ({ peer, reason, lostData, remedy }, { hints }) => {
     const heading = `node ${peer.id} does not vote: ${reason}`;
     if (!lostData && remedy === "new term")
@@ -551,6 +570,7 @@ export const SEEN_BY_ONE: ReadonlySet<Fact["type"]> = new Set([
   ...(["other version", "other key", "own multicast unheard", "problem"] as const),
   ...(["not between them", "other timings", "other clusters", "older cluster"] as const),
   ...(["two clusters", "two foundings", "left behind", "clocks apart", "rot"] as const),
+  "headers repaired",
 ]);
 
 /** What is told when a fact holds no more; null: its end shows by itself. */

@@ -20,6 +20,7 @@ import {
   identityIn,
   logIdOf,
   openIdentity,
+  readIdentity,
   wipeDisk,
   writeIdentity,
   writeIdentitySoon,
@@ -270,7 +271,9 @@ export class DataDirectory {
     const gone = this.#goneSentence();
     if (gone !== null) throw new StartError(gone, 7);
     this.#lookForSpace();
-    if (!this.#isDirty || this.#isWriting) return;
+    if (this.#isWriting) return;
+    // A corrupt identity would prevent the next start, so it is written again from memory.
+    if (!this.#isDirty && readIdentity(this.#disk)?.ok !== false) return;
     this.#isWriting = true;
     this.#isDirty = false;
     const ended = (error: DiskError | null): void => {

@@ -141,7 +141,8 @@ export class FactWatch {
       const lastedMs = nowMs - standing.sinceMs;
       const dueMs = AFTER_MS[standing.at] ?? (standing.at - AFTER_MS.length + 1) * EVERY_MS;
       // What is over, and only good to know, is told once.
-      if (lastedMs < dueMs || (standing.isTold && fact.type === "rot")) continue;
+      const isToldOnce = fact.type === "rot" || fact.type === "headers repaired";
+      if (lastedMs < dueMs || (standing.isTold && isToldOnce)) continue;
       standing.isTold = true;
       standing.at += 1;
       told.push({ type: "fact", fact, seconds: Math.round(lastedMs / 1_000) });

@@ -162,6 +162,7 @@ export class Member {
       this.#names.nextDeadlineMs(),
       this.#repair.nextDeadlineMs(),
       this.scrub.nextDeadlineMs(),
+      this.log.headers.nextDeadlineMs(),
       this.#groupCommit.nextDeadlineMs(),
       this.#secondMs,
     );
@@ -282,8 +283,9 @@ export class Member {
     if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
     this.#lookAtDamage(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
-    const isFull = !this.log.acceptsEntries || buggify("yield");
-    this.#handOver.maybeHandOver(this.core, isFull ? this.#machines.withRoom(nowMs) : null, nowMs);
+    if (nowMs >= this.log.headers.nextDeadlineMs()) this.log.headers.tick(nowMs);
+    const isUnfit = !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
+    this.#handOver.maybeHandOver(this.core, isUnfit ? this.#machines.withRoom(nowMs) : null, nowMs);
     if (nowMs >= this.#secondMs) this.#everySecond(nowMs);
   }
 
@@ -292,6 +294,7 @@ export class Member {
   #everySecond(nowMs: MonotonicMs): void {
     this.#secondMs = nowMs + SECOND_MS;
     this.#machines.look(nowMs);
+    this.#store.hardStates.scrub();
     for (const { id } of this.core.configuration.members)
       this.#send(this.#connectionTo(id), this.#machines.own());
     if (this.core.role !== "leader") return;
@@ -325,6 +328,8 @@ export class Member {
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
     const keepFrom = isAlone ? this.log.soundFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
+    const headers = this.log.headers.repaired;
+    if (headers > 0) facts.push({ type: "headers repaired", count: headers });
     return facts;
   }
 
@@ -337,6 +342,7 @@ export class Member {
       diverged: core.isDiverged,
       superseded: heirOf(this.#parts.directory.identity.children) !== undefined,
       corrupt: log.damage.length > 0,
+      corruptHeader: log.headers.corrupt.length > 0,
       intactFrom: log.soundFrom,
       stalledPeers: this.#stallWatch.stalled(nowMs),
     };
@@ -385,6 +391,8 @@ export class Member {
     const lastTerm = this.core.termAt(lastIndex);
     // The core orders it again.
     if (connection === undefined || lastTerm === undefined || this.log.isInstalling) return;
+    const bytes = this.log.snapshotHead();
+    if (bytes === null) return;
     const message: RaftMessage = {
       type: "installSnapshot",
       term,
@@ -393,7 +401,7 @@ export class Member {
       lastTerm,
       configuration: this.log.configurations[0] ?? this.core.configuration,
     };
-    this.#send(connection, { type: "raft", message, bytes: this.log.snapshotHead() });
+    this.#send(connection, { type: "raft", message, bytes });
   }
 
   /** The core has taken or lost the lead, or follows another leader. */
@@ -592,6 +600,7 @@ export class GroupCommit {
 //
 //  - *Its disk is full*, so it can take no entries: voters that have room take turns. It is full
 //    when half of what stays free is gone, so leaders do not change where disks hover at a limit.
+//  - *Its snapshot is corrupt*, so it cannot help a follower that is behind the start of its log.
 //  - *It commits nothing*, though another voter holds more than that durably: of those that it
 //    reaches too few can write. Others may be better placed. Where nobody else has written anything
 //    the disks are slow, and an election would wait for them, too.
@@ -626,8 +635,8 @@ export class HandOver {
     this.#stuckMs = STUCK_TIMEOUTS * electionMaxMs;
   }
 
-  /** Call in every turn. `heirs`: voters that have room, when this node's disk is full; else
-   *  null. */
+  /** Call in every turn. `heirs`: voters that have room, if this node's disk is full or its
+   *  snapshot is corrupt; else null. */
   maybeHandOver(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
     if (heirs === null && !this.#isStuck(core, nowMs)) {
       this.#pauseMs = PAUSE_MIN_MS;

@@ -41,8 +41,10 @@ export class Repair {
    *  head that the log begins with. */
   supply(frame: Extract<Frame, { type: "needRecords" }>): Frame | null {
     const { baseIndex, firstEntry } = this.#log;
-    if (frame.from <= baseIndex && baseIndex < firstEntry)
-      return { type: "heal", firstIndex: baseIndex + 1, bytes: this.#log.snapshotHead() };
+    if (frame.from <= baseIndex && baseIndex < firstEntry) {
+      const bytes = this.#log.snapshotHead();
+      return bytes === null ? null : { type: "heal", firstIndex: baseIndex + 1, bytes };
+    }
     const read = this.#log.read(frame.from, buggify("small append") ? 1 : ANSWER_BYTES_MAX);
     if (read === null) return null;
     return { type: "heal", firstIndex: read.firstIndex, bytes: read.bytes };
@@ -171,7 +173,8 @@ export class Scrub {
     if (this.#next > this.#last && this.endedMs !== null) {
       this.#beganMs = startMs;
       this.#next = 1;
-      this.#last = this.#log.closedSegments.at(-1)?.lastIndex ?? 0;
+      // This includes the active segment, which in a quiet log may never be closed.
+      this.#last = this.#log.durableIndex;
     }
     if (this.#next <= this.#last) this.#next = this.#readOn(this.#next);
     const endMs = this.#clock.monotonicMs();
@@ -185,7 +188,7 @@ export class Scrub {
   #readOn(next: LogIndex): LogIndex {
     const index = Math.max(next, this.#log.baseIndex + 1);
     // A truncation may have ended it earlier.
-    if (index > this.#log.lastIndex) return Infinity;
+    if (index > this.#log.durableIndex) return Infinity;
     const read = this.#log.readStored(index, STEP_BYTES);
     if (read !== null) return read.lastIndex + 1;
     if (this.#log.isSought(index)) return index;

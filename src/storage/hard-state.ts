@@ -76,6 +76,22 @@ export class HardStateStore {
     else this.begin(hardState, done);
   }
 
+  /** Rewrites any slot that no longer holds the current state. An intact slot is not touched, so a
+   *  crash during the repair loses nothing. Does nothing while a change is being written. */
+  scrub(): void {
+    if (this.busy || this.stopped) return;
+    const bytes = encodeSlot(this.counter, this.current);
+    try {
+      for (const offset of [0, BLOCK_BYTES]) {
+        if (Buffer.compare(this.file.readSync(offset, SLOT_BYTES), bytes) === 0) continue;
+        this.file.writeSync(offset, bytes);
+        this.file.syncNow();
+      }
+    } catch (thrown) {
+      this.fail(toDiskError(thrown, HARD_STATE_FILE));
+    }
+  }
+
   close(): void {
     this.stopped = true;
     this.file.close();

@@ -34,7 +34,7 @@ import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
 import { removeLock } from "./lock.ts";
 import { KEEPS_ALL, NO_NAMES } from "./derived.ts";
 import { openRealDisk } from "./real-disk.ts";
-import { creationOf, type DerivedHead } from "./segment-head.ts";
+import { creationOf, creationOfHeaderCopy, type DerivedHead } from "./segment-head.ts";
 import type { Disk, DiskError, IdentityProblem } from "./types.ts";
 
 export const IDENTITY_FILE = "identity";
@@ -274,7 +274,8 @@ export function isVoid(directory: string): boolean {
 /** The same through an open disk. */
 export function wipeDisk(disk: Disk): void {
   beginWipe(disk);
-  for (const name of disk.list()) if (isOurs(name)) disk.remove(name);
+  for (const name of disk.list())
+    if (isOurs(name) || creationOfHeaderCopy(name) !== null) disk.remove(name);
   disk.syncDirectory();
   endWipe(disk);
 }

@@ -17,6 +17,7 @@ import {
   type SessionRow,
   toDiskError,
 } from "./types.ts";
+import { HeaderScrubber } from "./header-copies.ts";
 import { Repair } from "./repair.ts";
 import { LogWriter, type WriterStart } from "./log-writer.ts";
 import {
@@ -65,6 +66,8 @@ export class LogStore {
   lastIndex: LogIndex;
   lastChain: number;
   cache: LogCache;
+  /** The scrubber of the segment headers. Its owner calls `tick`. */
+  readonly headers: HeaderScrubber;
   private readonly limits: LogLimits;
   private readonly writer: LogWriter;
   private readonly repair: Repair;
@@ -110,6 +113,7 @@ export class LogStore {
     this.baseChain = base.chainBefore;
     this.committedIndex = this.baseIndex;
     this.writer = new LogWriter(start, this.segments, this);
+    this.headers = new HeaderScrubber(start, this.segments, this.writer);
     this.repair = new Repair(start.disk, this, this.writer, this.segments);
   }
 
@@ -340,13 +344,20 @@ export class LogStore {
     return this.writer.installing;
   }
 
-  /** The first segment's head: the snapshot record. */
-  snapshotHead(): Uint8Array {
+  /** Returns the first segment's header, which is the snapshot, or null if it is corrupt. */
+  snapshotHead(): Uint8Array | null {
     assert(!this.isInstalling, "an installed snapshot is durable before it is handed on");
-    const { first } = this.segments;
-    const bytes = first.opened().readSync(0, first.head.headBytes);
-    this.segments.read(first);
-    return bytes;
+    return this.headers.read(this.segments.first);
+  }
+
+  /** Whether the snapshot is known to be corrupt beyond repair. */
+  get isSnapshotCorrupt(): boolean {
+    return this.headers.corrupt.includes(this.segments.first);
+  }
+
+  /** The last index that is durable here. */
+  get durableIndex(): LogIndex {
+    return this.syncedIndex;
   }
 
   /** Whole records starting with the one that contains `index`, at least one, at most `bytesMax`
@@ -488,6 +499,7 @@ export class LogStore {
 
   /** The head of the segment in use is durable, and so is what it says to be gone. */
   begun(): void {
+    this.headers.handleDurable(this.segments.current);
     this.firstEntry = Math.max(this.firstEntry, this.segments.current.head.firstEntry);
     const { firstIndex, termBefore, chainBefore } = this.segments.first.head;
     if (this.writer.installing || firstIndex - 1 <= this.baseIndex) return;
@@ -610,6 +622,8 @@ export class LogStore {
       return segment.head.derived !== null && segment.firstIndex <= headMax;
     });
     assert(from !== undefined, "the first segment's head has derived values");
+    // Repairs the header if it is corrupt.
+    this.headers.read(from);
     const head = this.guarded(from, () => from.wholeHead().derived);
     if (head === null) return null;
     const { firstIndex } = from;

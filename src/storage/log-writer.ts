@@ -6,6 +6,7 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { ClusterId, Incarnation, LogIndex, MonotonicMs } from "../base/types.ts";
 import type { WriteId } from "../raft/types.ts";
 import { type Disk, type DiskError, type DiskFile, type LogLimits, toDiskError } from "./types.ts";
+import { removeHeaderCopy } from "./header-copies.ts";
 import type { LogStore } from "./log-store.ts";
 import { type PreparedSegment, Preallocator } from "./preallocation.ts";
 import {
@@ -137,6 +138,11 @@ export class LogWriter {
 
   get writing(): boolean {
     return this.job !== null;
+  }
+
+  /** Whether the header of the active segment is not durable yet. */
+  get isWritingHeader(): boolean {
+    return this.inflight?.begun === true;
   }
 
   get acceptsEntries(): boolean {
@@ -388,6 +394,7 @@ export class LogWriter {
     for (const segment of this.replaced) {
       segment.close();
       this.options.disk.remove(segment.name);
+      removeHeaderCopy(this.options.disk, segment.head.creation);
     }
     this.replaced = [];
     this.source.begun();

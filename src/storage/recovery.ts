@@ -21,6 +21,7 @@ import { Derived, termInRuns } from "./derived.ts";
 import { type Disk, DiskFailure, RECORD_KIND, StorageDamage } from "./types.ts";
 import { endOfBytes } from "./bytes.ts";
 import { isNeed } from "./format.ts";
+import { maybeRestoreHeader, restoreUnreadableHeaders } from "./header-copies.ts";
 import { foundingHead } from "./identity.ts";
 import { LogStore } from "./log-store.ts";
 import type { LogOptions } from "./log-writer.ts";
@@ -32,6 +33,7 @@ import {
   BATCH_HEAD_BYTES,
   batchSeed,
   creationOf,
+  creationOfHeaderCopy,
   encodeBatchHead,
   encodeSegmentHead,
   findBatchHead,
@@ -153,9 +155,13 @@ function recoverLog(
   term: Term,
 ): Pick<OpenStore, "log" | "voteFromCommitIndex" | "notes"> {
   const notes: string[] = [];
+  const restored = [...restoreUnreadableHeaders(options)];
   const files = scanDirectory(options);
   const { last, scan } = settleLast(files, notes);
   const segments = reachedSegments(files, last);
+  const replayed = segments.findLast(({ head }) => head.derived !== null) ?? last;
+  if (maybeRestoreHeader(options.disk, replayed)) restored.push(replayed.name);
+  for (const name of restored) notes.push(`${name}: repaired a corrupt header from its copy`);
   const replay = replayDerived(segments, last, scan, options.limits.sessionsMax);
   const gaps = segments.flatMap((segment) => segment.gaps);
   for (const note of scan.notes) notes.push(`${last.name}: ${note}`);
@@ -196,6 +202,7 @@ function recoverLog(
   const parentIndex = options.founding.parent?.index ?? 0;
   const found = { ...start, ...replay, ...end, parentIndex, note, nextCreation };
   const log = new LogStore({ ...options, ...found });
+  log.headers.repaired = restored.length;
   const { newestTimeMs } = replay.derived.summary;
   if (options.isFounder === true) beginChild(log, options.founding, term, newestTimeMs);
   return { log, voteFromCommitIndex, notes };
@@ -538,9 +545,9 @@ function removeRest(
   prepared: PreparedSegment | null,
 ): void {
   const kept = new Set(segments.map((segment) => segment.head.creation));
-  if (prepared !== null) kept.add(prepared.creation);
   const rest = disk.list().filter((name) => {
-    const creation = creationOf(name);
+    if (prepared !== null && creationOf(name) === prepared.creation) return false;
+    const creation = creationOf(name) ?? creationOfHeaderCopy(name);
     return creation === null ? /\.(preparing|healing)$/.test(name) : !kept.has(creation);
   });
   for (const name of rest) disk.remove(name);

@@ -121,7 +121,7 @@ export class Repair {
     const begin = { logStart: firstIndex, firstEntry: firstIndex, previous: 0 };
     const parts = [
       head === null
-        ? segment.headOnDisk()
+        ? (this.log.headers.read(segment) ?? segment.headOnDisk())
         : encodeSegmentHead({ ...head, ...begin, creation, firstBatch, segmentBytes }),
     ];
     for (let number = firstBatch; firstIndex < segment.untilIndex;) {
@@ -147,6 +147,7 @@ export class Repair {
     // A truncation may have come meanwhile, and is not on the disk yet.
     if (chainBefore !== segment.untilChain || !this.writer.hasLeft(segment)) return;
     this.replace(segment, Buffer.concat(parts), (made) => {
+      this.log.headers.handleDurable(made);
       if (head !== null) {
         // The next head says where the log begins now.
         this.writer.trim(head.firstIndex);

@@ -206,6 +206,18 @@ export function decodeSegmentHead(bytes: Uint8Array): SegmentHead | string {
   return { ...brief, derived: { ...brief.derived, sessions, names } };
 }
 
+/** Checks that `bytes` are the complete, intact header from which `head` was decoded. */
+export function isHeaderOf(bytes: Uint8Array, head: BriefHead): boolean {
+  const size = head.headBytes;
+  return (
+    bytes.length === size &&
+    segmentHeadBytes(bytes) === size &&
+    readU64(bytes, 24) === head.creation &&
+    readU64(bytes, 48) === head.firstIndex &&
+    readU32(bytes, size - 4) === crc32(bytes.subarray(0, size - 4), 0)
+  );
+}
+
 /** How many of a head's bytes `decodeBriefHead` needs; `start`: the first 200 at least. */
 export function briefHeadBytes(start: Uint8Array): number {
   const size = segmentHeadBytes(start);
@@ -289,6 +301,16 @@ function decodeDerived(bytes: Uint8Array, size: number): BriefHead["derived"] | 
 /** "0000000003.log": a segment's name by its creation number. */
 export function segmentName(creation: number): string {
   return `${String(creation).padStart(10, "0")}.log`;
+}
+
+/** Returns the name of the file that repeats a segment's header, such as ".0000000003.header". */
+export function headerCopyName(creation: number): string {
+  return `.${segmentName(creation).replace(/log$/, "header")}`;
+}
+
+/** Returns the segment number in the name of a header copy, or null for any other file. */
+export function creationOfHeaderCopy(name: string): number | null {
+  return /^\.\d{10}\.header$/.test(name) ? Number(name.slice(1, 11)) : null;
 }
 
 /** The creation number in a segment's name; null for any other file. */

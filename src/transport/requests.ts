@@ -246,8 +246,10 @@ const health = record({
   diverged: flag,
   /** Whether it withholds its vote because a recovered cluster has replaced its own. */
   superseded: flag,
-  /** Whether its log has corruption that is not repaired yet. */
+  /** Whether its log has corrupt entries that are not repaired yet. */
   corrupt: flag,
+  /** Whether a segment header and its copy are both corrupt, which cannot be repaired. */
+  corruptHeader: flag,
   /** The first index after all corrupt segments. Null if there are none or the active segment is
    *  among them. */
   intactFrom: maybe(count),

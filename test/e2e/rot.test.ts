@@ -1,6 +1,6 @@
 /** Bytes that rot in the files of nodes: seen by `raft verify`, repaired from the others or refused
  *  with a sentence, and never cut away in silence. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { cluster, equalLogs, expectKept, Flow, refused, until, type World } from "./harness.ts";
@@ -168,6 +168,8 @@ it.each([
   async (name, offset, says) => {
     const made = await stopped(1);
     const file = join(made.dataOf(1), name);
+    // With its copy, the header of a segment would be repaired.
+    rmSync(join(made.dataOf(1), ".0000000001.header"));
     rot(file, offset);
     const rotten = readFileSync(file);
     await expectVerified(made, 1, 7, new RegExp(name));

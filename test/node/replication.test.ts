@@ -342,7 +342,7 @@ it("sends a follower that is behind its old records last", () => {
 // say anything.
 
 const { log } = begun();
-const whole = log.snapshotHead();
+const whole = log.snapshotHead()!;
 const configuration = { index: 0, members: [] };
 
 function snapshot(bytes: Uint8Array, lastIndex = 0, lastTerm = 0): string | null {

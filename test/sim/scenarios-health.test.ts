@@ -6,6 +6,7 @@ import { checkExitCode, renderStatus } from "../../src/cli/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { Hints } from "../../src/explain/hints.ts";
+import { creationOf, headerCopyName } from "../../src/storage/segment-head.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import { provenRecords } from "./nemesis/disks.ts";
 import { numbered, Stage } from "./stage.ts";
@@ -94,6 +95,57 @@ describe("cluster health", () => {
     await stage.settled("a trim", client.keepFrom(Math.max(...advised.map(Number))));
     await passSeconds(5);
     expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+});
+
+describe("a corrupt header in the leader's first segment", () => {
+  /** Leaves one follower stopped and so far behind that it needs the leader's snapshot. */
+  async function trimPastFollower() {
+    const cluster = await startCluster();
+    const { stage, client, leader, two, passSeconds } = cluster;
+    two.kill();
+    await sendLarge(stage, client, 40);
+    await stage.settled("a trim", client.keepFrom(stage.member(leader.id).log.lastIndex));
+    await passSeconds(2);
+    const file = leader.disk.list().find((name) => name.endsWith(".log"))!;
+    const hasCaughtUp = (): boolean =>
+      (two.process?.member?.core.commitIndex ?? 0) >= stage.member(leader.id).core.commitIndex;
+    return { ...cluster, file, hasCaughtUp };
+  }
+
+  it("is repaired, so a follower that needs the snapshot catches up", async () => {
+    const { stage, leader, two, file, hasCaughtUp, passSeconds, status } = await trimPastFollower();
+    leader.disk.flipBit(file, 800);
+    two.start();
+    await stage.until("the follower catches up", hasCaughtUp);
+    await passSeconds(3);
+    expect(stage.leader()).toBe(leader);
+    expect(textOf(await status())).toMatch(/healthy:.*can lose 1\n.*repaired 1 corrupt segment/);
+  });
+
+  it("makes the leader step aside and the cluster degraded if the copy is corrupt too", async () => {
+    const { stage, leader, two, file, hasCaughtUp, status } = await trimPastFollower();
+    for (const name of [file, headerCopyName(creationOf(file)!)]) leader.disk.flipBit(name, 800);
+    two.start();
+    await stage.until("the follower catches up", hasCaughtUp);
+    await stage.pass(2);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toContain(`raft members replace ${leader.id}`);
+  });
+});
+
+describe("a corrupt identity file", () => {
+  it("is rewritten by the running node, which can then restart after a crash", async () => {
+    const { stage, one, passSeconds, status } = await startCluster();
+    await passSeconds(3);
+    one.disk.flipBit("identity", 240);
+    await passSeconds(3);
+    one.kill();
+    one.start();
+    await passSeconds(2);
+    expect(stage.ends).toEqual([]);
+    expect(await status()).toMatchObject({ healthy: true });
   });
 });
 

@@ -307,7 +307,7 @@ describe("a truncation", () => {
     const limits = { ...SMALL, segmentBytesMin: 65_536 };
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
     const { log } = open(await sealedLog(entries, limits), limits);
-    const empty = open(await sealedLog([])).log.snapshotHead();
+    const empty = open(await sealedLog([])).log.snapshotHead()!;
     const chain = found(log, 17)?.prevChain;
     setBuggify((place) => place === "short step");
     log.truncate(17, chain);

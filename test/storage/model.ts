@@ -328,7 +328,7 @@ export class Model {
     this.firstEntry = log.firstEntry;
     if (this.installedAt !== null) return;
     expect(log.firstEntry).toBeGreaterThan(baseIndex);
-    const snapshot = decodeSegmentHead(log.snapshotHead());
+    const snapshot = decodeSegmentHead(log.snapshotHead()!);
     if (typeof snapshot === "string" || snapshot.derived === null) throw new Error("no snapshot");
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
     const { summary } = snapshot.derived;

@@ -195,7 +195,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     for (let turn = 1; turn < 50 && log.damage.length > 0; turn++) {
       const from = log.damage[0]?.from ?? 0;
       const answer = from <= other.baseIndex ? null : found(other, from);
-      log.fillGap((answer?.bytes ?? other.snapshotHead()).slice(), () => {});
+      log.fillGap((answer?.bytes ?? other.snapshotHead()!).slice(), () => {});
       await durable(log);
       log.endTurn();
     }
@@ -223,7 +223,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
     // Nothing goes that is not known to be committed.
-    log.fillGap(other.snapshotHead(), () => {});
+    log.fillGap(other.snapshotHead()!, () => {});
     await durable(log);
     expect([log.baseIndex, log.damage.length]).toEqual([0, 1]);
     log.committed(10);
@@ -267,7 +267,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     const { log } = open(disk, large);
     await durable(log);
     log.committed(5);
-    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
     // The segment is on its way to the disk.
     for (let turn = 0; turn < 20; turn++) log.tick(0);
     log.truncate(6);
@@ -279,7 +279,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
     const { log } = open(await rottenAt(3));
     found(log, 3);
-    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
     await ask(log, (await tenEntries()).log);
   });
 
@@ -290,7 +290,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     log.committed(49);
     flipInside(disk, found(log, 3)!.bytes.slice());
     expect(found(log, 3)).toBeNull();
-    log.fillGap((await donor(10, 7)).snapshotHead(), () => {});
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
     for (let turn = 0; turn < 60; turn++) log.tick(0);
     await settled();
     log.truncate(50);
@@ -341,7 +341,7 @@ describe("a log that follows from a snapshot", () => {
     for (const firstEntry of [5, 9]) {
       await trim(donor, firstEntry);
       await commit(donor);
-      heads.push(donor.snapshotHead().slice());
+      heads.push(donor.snapshotHead()!.slice());
     }
     donor.close();
     const { log } = begun();

@@ -7,6 +7,8 @@ import { between, pick } from "../../../src/sim/chance.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/hard-state.ts";
 import { clusterIdOf, readIdentity } from "../../../src/storage/identity.ts";
 import { findLog } from "../../../src/storage/recovery.ts";
+import { segmentNames } from "../../../src/storage/segment-file.ts";
+import { creationOf, headerCopyName, segmentHeadBytes } from "../../../src/storage/segment-head.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/memory-disk.ts";
 import type { Cluster } from "../cluster.ts";
@@ -155,7 +157,7 @@ export const bitRot: Nemesis = {
   }),
 };
 
-/** One of the two slots of term and vote. */
+/** One of the two slots of term and vote, and the segment headers that have an intact copy. */
 export const slotRot: Nemesis = {
   name: "slot rot",
   everyElections: 25,
@@ -165,12 +167,26 @@ export const slotRot: Nemesis = {
     if (isHardStateAtRest(machine.disk)) {
       const bit = pick(random, SLOTS_AT) * 8 + between(random, 0, SLOT_BYTES * 8 - 1);
       machine.disk.flipBit(HARD_STATE_FILE, bit);
+      for (const name of machine.disk.spare(() => segmentsWithHeaderCopy(machine.disk)))
+        machine.disk.flipBit(name, bit % (SLOT_BYTES * 8));
       cluster.count("slot rot", `a slot of node ${machine.id}'s hard state rots`);
     }
     // Before anything else may fail: both slots are rewritten at the start.
     machine.start();
   }),
 };
+
+function segmentsWithHeaderCopy(disk: MemoryDisk): readonly string[] {
+  return segmentNames(disk).filter((name) => {
+    const copy = disk.durableBytes(headerCopyName(creationOf(name) ?? 0));
+    const segment = disk.durableBytes(name);
+    if (copy === null || segment === null) return false;
+    const size = segmentHeadBytes(segment);
+    const isSame = Buffer.compare(copy.subarray(0, size), segment.subarray(0, size)) === 0;
+    const checksum = copy.subarray(size);
+    return size > 0 && isSame && checksum.length === 4 && checksum.every((byte) => byte !== 0);
+  });
+}
 
 /** A head of a segment, or the identity: the node cannot start, and is let in again empty. */
 export const headRot: Nemesis = {
@@ -183,7 +199,10 @@ export const headRot: Nemesis = {
     machine.cutPower(random, 1);
     const [segment] = machine.disk.list().filter((name) => name.endsWith(".log"));
     const file = segment === undefined || random() < 0.3 ? "identity" : segment;
-    machine.disk.flipBit(file, between(random, 0, 60) * 8 + between(random, 0, 7));
+    const bit = between(random, 0, 60) * 8 + between(random, 0, 7);
+    // An intact copy would repair the header.
+    const copy = headerCopyName(creationOf(file) ?? 0);
+    for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
     cluster.count("head rot", `${file} of node ${id} rots`);
     machine.start();
     // When the faults end, at the latest: what starts then is the healer's to say.
