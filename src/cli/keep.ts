@@ -4,7 +4,7 @@
 import { wrong } from "../base/text.ts";
 import type { KeepRule, LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import { type KeptLog, type LogEntry, RaftError } from "../client/types.ts";
+import { type KeptLog, type LogEntry, type LogOptions, RaftError } from "../client/types.ts";
 import { DAY_MS, dayOf, HOUR_MS, sizeText } from "../explain/wording.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { FLAGS, type Parsed, parseIndex, type SettingsReader } from "./settings.ts";
@@ -18,7 +18,9 @@ export const keepCommand: RaftCommand = {
   name: "keep",
   summary: "shows how much of the log is kept, or lets the oldest entries go from now on",
   notes: [
-    "It is typed once, on any machine, and holds for all members and for those to come, until it is typed again. With a size and an age, whichever is reached first counts. The whole rule is typed each time: `keep 30GB` ends an earlier 30d. Entries go in pieces of up to 32 MB, so a little more is kept.",
+    "It is typed once, on any machine, and holds for all members and for those to come, until it is typed again. With a size and an age, whichever is reached first counts. The whole rule is typed each time: `keep 30GB` ends an earlier 30d. A size limit deletes whole files of up to 32 MB, so that much more may be kept.",
+    "An age limit deletes an entry at most 1% later than the limit says, also in an idle log. After the clocks jump, or a single voter starts, deletion by age pauses for up to an hour in case the clock is wrong; `raft status` says so, and setting the rule again deletes the expired entries at once.",
+    "A deleted entry cannot be read or backed up any more. Its bytes leave the disk together with the last entry of the same file.",
     "Whoever asks for one that is gone is told so; `raft log` without --from begins with the oldest that is kept. `raft backup` copies them before.",
   ],
   words: { hint: "[SIZE] [AGE] | all", min: 0, max: 2 },
@@ -75,9 +77,9 @@ async function isConfirmed(
   first: LogIndex,
   context: CommandContext,
 ): Promise<boolean> {
-  const newest = (await entryFrom(client, first - 1)) ?? oldest;
+  const newest = (await firstEntryOf(client, { to: first - 1, last: 1 }, first - 1)) ?? oldest;
   const days = new Set([oldest, newest].map(dayText));
-  const span = `entries ${oldest.index} to ${first - 1}`;
+  const span = `entries ${oldest.index} to ${newest.index}`;
   context.terminal.say(`${span} would go (${[...days].join(" to ")})`);
   return agrees("go on?", "nothing was changed", context);
 }
@@ -91,12 +93,22 @@ function dayText({ timeMs }: Dated): string {
 
 /** The first entry of a user at or behind that index; null: there is none. Damage is no failure:
  *  to let it go is the cure where nobody has a copy. */
-async function entryFrom(client: Pick<RaftClient, "log">, from: LogIndex): Promise<Dated | null> {
+function entryFrom(client: Pick<RaftClient, "log">, from: LogIndex): Promise<Dated | null> {
+  return firstEntryOf(client, { from }, from);
+}
+
+/** Returns the first user entry of a range, or null if it has none. If the range is corrupt,
+ *  returns `fallbackIndex` without a time. */
+async function firstEntryOf(
+  client: Pick<RaftClient, "log">,
+  range: LogOptions,
+  fallbackIndex: LogIndex,
+): Promise<Dated | null> {
   try {
-    const next = await client.log({ from }).next();
+    const next = await client.log(range).next();
     return next.done === true ? null : next.value;
   } catch (error) {
-    if (error instanceof RaftError && error.exitCode === 7) return { index: from, timeMs: null };
+    if (error instanceof RaftError && error.exitCode === 7) return { index: fallbackIndex, timeMs: null };
     throw error;
   }
 }

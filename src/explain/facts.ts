@@ -2,16 +2,18 @@
  *  notices it, and wherever a person meets it, the advice is the same. Pure. */
 
 import { listOf, nodesText } from "../base/lists.ts";
-import type { ClusterId, LogIndex, NodeId, WallMs } from "../base/types.ts";
+import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/types.ts";
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { hourAndMinute } from "../transport/clock.ts";
 import { clusterFlag, foundersFlag, Hints } from "./hints.ts";
 import {
+  DAY_MS,
   dayAndTime,
   dayOf,
   entriesText,
   firstFew,
+  HOUR_MS,
   momentOf,
   numberWord,
   onHost,
@@ -71,6 +73,8 @@ export type Fact = Readonly<
   | { type: "fewer voters"; voters: number; meant: number }
   /** Members' clocks are more than an hour apart, and entries were to go by their age. */
   | { type: "clocks apart" }
+  /** Entries have expired, and the leader does not trust its clock yet. */
+  | { type: "retention delayed"; rule: KeepRule }
   /** Entries have changed on this disk, or cannot be read, since its node started: so many are
    *  repaired, and so many left. `keepFrom`: where the only voter's log is sound; else null. */
   | { type: "rot"; repaired: number; left: number; keepFrom: LogIndex | null }
@@ -327,6 +331,16 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "clocks apart": () =>
     "nothing is let go by its age: the members' clocks are more than an hour apart. Set them",
 
+  "retention delayed": ({ rule: { bytes, ageMs } }, { hints }) => {
+    const size = bytes === null ? "" : `${bytes / 1e6}MB `;
+    const age = ageMs ?? 0;
+    const limit = age % DAY_MS === 0 ? `${age / DAY_MS}d` : `${Number((age / HOUR_MS).toFixed(3))}h`;
+    return (
+      "expired entries are retained for up to an hour after a start or a clock change, in case the clock is wrong.\n" +
+      `If the clock is right, delete them now:\n    ${hints.command(`keep ${size}${limit}`)}`
+    );
+  },
+
   rot: ({ repaired, left, keepFrom }, { hints }) =>
     left === 0
       ? `rot on this disk: ${entriesText(repaired)} repaired with other members' copies; it may be failing`
@@ -570,7 +584,7 @@ export const SEEN_BY_ONE: ReadonlySet<Fact["type"]> = new Set([
   ...(["other version", "other key", "own multicast unheard", "problem"] as const),
   ...(["not between them", "other timings", "other clusters", "older cluster"] as const),
   ...(["two clusters", "two foundings", "left behind", "clocks apart", "rot"] as const),
-  "headers repaired",
+  ...(["headers repaired", "retention delayed"] as const),
 ]);
 
 /** What is told when a fact holds no more; null: its end shows by itself. */

@@ -2,15 +2,17 @@
  *  obeys it, and newcomers too. What it no longer keeps a leader lets go by another record, which
  *  names the first entry that stays.
  *
- *      keep 30GB ──> rule, committed ──once a second: are there whole segments too many?──┐
+ *      keep 30GB ──> rule, committed ──once a second: is anything too large or too old?───┐
  *      keep --from 5000 ──────────────────────────────────────────────────────────────────┴─> trim
  */
 
 import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
+import type { Fact } from "../explain/facts.ts";
 import type { Core } from "../raft/types.ts";
 import { encodeKeep, encodeTrim } from "../storage/record.ts";
 import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
 import type { KeepRequest, Response } from "../transport/requests.ts";
+import { ExpirySearches } from "./expiry.ts";
 import type { MemberParts } from "./member.ts";
 import { refused } from "./types.ts";
 
@@ -25,34 +27,70 @@ export interface Pending {
 /** All of it is for the leader to ask. */
 export class Keeping {
   readonly #parts: Parts;
+  readonly #searches: ExpirySearches;
+  #stepAtMs: MonotonicMs = 0;
+  /** Whether expired entries wait until the clock has been steady for long enough. */
+  #isDelayed = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#searches = new ExpirySearches(parts.log);
   }
 
   /** An operator's wish. A copy of an earlier one is answered as that one is. */
   offer(request: KeepRequest): Pending {
-    const { core, log, machines } = this.#parts;
+    const { log, machines } = this.#parts;
     // Until then nobody knows which of the inherited records stay.
     if (!this.#isSettled()) return refusal("busy", UNSETTLED);
-    if (request.type === "trim") return this.#letGo(request.firstEntry);
+    if (request.type === "trim") return this.#offerTrim(request.firstEntry);
     const { after, rule } = request;
-    const wallMs = machines.agreedTimeMs();
-    const response = { type: "kept", firstEntry: firstKept(rule, log, core, wallMs) } as const;
+    const firstEntry = this.#firstRetained(rule, machines.agreedTimeMs());
+    if (firstEntry === null) return refusal("busy", "the leader is looking for expired entries");
+    const response = { type: "kept", firstEntry } as const;
     const before = log.summary.keep;
     if (after === null) return { index: 0, response };
-    if (isSame(before.rule, rule)) return { index: before.index, response };
-    if (before.index !== after)
+    const isRepeated = isSame(before.rule, rule);
+    if (!isRepeated && before.index !== after)
       return refusal("outdated", `another rule was typed meanwhile, at index ${before.index}`);
-    return this.#append(RECORD_KIND.keep, encodeKeep(rule), response);
+    const policy = isRepeated
+      ? { index: before.index, response }
+      : this.#append(RECORD_KIND.keep, encodeKeep(rule), response);
+    if (policy.response.type === "refused") return policy;
+    // The operator has confirmed what is deleted, so this trim does not wait for a steady clock.
+    const trim = this.#letGo(firstEntry);
+    return { index: Math.max(policy.index, trim.index), response: trim.response };
   }
 
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
     const { core, log, machines } = this.#parts;
     const { index, rule } = log.summary.keep;
+    this.#isDelayed = false;
     if (!this.#isSettled() || index > core.commitIndex) return;
-    this.#letGo(firstKept(rule, log, core, machines.steadyTimeMs(nowMs)));
+    const steadyMs = machines.steadyTimeMs(nowMs, rule.ageMs ?? 0);
+    const due = this.#firstRetained(rule, machines.agreedTimeMs());
+    const firstEntry = steadyMs === null ? this.#firstRetained(rule, null) : due;
+    if (firstEntry === null) return;
+    this.#isDelayed = due !== null && due > firstEntry;
+    this.#letGo(firstEntry);
+  }
+
+  /** Returns when `tick` is due. */
+  nextDeadlineMs(): MonotonicMs {
+    return this.#searches.isBusy ? this.#stepAtMs : Infinity;
+  }
+
+  /** Continues the search for expired entries. */
+  tick(nowMs: MonotonicMs): void {
+    this.#stepAtMs = nowMs + STEP_INTERVAL_MS;
+    this.#searches.step();
+  }
+
+  /** The reasons why this leader does not delete entries by age. */
+  get facts(): readonly Fact[] {
+    if (this.isTimeless) return [{ type: "clocks apart" }];
+    const { rule } = this.#parts.log.summary.keep;
+    return this.#isDelayed ? [{ type: "retention delayed", rule }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
@@ -61,16 +99,44 @@ export class Keeping {
     return log.summary.keep.rule.ageMs !== null && machines.agreedTimeMs() === null;
   }
 
-  #letGo(firstEntry: LogIndex): Pending {
+  /** Returns the first index that a policy retains, or null while that is being determined. If
+   *  `wallMs` is null, only the size limit applies. */
+  #firstRetained(rule: KeepRule, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#parts;
+    const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
+    if (rule.ageMs === null || wallMs === null) return bySize;
+    const bySegments = this.#spareConsumers(firstKept(rule, log, core, wallMs));
+    return this.#searches.firstUnexpired(Math.max(bySize, bySegments), rule.ageMs, wallMs);
+  }
+
+  /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
+   *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
+  #spareConsumers(firstEntry: LogIndex): LogIndex {
+    const { closedSegments, names } = this.#parts.log;
+    const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
+    if (last === undefined) return firstEntry;
+    const least = Math.max(last.lastUserIndex, firstEntry - SPARED_RECORDS_MAX);
+    const offsets = [...names.open].flatMap(({ position }) => position ?? []);
+    return Math.min(firstEntry, ...offsets.filter((offset) => offset >= least).map((at) => at + 1));
+  }
+
+  #offerTrim(firstEntry: LogIndex): Pending {
+    const { core } = this.#parts;
     if (firstEntry > core.commitIndex) {
       // Lowered instead, it would let go more with each copy.
       const text = `there is no entry ${firstEntry} yet, the last one is ${core.commitIndex}`;
       return refusal("bad request", text);
     }
+    return this.#letGo(firstEntry);
+  }
+
+  #letGo(firstEntry: LogIndex): Pending {
+    const { log } = this.#parts;
     const { trim } = log.summary;
-    const response = { type: "kept", firstEntry: Math.max(firstEntry, trim.firstEntry) } as const;
-    if (firstEntry <= trim.firstEntry) return { index: trim.index, response };
+    // A restored log may begin later than any of its trim records says.
+    const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
+    const response = { type: "kept", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
+    if (firstEntry <= trimmedTo) return { index: trim.index, response };
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
   }
 
@@ -86,11 +152,14 @@ export class Keeping {
   }
 }
 
+const STEP_INTERVAL_MS = 2;
+/** The most internal records that an idle consumer keeps from expiring. */
+const SPARED_RECORDS_MAX = 10_000;
 const UNSETTLED = "this leader has not committed an entry of its term yet";
 
 /** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of
  *  records are left without them, or while all in them is too old. What goes is committed, and one
- *  entry that is stays. `wallMs` null: nobody knows how old anything is. */
+ *  entry that is stays, unless the segment still stores deleted entries. `wallMs` null: nobody knows how old anything is. */
 export function firstKept(
   { bytes, ageMs }: KeepRule,
   {
@@ -105,12 +174,14 @@ export function firstKept(
 ): LogIndex {
   let { firstEntry } = summary.trim;
   let leftBytes = recordBytes;
-  for (const { lastIndex, recordBytes: segmentBytes, newestTimeMs } of closedSegments) {
+  for (const { firstIndex, lastIndex, recordBytes: segmentBytes, newestTimeMs } of closedSegments) {
     leftBytes -= segmentBytes;
     if (lastIndex < firstEntry) continue;
     const isTooMuch = bytes !== null && leftBytes >= bytes;
     const isTooOld = ageMs !== null && wallMs !== null && newestTimeMs + ageMs < wallMs;
-    if (lastIndex >= commitIndex || !(isTooMuch || isTooOld)) break;
+    const mayBeLast = isTooOld && firstIndex < summary.trim.firstEntry;
+    const lastDeletable = mayBeLast ? commitIndex : commitIndex - 1;
+    if (lastIndex > lastDeletable || !(isTooMuch || isTooOld)) break;
     firstEntry = lastIndex + 1;
   }
   return firstEntry;

@@ -37,17 +37,19 @@ interface Word {
 export class Machines {
   readonly #parts: Parts;
   readonly #words = new Map<Incarnation, Word>();
-  /** How far the log's time is ahead of the monotonic one, and since when about so far. */
+  /** How far the log's time is ahead of the monotonic one. */
   #aheadMs: number;
-  #steadyMs: MonotonicMs;
+  readonly #startedMs: MonotonicMs;
+  /** When the log's time last jumped by more than `CLOCKS_APART_MS`. */
+  #jumpedMs: MonotonicMs = -Infinity;
   /** The size of the log at which no majority has room any more. */
   #fullAtBytes = Infinity;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     const { clock } = parts;
-    this.#steadyMs = clock.monotonicMs();
-    this.#aheadMs = clock.wallMs() - this.#steadyMs;
+    this.#startedMs = clock.monotonicMs();
+    this.#aheadMs = clock.wallMs() - this.#startedMs;
   }
 
   /** The log's time, for a record that is written now. */
@@ -78,7 +80,7 @@ export class Machines {
   look(nowMs: MonotonicMs): void {
     const { configuration } = this.#parts.core;
     const aheadMs = this.#commonAheadMs(nowMs);
-    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#steadyMs = nowMs;
+    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#jumpedMs = nowMs;
     this.#aheadMs = aheadMs;
     const fullAtBytes = majorityValue(configuration, ({ incarnation }) => {
       return this.#fullAt(incarnation, nowMs) ?? SILENT;
@@ -110,9 +112,17 @@ export class Machines {
     return alike.length >= majorityOf(voters.length) ? this.timeMs() : null;
   }
 
-  /** The same, once it has been so for an hour: a single voter has nobody to compare with. */
-  steadyTimeMs(nowMs: MonotonicMs): WallMs | null {
-    return nowMs - this.#steadyMs < STEADY_MS ? null : this.agreedTimeMs();
+  /**
+   * Returns the agreed time if it is safe to delete entries by it, and null otherwise.
+   *
+   * It is not safe for an hour after the time has jumped, nor for an hour after the start of a
+   * single voter, which has no other clock to compare with. If `ageMs` is shorter than that, the
+   * wait ends after `ageMs`, because all earlier entries have expired by then on any clock.
+   */
+  steadyTimeMs(nowMs: MonotonicMs, ageMs: number): WallMs | null {
+    const isAlone = votersOf(this.#parts.core.configuration).length === 1;
+    const sinceMs = Math.max(this.#jumpedMs, isAlone ? this.#startedMs : -Infinity);
+    return nowMs - sinceMs < Math.min(STEADY_MS, ageMs) ? null : this.agreedTimeMs();
   }
 
   #commonAheadMs(nowMs: MonotonicMs): number {

@@ -160,6 +160,7 @@ export class Member {
       this.reads.nextDeadlineMs(),
       this.appends.nextDeadlineMs(),
       this.#names.nextDeadlineMs(),
+      this.#keeping.nextDeadlineMs(),
       this.#repair.nextDeadlineMs(),
       this.scrub.nextDeadlineMs(),
       this.log.headers.nextDeadlineMs(),
@@ -197,7 +198,10 @@ export class Member {
   /** An operator's wish about what is kept of the log. Answered once it is committed, or
    *  refused. */
   offerKeep(request: KeepRequest, answer: Answer): void {
-    this.#answerWhenTrue(this.#keeping.offer(request), answer);
+    const pending = this.#keeping.offer(request);
+    const isTrial = request.type === "keep" && request.after === null;
+    if (isTrial) answer(pending.response);
+    else this.#answerWhenTrue(pending, answer);
   }
 
   /** What a client wants to know of names, or to become of one. */
@@ -207,8 +211,14 @@ export class Member {
   }
 
   #answerWhenTrue(pending: Pending, answer: Answer): void {
-    if (pending.index <= this.core.commitIndex) answer(pending.response);
+    if (this.#isTrue(pending)) answer(pending.response);
     else this.#operators.push({ ...pending, answer });
+  }
+
+  /** A response that reports deleted entries is true only once they can no longer be read here. */
+  #isTrue({ index, response }: Pending): boolean {
+    const firstEntry = response.type === "kept" ? response.firstEntry : 0;
+    return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
   }
 
   /** A frame of a met node. Requests and responses are not the member's. */
@@ -281,6 +291,8 @@ export class Member {
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
     if (nowMs >= this.reads.nextDeadlineMs()) this.reads.sweep(nowMs);
     if (nowMs >= this.#names.nextDeadlineMs()) this.#names.look(nowMs);
+    if (nowMs >= this.#keeping.nextDeadlineMs()) this.#keeping.tick(nowMs);
+    if (this.#operators.length > 0) this.#answerOperators();
     this.#lookAtDamage(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
     if (nowMs >= this.log.headers.nextDeadlineMs()) this.log.headers.tick(nowMs);
@@ -319,10 +331,7 @@ export class Member {
 
   /** What people should know of this member's disk and clock. */
   get facts(): readonly Fact[] {
-    const facts: Fact[] = [];
-    // As a leader it lets nothing go by its age then.
-    if (this.core.role === "leader" && this.#keeping.isTimeless)
-      facts.push({ type: "clocks apart" });
+    const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
     const repaired = this.#repairedEntries;
     const left = this.log.damage.reduce((sum, { from, to }) => sum + to - from + 1, 0);
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
@@ -419,7 +428,7 @@ export class Member {
   committed(commitIndex: LogIndex, nowMs: MonotonicMs): void {
     this.log.committed(commitIndex);
     this.appends.committed(commitIndex, nowMs);
-    if (this.#operators.length > 0) this.#answerOperators(commitIndex);
+    if (this.#operators.length > 0) this.#answerOperators();
     this.reads.sweep(nowMs);
   }
 
@@ -459,9 +468,11 @@ export class Member {
     return this.#replication.fulfilSendOrder(order, this.#connectionTo(order.to), nowMs);
   }
 
-  #answerOperators(commitIndex: LogIndex): void {
-    const decided = this.#operators.filter(({ index }) => index <= commitIndex);
-    this.#operators = this.#operators.filter(({ index }) => index > commitIndex);
+  #answerOperators(): void {
+    // After a change of role the same indexes may hold other records; `leaderChanged` responds.
+    if (this.core.role !== "leader") return;
+    const decided = this.#operators.filter((pending) => this.#isTrue(pending));
+    this.#operators = this.#operators.filter((pending) => !this.#isTrue(pending));
     for (const { answer, response } of decided) answer(response);
   }
 

@@ -296,6 +296,7 @@ export class LogStore {
     return places.slice(1).map((next, at) => ({
       firstIndex: places[at]!.firstIndex,
       lastIndex: next.firstIndex - 1,
+      lastUserIndex: next.lastUserIndex,
       recordBytes: next.recordBytes - places[at]!.recordBytes,
       newestTimeMs: next.newestTimeMs,
     }));

@@ -129,6 +129,8 @@ export interface LogRead {
 export interface ClosedSegment {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
+  /** The last user entry in it or before it, or 0 if there is none. */
+  readonly lastUserIndex: LogIndex;
   /** Of its records. */
   readonly recordBytes: number;
   /** The largest time in it or before it. */

@@ -83,6 +83,7 @@ const EXAMPLES: readonly Fact[] = [
   { type: "joining", id: 4, entries: 0, of: 0, missing: [4] },
   { type: "fewer voters", voters: 1, meant: 3 },
   { type: "clocks apart" },
+  { type: "retention delayed", rule: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
   { type: "rot", repaired: 3, left: 0, keepFrom: null },
   { type: "rot", repaired: 3, left: 1, keepFrom: 5_000 },
   { type: "let go", from: 17, first: 5_000 },

@@ -17,10 +17,14 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
     closedSegments: closed.map((recordBytes, at) => ({
       firstIndex: at * 10 + 1,
       lastIndex: at * 10 + 10,
+      lastUserIndex: at * 10 + 10,
       recordBytes,
       newestTimeMs: at + 1,
     })),
     recordBytes: closed.reduce((sum, bytes) => sum + bytes, inUse),
+    firstEntry,
+    committedIndex: 0,
+    names: { open: [] },
     summary: { trim: { index: 0, firstEntry }, keep: { index: 0, rule: ALL } },
   };
 }
@@ -76,14 +80,18 @@ describe("a rule that is typed", () => {
 
   it("is written once, however often it comes, and no late copy of it replaces the next one", () => {
     const { keeping, written, log } = leader();
-    const answer = { index: 33, response: { type: "kept", firstEntry: 11 } };
+    const answer = { index: 34, response: { type: "kept", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
     log.summary.keep = { index: 33, rule };
+    log.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
-    expect(written).toEqual([{ kind: RECORD_KIND.keep, payload: encodeKeep(rule) }]);
+    expect(written).toEqual([
+      { kind: RECORD_KIND.keep, payload: encodeKeep(rule) },
+      { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
+    ]);
     log.summary.keep = { index: 40, rule: ALL };
     expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
-    expect(written).toHaveLength(1);
+    expect(written).toHaveLength(2);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {

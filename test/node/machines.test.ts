@@ -87,13 +87,25 @@ it.each([
   expect(machines.timeMs()).toBe(YEAR_MS);
 });
 
+it("trusts the time right after a start if a majority of several voters agrees on it", () => {
+  const { machines, hear } = leader(3);
+  hear(2, 0);
+  expect(machines.steadyTimeMs(0, YEAR_MS)).toBe(0);
+});
+
+it("delays deletion by a single voter no longer than the age limit", () => {
+  const { machines } = leader(1);
+  expect(machines.steadyTimeMs(59_999, 60_000)).toBeNull();
+  expect(machines.steadyTimeMs(60_000, 60_000)).not.toBeNull();
+});
+
 it("a single voter's clock that jumps lets nothing go for an hour, nor does that of a start", () => {
   const { machines, time } = leader(1);
   const pass = (ms: number): number | null => {
     time.nowMs += ms;
     time.wallMs += ms;
     machines.look(time.nowMs);
-    return machines.steadyTimeMs(time.nowMs);
+    return machines.steadyTimeMs(time.nowMs, YEAR_MS);
   };
   expect([pass(HOUR_MS - 1), pass(1)]).toEqual([null, HOUR_MS]);
   time.wallMs += YEAR_MS;
