@@ -113,7 +113,10 @@ async function copyLog(
       const names = isNew && bytes === 0 ? await client.names() : [];
       if (isNew && bytes === 0 && page.firstIndex > 1)
         copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
-      const problem = copy.add(page, names);
+      // The first record may begin with entries that have been trimmed.
+      const trimmedTo = isNew && bytes === 0 ? (await client.kept()).firstIndex : 0;
+      const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
+      const problem = copy.add(page, names, firstEntry);
       if (problem !== null && isNeed(problem))
         throw new CommandError(`the cluster's log cannot be copied: ${problem}`, 8);
       if (problem !== null)

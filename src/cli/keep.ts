@@ -108,7 +108,8 @@ async function firstEntryOf(
     const next = await client.log(range).next();
     return next.done === true ? null : next.value;
   } catch (error) {
-    if (error instanceof RaftError && error.exitCode === 7) return { index: fallbackIndex, timeMs: null };
+    if (error instanceof RaftError && error.exitCode === 7)
+      return { index: fallbackIndex, timeMs: null };
     throw error;
   }
 }

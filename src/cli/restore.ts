@@ -1,6 +1,7 @@
 /** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
 
 import type { NodeId } from "../base/types.ts";
+import { shellQuote } from "../explain/wording.ts";
 import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
@@ -82,7 +83,9 @@ async function restoreHere(
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== 7) throw error;
     const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
-    const next = isBackup ? MENDED : "Take another node's data";
+    const next = isBackup
+      ? MENDED
+      : `Take another node's data, or see whether this one can be repaired: ${hints.executable} verify ${shellQuote(from)}`;
     throw new CommandError(`${error.message}. ${next}`, 7);
   } finally {
     lock.release(identity === null);

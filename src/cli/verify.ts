@@ -4,6 +4,7 @@
 import { join } from "node:path";
 import { shellQuote } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
+import { DAMAGE_FILE } from "../storage/hard-state.ts";
 import { type DirectoryReport, type FileReport, verifyDirectory } from "../storage/inspect.ts";
 import { isDirectory, listDirectories } from "../storage/real-disk.ts";
 import type { RaftCommand } from "./command.ts";
@@ -134,11 +135,17 @@ export function renderReport(
 }
 
 /** Of a node that runs. */
-function damageIn(id: NodeId, { problem }: DirectoryReport, hints: Hints): string {
+function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints): string {
+  if (problem === null && hasOnlyRepairableHeaders(files))
+    return "damaged: the node checks its headers in rotation and will repair this one";
   return problem === null
     ? "damaged: another member's copy repairs these entries when they are read from the disk, " +
         `the newest ones after a restart: ${hints.command(`log --node ${id}`)}`
-    : `damaged: no start takes this identity. The node writes it anew when it stops in order: ${hints.command(`stop ${id}`)}`;
+    : `damaged: no start takes this identity. The node writes it anew within seconds, or when it stops in order: ${hints.command(`stop ${id}`)}`;
+}
+
+function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
+  return files.every((file) => file.verdict !== "damaged" || file.isHeaderRepairable === true);
 }
 
 /** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
@@ -156,9 +163,15 @@ function damagedText(
   if (isBackup) return `damaged: ${BACKUP_MENDED}`;
   const id = identity?.id ?? "ID";
   const refused = files.some(
-    ({ verdict, firstIndex }) => verdict === "damaged" && firstIndex === null,
+    ({ file, verdict, firstIndex, isHeaderRepairable }) =>
+      verdict === "damaged" &&
+      firstIndex === null &&
+      file !== DAMAGE_FILE &&
+      isHeaderRepairable !== true,
   );
   const up = hints.command(`up --id ${id}`, flag);
+  if (hasOnlyRepairableHeaders(files))
+    return `damaged: to repair the header from its copy, start the node:\n    ${up}`;
   const wipe = hints.command(`wipe ${id}`, flag);
   const replace = hints.command(`members replace ${id}`);
   return refused

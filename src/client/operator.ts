@@ -252,8 +252,8 @@ export class AdminClient extends LockClient {
   }
 
   /** From now on the oldest entries go when there are more bytes than that, or when they are older;
-   *  both null: everything is kept, as at first. A size limit deletes whole segments of up to 32 MB.
-   *  Resolves to the first retained index, once the leader has deleted the entries before it.
+   *  both null: everything is kept, as at first. A size limit deletes whole segments of up to 32
+   *  MB. Resolves to the first retained index, once the leader has deleted the entries before it.
    *  `isTrial`: tells it, and changes
    *  nothing. */
   async keep(

@@ -442,7 +442,10 @@ export function lacksRoom({ leader, rows, voters }: ClusterStatus): boolean {
 }
 
 /** Explains why a member is stalled or corrupt, unless another fact already does. */
-function storageFacts(row: StatusRow, { leader, reports, rows, voters }: ClusterStatus): readonly Fact[] {
+function storageFacts(
+  row: StatusRow,
+  { leader, reports, rows, voters }: ClusterStatus,
+): readonly Fact[] {
   const { id, stalledMs, diskFull, cutOff, mute } = row;
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
@@ -464,7 +467,9 @@ function storageFacts(row: StatusRow, { leader, reports, rows, voters }: Cluster
   if ((own?.writePendingMs ?? 0) >= STALLED_MS)
     return [...facts, { type: "stalled", peer, stalledMs, cause: "disk" }];
   if (cutOff !== null || mute !== null) return facts;
-  const cause = rows.some((other) => other.id === leader && other.corrupt) ? "leader's log" : "unknown";
+  const cause = rows.some((other) => other.id === leader && other.corrupt)
+    ? "leader's log"
+    : "unknown";
   return [...facts, { type: "stalled", peer, stalledMs, cause }];
 }
 

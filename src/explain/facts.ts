@@ -334,7 +334,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "retention delayed": ({ rule: { bytes, ageMs } }, { hints }) => {
     const size = bytes === null ? "" : `${bytes / 1e6}MB `;
     const age = ageMs ?? 0;
-    const limit = age % DAY_MS === 0 ? `${age / DAY_MS}d` : `${Number((age / HOUR_MS).toFixed(3))}h`;
+    const limit =
+      age % DAY_MS === 0 ? `${age / DAY_MS}d` : `${Number((age / HOUR_MS).toFixed(3))}h`;
     return (
       "expired entries are retained for up to an hour after a start or a clock change, in case the clock is wrong.\n" +
       `If the clock is right, delete them now:\n    ${hints.command(`keep ${size}${limit}`)}`

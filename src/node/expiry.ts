@@ -8,7 +8,8 @@ import { type LogStore, RECORD_KIND } from "../storage/types.ts";
 /** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.
  *  Every trim begins a segment, and this keeps their number at about a hundred. */
 const REUSE_SHARE = 0.01;
-/** The least time for which a result is reused, so that a short limit does not trim every second. */
+/** The least time for which a result is reused, so that a short limit does not trim every
+ *  second. */
 const REUSE_MIN_MS = 1_500;
 /** The time that a search has to finish, and its caller to collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;

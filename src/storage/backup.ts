@@ -43,7 +43,13 @@ import type { LogOptions } from "./log-writer.ts";
 import { preparingName } from "./preallocation.ts";
 import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "./record.ts";
 import { findLog, NOT_WHOLE, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
-import { ReadMemory, readSegmentHead, SegmentList, segmentNames } from "./segment-file.ts";
+import {
+  ReadMemory,
+  readSegmentHead,
+  type SegmentFile,
+  SegmentList,
+  segmentNames,
+} from "./segment-file.ts";
 import {
   BACKUP_INCARNATION,
   BATCH_HEAD_BYTES,
@@ -62,7 +68,30 @@ import { finish, gapText } from "./segment-scan.ts";
 //
 // A backup is a data directory without an identity: closed segments, which any tool may copy.
 
+const CORRUPT_HEADER = "its header is corrupt";
 const MISSING = "entries are missing that it had";
+
+/** Reports if a node's log ends at `lastIndex` although it held more before corruption was
+ *  found. */
+export function missingEntries(disk: Disk, lastIndex: LogIndex): StorageDamage | null {
+  // A note that cannot be read may have named any index.
+  if ((readNote(disk) ?? Infinity) <= lastIndex) return null;
+  const reason = `${MISSING} (a copy without this file can be restored as it is)`;
+  return new StorageDamage(reason, DAMAGE_FILE, 0);
+}
+
+/** Reports whether a directory has the files of a backup, even if none of them can be read. */
+export function isBackupDirectory(disk: Disk): boolean {
+  const isNode = disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE);
+  return !isNode && segmentNames(disk).length > 0;
+}
+
+/** The reason why the segments of a directory without an owner cannot be read. */
+export function ownerlessReason(disk: Disk): string {
+  return isBackupDirectory(disk)
+    ? CORRUPT_HEADER
+    : "whose log this is cannot be told without the identity";
+}
 
 /** What the checksums of a log's batches are seeded with. */
 export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
@@ -95,6 +124,8 @@ export class OfflineLog {
   readonly #segments: SegmentList;
   /** No turn ends here, so what was read stays as it is. */
   readonly #memory = new ReadMemory();
+  /** The last segment whose header was verified in full. */
+  #verified: SegmentFile | null = null;
 
   private constructor(
     clusterId: ClusterId,
@@ -113,15 +144,18 @@ export class OfflineLog {
    *  front of that entry. Throws StorageDamage, or DiskError. */
   static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
     const owner = ownerOf(disk);
-    if (owner === null || segmentNames(disk).length === 0) return null;
+    const [oldest] = segmentNames(disk);
+    if (oldest === undefined) return null;
+    if (owner === null) throw new StorageDamage(ownerlessReason(disk), oldest, 0);
     const lost: StorageDamage[] = [];
     const note = (damage: StorageDamage): void => void lost.push(damage);
     const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
-    if (owner.incarnation !== BACKUP_INCARNATION && (readNote(disk) ?? 0) > scan.lastIndex) {
-      const reason = `${MISSING} (a copy without this file can be restored as it is)`;
-      note(new StorageDamage(reason, DAMAGE_FILE, 0));
-    }
+    const missing = missingEntries(disk, scan.lastIndex);
+    if (missing !== null) note(missing);
     const list = new SegmentList(segments);
+    // `read` never reaches the last segment if that one holds no entry.
+    if (list.current.firstIndex > scan.lastIndex && !list.current.isHeaderIntact())
+      note(new StorageDamage(CORRUPT_HEADER, list.current.name, 0));
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
     return log.lastIndex < log.firstIndex && log.damage === null ? null : log;
   }
@@ -131,6 +165,9 @@ export class OfflineLog {
   read(index: LogIndex, bytesMax: number): LogRead {
     const segment = this.#segments.of(index);
     assert(segment !== undefined, () => `entry ${index} is in the log`);
+    if (segment !== this.#verified && !segment.isHeaderIntact())
+      throw new StorageDamage(CORRUPT_HEADER, segment.name, 0);
+    this.#verified = segment;
     const read = (): LogRead | null => segment.read(index, bytesMax, this.#memory);
     let found = read();
     if (found === null && !segment.inGap(index)) {
@@ -215,6 +252,8 @@ const NOTHING = new Uint8Array(0);
 /** What the closed segments hold, and the one that is being written. */
 interface Held {
   firstIndex: LogIndex;
+  /** The first index that was not trimmed. It may lie inside the first record. */
+  firstEntry: LogIndex;
   lastIndex: LogIndex;
   lastChain: number;
   lastTerm: Term;
@@ -257,7 +296,7 @@ export class BackupWriter {
   /** Begins a log where there is none, as that directory's own. */
   static begin(disk: Disk, owner: LogOwner, derived: Derived, runId = ""): BackupWriter {
     const empty = { firstIndex: 1, lastIndex: 0, lastChain: 0, lastTerm: 0, newest: null };
-    return new BackupWriter(disk, owner, { ...empty, derived }, runId);
+    return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, derived }, runId);
   }
 
   /** Goes on with that cluster's backup, or begins one. A string is the reason why the directory
@@ -289,7 +328,7 @@ export class BackupWriter {
   }
 
   get firstIndex(): LogIndex {
-    return this.#held.firstIndex;
+    return Math.max(this.#held.firstIndex, this.#held.firstEntry);
   }
 
   /** Below firstIndex: nothing is there yet. */
@@ -315,12 +354,22 @@ export class BackupWriter {
 
   /** Adds whole records, at least one. A string is the reason why they do not follow what is there;
    *  then nothing was added. `names`: the cluster's of late, for a backup that begins behind the
-   *  entries that made them. Throws DiskError. */
-  add({ bytes, firstIndex, prevChain }: LogRead, names: readonly NameRow[] = []): string | null {
+   *  entries that made them. `firstEntry`: for the first call, the first index that the source has
+   *  not trimmed. Throws DiskError. */
+  add(
+    { bytes, firstIndex, prevChain }: LogRead,
+    names: readonly NameRow[] = [],
+    firstEntry = firstIndex,
+  ): string | null {
     const held = this.#held;
     // The log that is copied begins here: it may have let its oldest entries go.
     if (held.newest === null && this.#begun === null) {
-      Object.assign(held, { firstIndex, lastIndex: firstIndex - 1, lastChain: prevChain });
+      Object.assign(held, {
+        firstIndex,
+        firstEntry,
+        lastIndex: firstIndex - 1,
+        lastChain: prevChain,
+      });
       if (firstIndex > 1) held.derived.names.presume(names, firstIndex);
     }
     const verified = verifyRecords(bytes, held.lastChain, held.lastIndex + 1);
@@ -397,7 +446,7 @@ export class BackupWriter {
       chainBefore: lastChain,
       firstBatch: 1,
       logStart,
-      firstEntry: logStart,
+      firstEntry: this.#held.firstEntry,
       previous: newest?.creation ?? 0,
       derived: { ...state, sessions },
     };
@@ -469,6 +518,7 @@ function heldBy(disk: Disk, owner: LogOwner): Held {
   list.close();
   return {
     firstIndex: first.firstIndex,
+    firstEntry: last.head.firstEntry,
     lastIndex: scan.lastIndex,
     lastChain: scan.lastChain,
     lastTerm: derived.runs.at(-1)?.term ?? first.head.termBefore,
@@ -513,7 +563,7 @@ export function* restore(
   const earlier: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);
-    const problem = copy.add(read);
+    const problem = copy.add(read, [], source.firstIndex);
     if (problem !== null) throw new StorageDamage(problem, "the log", 0);
     const foundings = headsOf(read.bytes).filter(isChildsFirst);
     earlier.push(...foundings.map(({ firstIndex }) => firstIndex - 1));

@@ -23,6 +23,7 @@ import { readSegmentHead, type SegmentFile, type SegmentList } from "./segment-f
 import {
   batchSeed,
   creationOf,
+  decodeSegmentHead,
   headerCopyName,
   isHeaderOf,
   segmentHeadBytes,
@@ -174,7 +175,22 @@ export function restoreUnreadableHeaders({
  */
 export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
   if (!disk.exists(headerCopyName(segment.head.creation))) return false;
-  return !isHeaderOf(segment.headOnDisk(), segment.head) && restoreHeader(disk, segment) !== null;
+  return !segment.isHeaderIntact() && restoreHeader(disk, segment) !== null;
+}
+
+/** Reports whether a segment's header differs from an intact copy, from which the node will repair
+ *  it. Changes nothing. */
+export function isHeaderRepairable(
+  { disk, clusterId, incarnation }: Pick<LogOptions, "disk" | "clusterId" | "incarnation">,
+  creation: number,
+): boolean {
+  const header = readCopy(disk, creation, batchSeed(clusterId, incarnation, creation));
+  if (header === null || !disk.exists(segmentName(creation))) return false;
+  return withFile(disk.open(segmentName(creation), false), (file) => {
+    const bytes = file.readSync(0, file.size());
+    if (typeof decodeSegmentHead(bytes) !== "string") return false;
+    return bytes.length > header.length && endOfBytes(bytes, 0) > 0;
+  });
 }
 
 /** Deletes the copy of a segment's header, if there is one. */

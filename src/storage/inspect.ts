@@ -13,8 +13,15 @@ import {
 } from "./types.ts";
 import { isNeed } from "./format.ts";
 import { HARD_STATE_FILE, ONE_SLOT, slotsOf } from "./hard-state.ts";
+import { isHeaderRepairable } from "./header-copies.ts";
 import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
-import { type LogOwner, ownerOf } from "./backup.ts";
+import {
+  isBackupDirectory,
+  type LogOwner,
+  missingEntries,
+  ownerlessReason,
+  ownerOf,
+} from "./backup.ts";
 import { isDirectory, openOfflineDisk } from "./real-disk.ts";
 import { creationOf, segmentName } from "./segment-head.ts";
 import { SegmentFile, segmentNames } from "./segment-file.ts";
@@ -57,7 +64,7 @@ export function inspectDisk(disk: Disk): Inspection | null {
   const about = {
     need: read?.ok === false && isNeed(read.reason) ? read.reason : null,
     identity,
-    isBackup: identity === null && owner !== null,
+    isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
   const parent = identity?.founding?.parent ?? null;
@@ -138,6 +145,8 @@ export interface FileReport {
   /** What is damaged or torn, with its place in the file; null when nothing is. */
   readonly reason: string | null;
   readonly offset: number | null;
+  /** True if its header is corrupt and the node can repair that from its own copy. */
+  readonly isHeaderRepairable?: boolean;
 }
 
 export interface DirectoryReport {
@@ -164,7 +173,7 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
   const read = readIdentity(disk);
   const identity = read?.ok === true ? read.identity : null;
   const owner = ownerOf(disk, identity);
-  const isBackup = read === null && owner !== null;
+  const isBackup = isBackupDirectory(disk);
   const files: FileReport[] = [];
   if (read?.ok === false) files.push(report(IDENTITY_FILE, "damaged", read.reason, 0));
   else if (read !== null && !isRunning)
@@ -176,9 +185,13 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
     const options = { disk, ...owner, limits };
     const segments = verifySegments(options, isRunning);
     files.push(...(isBackup ? segments.map(ofBackup) : segments));
-    if (!isRunning && (isBackup || identity?.member === true)) addStartDamage(files, options);
+    // A directory that was moved is not a member's, but holds a member's log.
+    const hasLog =
+      identity === null || identity.member || identity.incarnation !== owner.incarnation;
+    if (!isRunning && hasLog) addStartDamage(files, options);
+    for (const [at, file] of files.entries()) files[at] = withHeaderRepair(file, options);
   } else if (!isRunning) {
-    const reason = "whose log this is cannot be told without the identity";
+    const reason = ownerlessReason(disk);
     files.push(...logs.map((name) => report(name, "damaged", reason, 0)));
   }
   const problem = read?.ok === false ? read.problem : null;
@@ -193,6 +206,14 @@ const COPIED =
 function ofBackup(file: FileReport): FileReport {
   if (file.verdict !== "torn" && file.verdict !== "prepared") return file;
   return { ...file, verdict: "damaged", reason: NOT_WHOLE, offset: file.offset ?? 0 };
+}
+
+function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
+  const creation = creationOf(file.file);
+  if (file.verdict !== "damaged" || creation === null) return file;
+  if (!isHeaderRepairable(options, creation)) return file;
+  const reason = `${file.reason}; the node repairs this header from a copy when it runs`;
+  return { ...file, reason, isHeaderRepairable: true };
 }
 
 function verifyHardState(disk: Disk): FileReport {
@@ -216,8 +237,9 @@ function addStartDamage(files: FileReport[], options: ScanOptions): void {
 /** Looks for the log as a start does, short of replaying it; null when it would be found. */
 function startDamage(options: ScanOptions): StorageDamage | null {
   try {
-    for (const segment of findLog(options).segments) segment.close();
-    return null;
+    const { segments, scan } = findLog(options);
+    for (const segment of segments) segment.close();
+    return missingEntries(options.disk, scan.lastIndex);
   } catch (thrown) {
     if (thrown instanceof StorageDamage) return thrown;
     throw thrown;

@@ -21,6 +21,7 @@ import {
   creationOf,
   decodeBriefHead,
   decodeSegmentHead,
+  isHeaderOf,
   readBatchHead,
   type SegmentHead,
   segmentHeadBytes,
@@ -101,6 +102,11 @@ export class SegmentFile {
   headOnDisk(): Uint8Array {
     const { headBytes } = this.head;
     return this.readAt(0, headBytes, new Uint8Array(headBytes));
+  }
+
+  /** Verifies the whole header on disk, including the sessions and locks. */
+  isHeaderIntact(): boolean {
+    return isHeaderOf(this.headOnDisk(), this.head);
   }
 
   /** The head with its sessions, from the disk. Throws StorageDamage, or DiskError. */

@@ -36,7 +36,7 @@ describe("verify", () => {
     const report = { ...damaged, problem: "unreadable", files } as const;
     expect(renderReport(running, report, "./raft").split("\n").slice(-2)).toEqual([
       "  identity at byte 0: rot",
-      "damaged: no start takes this identity. The node writes it anew when it stops in order: ./raft stop 2 --cluster g4",
+      "damaged: no start takes this identity. The node writes it anew within seconds, or when it stops in order: ./raft stop 2 --cluster g4",
     ]);
   });
 

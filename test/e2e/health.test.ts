@@ -1,0 +1,81 @@
+/** Corrupt headers and retention by age, on the executable. */
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { cluster, equalLogs, parseLog, refused, until, type World } from "./harness.ts";
+
+/** Flips a bit in the header of a node's oldest segment. */
+function corruptFirstHeader(made: World, id: number): void {
+  const [name = ""] = readdirSync(made.dataOf(id))
+    .filter((file) => file.endsWith(".log"))
+    .toSorted();
+  const path = join(made.dataOf(id), name);
+  const bytes = readFileSync(path);
+  bytes[100] = (bytes[100] ?? 0) ^ 1;
+  writeFileSync(path, bytes, { flag: "r+" });
+}
+
+async function entriesOf(
+  made: World,
+  ...flags: string[]
+): Promise<readonly (string | undefined)[]> {
+  return parseLog(await made.must(["log", "--json", ...flags])).map(({ entry }) => entry);
+}
+
+describe("a corrupt segment header", () => {
+  it("is repaired by a running leader, and by a follower when it starts", async () => {
+    const made = await cluster(3);
+    await made.must(["transfer", "1"]);
+    await made.node(3).stop();
+    const client = await made.client({ timeoutMs: 30_000 });
+    for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
+    const { index } = await client.send("last");
+    await client.keepFrom(index);
+    corruptFirstHeader(made, 1);
+    made.again(3);
+    await made.runUntil(["log", "--node", "3", "--stale", "--raw"], /^last$/m);
+    await made.healthy();
+
+    await made.node(2).stop();
+    corruptFirstHeader(made, 2);
+    const verified = await made.run(["verify", made.dataOf(2)]);
+    expect(verified.stdout).toMatch(/start the node:\n +\S+ up --id 2/);
+    expect(verified.code).toBe(7);
+    await made.again(2).waitForLine(/repaired a corrupt header/);
+    await made.healthy();
+    await made.node(2).stop();
+    await made.must(["verify", made.dataOf(2)]);
+  });
+});
+
+describe("raft keep", () => {
+  it("deletes what it reports from a quiet log, for every kind of reader", async () => {
+    const made = await cluster(1);
+    const client = await made.client();
+    const { index } = await client.send(["first", "second", "third"]);
+    await equalLogs(made, index + 2);
+    const backup = (name: string) => made.must(["backup", join(made.directory, name)]);
+    const offline = (name: string) => entriesOf(made, "--offline", join(made.directory, name));
+
+    await made.must(["keep", "--from", String(index + 1), "--yes"]);
+    expect(await entriesOf(made)).toEqual(["second", "third"]);
+    expect(await backup("trimmed")).toContain(`entries ${index + 1} to `);
+    expect(await offline("trimmed")).toEqual(["second", "third"]);
+
+    const rule = { bytes: null, ageMs: 3_600 };
+    const hasExpired = async () => (await client.keep(rule, { isTrial: true })) > index + 2;
+    await until("the entries expire", hasExpired);
+    await made.node(1).stop();
+    await made.again(1).ready();
+    await refused(made, ["keep", "0.001h"], 2, `entries ${index + 1} to ${index + 2} would go`);
+    const { first } = JSON.parse(await made.must(["keep", "0.001h", "--yes", "--json"])) as {
+      first: number;
+    };
+    expect(first).toBeGreaterThan(index + 2);
+    expect(await entriesOf(made)).toEqual([]);
+    await backup("expired");
+    expect(await offline("expired")).toEqual([]);
+    await made.node(1).stop();
+    expect(await entriesOf(made, "--offline", made.dataOf(1))).toEqual([]);
+  });
+});
