@@ -162,7 +162,7 @@ it("a cluster whose majority is lost goes on with what one node holds, and tells
   const back = made.up(2, "--data-dir", old);
   await back.waitForLine(new RegExp(`founded anew as ${child}: it waits. All it holds is there`));
   // What it says there helps, and not what helps whoever has no data.
-  const status = await made.must(["status"]);
+  const status = await made.runUntil(["status"], /node 2 says: /);
   expect(status).not.toMatch(/is (not|no longer) a member/);
   const [, wipe = ""] = /raft (wipe 2 .*?), then/.exec(status) ?? [];
   await back.stop();
