@@ -39,7 +39,12 @@ describe("the time until a disk is full", () => {
   const closed = Array.from({ length: 10 }, (_, at) => {
     const firstIndex = at * 100 + 1;
     const place = { firstIndex, lastIndex: firstIndex + 99 };
-    return { ...place, recordBytes: 1e9, lastUserIndex: place.lastIndex, newestTimeMs: (at + 1) * DAY_MS };
+    return {
+      ...place,
+      recordBytes: 1e9,
+      lastUserIndex: place.lastIndex,
+      newestTimeMs: (at + 1) * DAY_MS,
+    };
   });
   const nowMs = 10 * DAY_MS + 1;
 
