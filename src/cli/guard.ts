@@ -167,6 +167,7 @@ class WatchdogProcess {
       env,
     });
     this.#child.on("message", (message: FromWatchdog) => this.#handleMessage(message));
+    this.#child.on("error", (error) => void this.#handleExit(error.message));
     this.#child.on("exit", (code, signal) => void this.#handleExit(signal ?? `exit code ${code}`));
   }
 

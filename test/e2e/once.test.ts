@@ -36,6 +36,14 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     await refused(made, ["once", "other", "--", "./missing"], 127, /no command/);
   });
 
+  it("leaves a job unfinished if its watchdog is killed, because it may still run", async () => {
+    const made = await cluster(1);
+    const job = ["once", "orphan", "--", "sh", "-c", "kill -9 $PPID"];
+    await refused(made, job, 125, /watchdog process ended unexpectedly.*may still be running/s);
+    const client = await made.client({ timeoutMs: 30_000 });
+    expect(await client.lookup("orphan")).toMatchObject({ done: null });
+  });
+
   it("states in its help how many keys it remembers", async () => {
     const made = world();
     const limit = REMEMBERED_JOBS_MAX.toLocaleString("en-US");
