@@ -1,5 +1,5 @@
 /** What a process has used, as Linux tells it in /proc. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 
 export interface ProcessUse {
   /** User and system time of all its threads; steps of 10 ms. */
@@ -31,6 +31,26 @@ export function processUse(pid: number): ProcessUse {
     rssBytes: numberOf(status, "VmRSS") * 1_024,
     rssPeakBytes: numberOf(status, "VmHWM") * 1_024,
   };
+}
+
+/** Returns the IDs of the child processes of `parent`. */
+export function childPids(parent: number): number[] {
+  const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
+  return pids.filter((pid) => numberOf(statusOf(pid), "PPid") === parent);
+}
+
+/** Reports whether a process exists and is not a zombie. */
+export function isAlive(pid: number): boolean {
+  return /^State:\t[^Z]/m.test(statusOf(pid));
+}
+
+/** Returns an empty string if the process has exited. */
+function statusOf(pid: number): string {
+  try {
+    return readFileSync(`/proc/${pid}/status`, "utf8");
+  } catch {
+    return "";
+  }
 }
 
 function numberOf(text: string, name: string): number {

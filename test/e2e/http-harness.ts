@@ -1,9 +1,9 @@
 /** What the end-to-end tests of the HTTP gateway share. */
 
-import { readdirSync, readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
+import { childPids } from "../bench/process-use.ts";
 import { type Running, until, type World } from "./harness.ts";
 
 /** An HTTP client for the gateway or proxy on one port of this machine. */
@@ -98,29 +98,9 @@ export async function startGateway(made: World, ...flags: string[]) {
   return { api, gateway };
 }
 
-/** Returns the IDs of the child processes of `parent`. Needs /proc. */
-export function childPids(parent: Running): number[] {
-  const isChild = (name: string): boolean =>
-    /^\d+$/.test(name) && readProc(name, "status").includes(`\nPPid:\t${parent.pid}\n`);
-  return readdirSync("/proc").filter(isChild).map(Number);
-}
-
 /** Returns the process ID of the gateway that `node` has started. Needs /proc. */
 export function gatewayPid(node: Running): number {
-  const [pid] = childPids(node);
+  const [pid] = childPids(node.pid);
   if (pid === undefined) throw new Error(`process ${node.pid} has no gateway process`);
   return pid;
-}
-
-/** Reports whether a process exists and is not a zombie. */
-export function isAlive(pid: number): boolean {
-  return /^State:\t[^Z]/m.test(readProc(String(pid), "status"));
-}
-
-function readProc(pid: string, file: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, "utf8");
-  } catch {
-    return "";
-  }
 }

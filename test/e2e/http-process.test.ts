@@ -1,9 +1,9 @@
 /** The gateway of `raft up --http` as a child process: isolation, supervision and shutdown. */
 
 import { describe, expect, it } from "vitest";
-import { noProcReason, processUse } from "../bench/process-use.ts";
+import { childPids, isAlive, noProcReason, processUse } from "../bench/process-use.ts";
 import { onTerminal, until, world } from "./harness.ts";
-import { Api, childPids, gatewayPid, isAlive, startWithGateway } from "./http-harness.ts";
+import { Api, gatewayPid, startWithGateway } from "./http-harness.ts";
 
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);
@@ -52,7 +52,7 @@ describe.skipIf(noProc !== null)("the gateway's process", () => {
 
   it("bounds the memory of unfinished uploads, and recovers without a restart", async () => {
     const { api, node } = await startWithGateway(world());
-    const pids = [node.pid, ...childPids(node)];
+    const pids = [node.pid, ...childPids(node.pid)];
     const memory = (): number => pids.reduce((sum, pid) => sum + processUse(pid).rssBytes, 0);
     const before = memory();
     const head = "POST /log HTTP/1.1\r\nHost: localhost\r\n";

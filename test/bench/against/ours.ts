@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { executable } from "../../e2e/world.ts";
 import { Cluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
+import { childPids } from "../process-use.ts";
 import type { Side } from "./side.ts";
 
 export const ours: Side = {
@@ -25,6 +26,8 @@ export const oursOverHttp: Side = {
     const [port = 0] = await freePorts(1);
     const nodes = await Cluster.start(directory, { http: port });
     await nodes.must(["transfer", "1"]);
-    return { pids: nodes.pids, target: { side: "raft over HTTP", port }, stop: () => nodes.end() };
+    // The gateway is a child process of node 1.
+    const pids = [...nodes.pids, ...nodes.pids.flatMap(childPids)];
+    return { pids, target: { side: "raft over HTTP", port }, stop: () => nodes.end() };
   },
 };
