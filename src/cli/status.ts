@@ -25,7 +25,7 @@ export const statusCommand: RaftCommand = {
   name: "status",
   summary: "shows every member, whether all is well, and how to bring back what is missing",
   notes: [
-    "The cluster is degraded if a voter is unreachable, may not vote, has a full disk or a corrupt log, or has had entries to store for 3 seconds and stored none. A follower that lags but makes progress is healthy.",
+    "The cluster is degraded if a voter is unreachable, cannot reach another voter, may not vote, has a full disk or a corrupt log, or has had entries to store for 3 seconds and stored none. A follower that lags but makes progress is healthy.",
     "A terminal that is too narrow for all columns does without FSYNC, RTT, TERM, COMMIT, CONTACT and ADDRESS, in this order.",
   ],
   words: { hint: "", min: 0, max: 0 },

@@ -33,6 +33,8 @@ const STRANGER_MS = 10_000;
 
 /** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
 const STALLED_MS = 3_000;
+/** Members send each other a message every second, but rarely before they become members. */
+const BROKEN_LINK_MS = 10_000;
 const SUPERSEDED = "a recovered or restored cluster has replaced this one";
 
 /** Merges what was heard. */
@@ -61,7 +63,7 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
   ].sort((a, b) => Number(isStranger(a)) - Number(isStranger(b)) || a.id - b.id);
   const voting = rows.filter(({ member }) => member === "voter");
   const reachable = voting.filter(mayVote);
-  const dependable = voting.filter(isDependable).length;
+  const dependable = countConnected(voting.filter(isDependable), reports);
   const renewed = voting.filter(
     ({ id, role }) => role === "unreachable" && strangers.some(({ report }) => report.id === id),
   );
@@ -100,6 +102,39 @@ function mayVote({ member, role, mute, cutOff }: StatusRow): boolean {
 /** Returns whether a member counts toward the quorum that must remain after a failure. */
 function isDependable(row: StatusRow): boolean {
   return mayVote(row) && canStore(row) && !row.corrupt;
+}
+
+/** Lists the pairs of these voters in which one has long received nothing from the other. Such a
+ *  pair replicates normally, but cannot hold an election together. */
+function brokenLinks(
+  voters: readonly StatusRow[],
+  reports: readonly NodeReport[],
+): readonly (readonly [NodeId, NodeId])[] {
+  const silentMs = (from: StatusRow, to: StatusRow): number => {
+    const own = reports.find(({ id, state }) => id === to.id && state === "member");
+    const seen = own?.peers.find(({ id, member }) => id === from.id && member);
+    const lastContactMs = seen === undefined ? 0 : (seen.lastContactMs ?? Infinity);
+    return Math.min(lastContactMs, from.uptimeMs ?? 0, to.uptimeMs ?? 0);
+  };
+  // The leader's links are covered by `cutOff`.
+  const followers = voters.filter(({ role }) => role !== "leader");
+  return followers.flatMap((one, at) =>
+    followers
+      .slice(at + 1)
+      .filter((other) => Math.max(silentMs(one, other), silentMs(other, one)) >= BROKEN_LINK_MS)
+      .map((other) => [one.id, other.id] as const),
+  );
+}
+
+/** Counts the voters that remain if one end of every broken link is left out. */
+function countConnected(voters: readonly StatusRow[], reports: readonly NodeReport[]): number {
+  let count = voters.length;
+  for (let links = brokenLinks(voters, reports); links.length > 0; count -= 1) {
+    const ends = [...Map.groupBy(links.flat(), (id) => id).values()];
+    const worst = ends.toSorted((a, b) => b.length - a.length)[0]?.[0];
+    links = links.filter(([one, other]) => one !== worst && other !== worst);
+  }
+  return count;
 }
 
 /** Returns false if a member's disk is full or its replication is stalled. */
@@ -423,6 +458,8 @@ export function statusFacts(
   if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))
     facts.unshift({ type: "successor missing", successor });
   facts.push(...rows.flatMap((row) => storageFacts(row, status)), ...diskFacts(status));
+  for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
+    facts.push({ type: "broken link", ids });
   const meant = votersMeant(status.voters, status.reports);
   if (meant > status.voters) facts.push({ type: "fewer voters", voters: status.voters, meant });
   return [...facts, ...troubles(status)];

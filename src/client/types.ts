@@ -197,7 +197,7 @@ export interface ClusterStatus {
   readonly leaderSinceMs: number | null;
   readonly term: Term;
   /** True if there is a leader, no member is still joining, and every voter is connected to the
-   *  leader, may vote, makes progress, and has an intact log and free disk space. */
+   *  others, may vote, makes progress, and has an intact log and free disk space. */
   readonly healthy: boolean;
   readonly voters: number;
   readonly reachableVoters: number;

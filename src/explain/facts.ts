@@ -66,6 +66,8 @@ export type Fact = Readonly<
     }
   /** A member runs, and nothing gets through between it and the leader. */
   | { type: "cut off"; id: NodeId; leader: NodeId; heardBy: Ids }
+  /** Two followers both reach the leader, but not each other. */
+  | { type: "broken link"; ids: readonly [NodeId, NodeId] }
   /** A member copies the log and becomes a voter then. `missing`: it waits for these, or for
    *  itself. */
   | { type: "joining"; id: NodeId; entries: number; of: number; missing: Ids }
@@ -316,6 +318,10 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     const hears = `, ${nodesText(heardBy)} ${heardBy.length === 1 ? "hears" : "hear"} it`;
     return `node ${id} runs${heardBy.length === 0 ? "" : hears}, and its way to the leader, node ${leader}, is cut: a cable, or a firewall (allow UDP 7400-7499)`;
   },
+
+  "broken link": ({ ids }) =>
+    `${nodesText(ids)} cannot reach each other, so they may be unable to elect a leader if this one fails.\n` +
+    "Check the network between them, and allow UDP 7400-7499 in both directions.",
 
   joining: ({ id, entries, of, missing }) => {
     const percent = Math.floor((100 * entries) / Math.max(1, of));

@@ -78,6 +78,7 @@ const EXAMPLES: readonly Fact[] = [
   { ...silent, stopped: true },
   { ...silent, sinceMs: null, suspended: "suspended (Ctrl-Z), pid 4711" },
   { type: "cut off", id: 3, leader: 1, heardBy: [2] },
+  { type: "broken link", ids: [2, 3] },
   { type: "joining", id: 4, entries: 61, of: 100, missing: [] },
   { type: "joining", id: 4, entries: 100, of: 100, missing: [3] },
   { type: "joining", id: 4, entries: 0, of: 0, missing: [4] },

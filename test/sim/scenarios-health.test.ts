@@ -57,6 +57,25 @@ describe("cluster health", () => {
     expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
   });
 
+  it.each([
+    ["the leader to a follower", "leader", "one", /its way to the leader.* is cut/],
+    ["a follower to the leader", "one", "leader", /its way to the leader.* is cut/],
+    ["one follower to the other", "one", "two", /cannot reach each other/],
+  ] as const)("is degraded while no datagram gets from %s", async (_, from, to, advice) => {
+    const cluster = await startCluster();
+    const { stage, passSeconds, status } = cluster;
+    stage.cluster.network.cut(cluster[from].host, cluster[to].host);
+    await passSeconds(12);
+    // This client runs on a machine of its own, so it reaches every node.
+    const observer = await stage.client();
+    const degraded = await stage.settled("a status", observer.status());
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toMatch(advice);
+    stage.cluster.network.mendAll();
+    await passSeconds(3);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
   it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
     const { stage, client, one, passSeconds, status } = await startCluster();
     setSyncMs(one, 1_500);
