@@ -1,5 +1,5 @@
 /** Corrupt headers and retention by age, on the executable. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { cluster, equalLogs, parseLog, refused, until, type World } from "./harness.ts";
@@ -31,6 +31,8 @@ describe("a corrupt segment header", () => {
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
     const { index } = await client.send("last");
     await client.keepFrom(index);
+    const oldest = join(made.dataOf(1), "0000000001.log");
+    await until("node 3 needs a snapshot", () => !existsSync(oldest));
     corruptFirstHeader(made, 1);
     made.again(3);
     await made.runUntil(["log", "--node", "3", "--stale", "--raw"], /^last$/m);
