@@ -183,6 +183,15 @@ export class Machine extends World {
     ip(this.#namespace, `link set ${name} up`);
   }
 
+  /** Connects a second interface to an unrelated network, such as a guest Wi-Fi. Returns a function
+   *  that removes it. */
+  joinOtherNetwork(address: string): () => void {
+    ip(this.#namespace, "link add wlan0 type veth peer name wlan1");
+    ip(this.#namespace, `addr add ${address} dev wlan0`);
+    for (const name of ["wlan0", "wlan1"]) ip(this.#namespace, `link set ${name} up`);
+    return () => ip(this.#namespace, "link delete wlan0");
+  }
+
   #rules(rules: string): void {
     setRules(this.#namespace, rules);
   }
