@@ -304,8 +304,9 @@ export class BackupWriter {
    *  concurrently. Throws StorageDamage, or DiskError. */
   static open(disk: Disk, founding: FoundingRecord, runId = ""): BackupWriter | string {
     const owner = { clusterId: logIdOf(founding), incarnation: BACKUP_INCARNATION };
+    const names = disk.list();
     if (segmentNames(disk).length === 0) {
-      const other = disk.list().find((name) => !HARMLESS.some((known) => known.test(name)));
+      const other = names.find((name) => !HARMLESS.some((known) => known.test(name)));
       if (other !== undefined) return `it holds something else: ${other}`;
       const derived = new Derived(foundingHead(founding), SESSIONS_MAX);
       return BackupWriter.begin(disk, owner, derived, runId);
@@ -506,13 +507,15 @@ function temporaryNames(disk: Disk): readonly string[] {
 
 /** Throws StorageDamage where the end is not whole: what came behind it could not be read. */
 function heldBy(disk: Disk, owner: LogOwner): Held {
+  // Listed first, because a segment that a concurrent run adds during the scan is not corrupt.
+  const names = segmentNames(disk);
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
   const list = new SegmentList(segments);
   const { first, current: last } = list;
   const [gap] = scan.gaps;
   if (gap !== undefined) throw new StorageDamage(gapText(gap), last.name, gap.offset);
   const reached = segments.map(({ name }) => name);
-  const other = segmentNames(disk).find((name) => !reached.includes(name));
+  const other = names.find((name) => !reached.includes(name));
   if (other !== undefined) throw new StorageDamage(NOT_WHOLE, other, 0);
   const { derived } = replayDerived(segments, last, scan, SESSIONS_MAX);
   list.close();

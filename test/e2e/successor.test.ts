@@ -106,7 +106,12 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
       await refused(machine, ["recover", "--yes"], 8, /no network connection[^]*--ignore-network/);
       expect(await machine.must(["status"])).toMatch(/this machine has no network connection/);
       const leave = machine.joinOtherNetwork("192.168.9.5/24");
-      await refused(machine, ["recover", "--yes"], 8, /192\.168\.9\.5\) is not on the same network/);
+      await refused(
+        machine,
+        ["recover", "--yes"],
+        8,
+        /192\.168\.9\.5\) is not on the same network/,
+      );
       leave();
     });
     // The other members have not seen the recovered node, so only its own machine can warn.

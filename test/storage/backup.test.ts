@@ -255,6 +255,27 @@ describe("two concurrent backup runs", () => {
   });
 });
 
+describe("BackupWriter.open", () => {
+  it.each([0, 1])("accepts a segment that another run finishes after %i others", async (count) => {
+    const log = await running(10);
+    for (let listings = 1; listings <= 6; listings++) {
+      const disk = new MemoryDisk();
+      if (count > 0) backUp(log, disk);
+      await grow(log, 1);
+      const other = opened(disk, "1");
+      add(log, other);
+      const list = disk.list.bind(disk);
+      let calls = 0;
+      disk.list = () => {
+        const names = list();
+        if (++calls === listings) other.close();
+        return names;
+      };
+      expect(BackupWriter.open(disk, FOUNDING, "2")).toBeInstanceOf(BackupWriter);
+    }
+  });
+});
+
 describe("damage in a backup", () => {
   async function threeFiles(): Promise<{ disk: MemoryDisk; names: readonly string[] }> {
     const log = await running(8);
