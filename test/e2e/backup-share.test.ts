@@ -33,7 +33,7 @@ describe.skipIf(!canTrace)("raft backup on a network share", () => {
   }
 
   beforeAll(async () => {
-    world = new World();
+    world = new World({ env: { RAFT_TIMEOUT: "20s" } });
     await world.founded(1);
     await world.must(["send", "first"]);
   });

@@ -2,11 +2,18 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, parseLog, refused, until } from "./harness.ts";
+import { cluster, parseLog, refused, until, type World } from "./harness.ts";
+
+/** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
+async function singleNode(): Promise<World> {
+  const made = await cluster(1);
+  made.env["RAFT_TIMEOUT"] = "20s";
+  return made;
+}
 
 describe("a backup directory", () => {
   it("accepts only the cluster that it belongs to", async () => {
-    const made = await cluster(1);
+    const made = await singleNode();
     const [real, ofTrial] = [join(made.directory, "real"), join(made.directory, "of-trial")];
     await made.must(["send", "one"]);
     await made.must(["backup", real]);
@@ -35,9 +42,9 @@ describe("a backup directory", () => {
 
 describe("a restored cluster", () => {
   it("remembers request IDs, including those of trimmed entries", async () => {
-    const made = await cluster(1);
+    const made = await singleNode();
     const backup = join(made.directory, "backup");
-    const client = await made.client();
+    const client = await made.client({ timeoutMs: 20_000 });
     // Enough sessions that the table does not fit into one datagram.
     const ids = Array.from({ length: 3_000 }, (_, at) => `trimmed-${at}`);
     await Promise.all(ids.map((requestId) => client.send("old", { requestId, timeoutMs: 30_000 })));
@@ -60,11 +67,11 @@ describe("a restored cluster", () => {
   });
 
   it("waits one TTL before it grants a lock that was acquired after the backup", async () => {
-    const made = await cluster(1);
+    const made = await singleNode();
     const backup = join(made.directory, "backup");
     await made.must(["backup", backup]);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
-    const old = await (await made.client()).claim("vip", "lock", holder);
+    const old = await (await made.client({ timeoutMs: 20_000 })).claim("vip", "lock", holder);
     await made.node(1).kill();
     const lostMs = Date.now();
     await made.must(["restore", backup, "--id", "2"]);

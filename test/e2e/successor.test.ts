@@ -6,7 +6,10 @@ import { describe, expect, it } from "vitest";
 import { cluster, parseLog, refused, until, type World } from "./harness.ts";
 import { found, lan, type Machine, noLanReason } from "./lan.ts";
 
-const PATIENT = ["--timeout", "25s"];
+/** Raises the default timeout of commands, because a busy machine can exceed it. */
+function allowSlowCommands(...worlds: World[]): void {
+  for (const { env } of worlds) env["RAFT_TIMEOUT"] = "20s";
+}
 
 /** Runs the indented commands of `advice`. `worldOf` maps the line above them to a machine. */
 async function follow(advice: string, worldOf: (heading: string) => World): Promise<void> {
@@ -40,6 +43,7 @@ function savedEntries(world: Machine, clusterId: string): (string | undefined)[]
 describe("raft resume", () => {
   it("ends the wait for a restored cluster only after that cluster is deleted", async () => {
     const made = await cluster(3);
+    allowSlowCommands(made);
     const [backup, trial] = [join(made.directory, "backup"), join(made.directory, "work", "trial")];
     await made.must(["backup", backup]);
     await made.must(["send", "only in the real cluster"]);
@@ -64,7 +68,7 @@ describe("raft resume", () => {
     await made.node(1).kill();
     await made.node(2).kill();
     for (const id of [2, 3]) made.again(id);
-    await made.must(["send", "after", ...PATIENT]);
+    await made.must(["send", "after"]);
     expect(await made.must(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
   });
 });
@@ -73,14 +77,15 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
   /** Starts three machines and recovers the node of a disconnected follower. */
   async function recoverStray(whileUnplugged?: (stray: Machine) => Promise<void>) {
     const machines = lan(3);
+    allowSlowCommands(...machines);
     const { leader, others } = await found(machines);
     const [stray] = others;
-    await leader.must(["send", "shared", ...PATIENT]);
+    await leader.must(["send", "shared"]);
     await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
     const identity = join(stray.dataOf(stray.id), "identity");
     await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
     stray.plug(false);
-    await leader.must(["send", "only in the majority", ...PATIENT]);
+    await leader.must(["send", "only in the majority"]);
     await stray.runUntil(["status", "--check"], 4);
     await whileUnplugged?.(stray);
     await stray.must(["recover", "--yes", "--ignore-network"]);
@@ -92,7 +97,7 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
   /** Starts the recovered node, reconnects it, and returns what `status` reports. */
   async function reconnect(stray: Machine, leader: Machine): Promise<string> {
     await stray.again(stray.id).ready();
-    await stray.must(["send", "only in the stray", ...PATIENT]);
+    await stray.must(["send", "only in the stray"]);
     stray.plug(true);
     return until("two clusters are compared", async () => {
       const { code, stderr } = await leader.run(["status"]);
@@ -153,6 +158,7 @@ describe.skipIf(noLanReason !== null)(
   () => {
     it("is stopped by raft stop on its own machine, and the restored node keeps running", async () => {
       const [old, restored] = lan(2) as [Machine, Machine];
+      allowSlowCommands(old, restored);
       const backup = join(old.directory, "backup");
       await old.founded(2);
       await old.must(["backup", backup]);
@@ -160,12 +166,12 @@ describe.skipIf(noLanReason !== null)(
       await restored.must(["restore", backup, "--id", "2"]);
       await restored.up(2).ready();
       await restored.up(1).waitForLine(/members add 1/);
-      await restored.must(["members", "add", "1", ...PATIENT]);
+      await restored.must(["members", "add", "1"]);
       await old.again(1).waitForLine(/founded anew as/);
 
       await old.must(["stop", "1"]);
       expect((await old.node(1).exited).code).toBe(0);
-      await restored.must(["send", "still running", ...PATIENT]);
+      await restored.must(["send", "still running"]);
     });
   },
 );
