@@ -96,7 +96,7 @@ export class RaftClient extends AdminClient {
    * @throws {RaftError} With `first` set if an entry that is still to be read has been trimmed.
    */
   log(options: LogOptions = {}): AsyncGenerator<LogEntry, void> {
-    return entriesOf(this.#pages(options));
+    return entriesOf(this.pages(options));
   }
 
   /**
@@ -140,16 +140,11 @@ export class RaftClient extends AdminClient {
    * for await (const entry of client.follow()) apply(entry);
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void> {
-    return entriesOf(this.#pages(options, true));
+    return entriesOf(this.pages(options, true));
   }
 
-  /** What `log` gives, or with `follows` what `follow` does, many entries at once. Unlike them, it
-   *  starts at the oldest retained entry by default. */
+  /** What `log` gives, or with `follows` what `follow` does, many entries at once. */
   pages(options: FollowOptions = {}, follows = false): AsyncGenerator<LogPage, void> {
-    return this.#pages({ ...options, from: options.from ?? "oldest" }, follows);
-  }
-
-  #pages(options: FollowOptions, follows = false): AsyncGenerator<LogPage, void> {
     if (follows) return this.#follow(options);
     return readLog((request) => this.#read(request, options), options);
   }

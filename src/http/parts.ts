@@ -79,7 +79,7 @@ async function readBatch(
   const entries: LogEntry[] = [];
   let next = range.from ?? 1;
   let bytes = 0;
-  for await (const page of client.pages(range)) {
+  for await (const page of client.pages({ ...range, from: range.from ?? "oldest" })) {
     for (const entry of page.entries()) {
       entries.push(entry);
       bytes += entry.bytes.length;
