@@ -17,7 +17,7 @@ async function startCluster() {
 }
 
 async function textsOf(client: RaftClient): Promise<readonly string[]> {
-  const entries = await Array.fromAsync(client.log());
+  const entries = await Array.fromAsync(client.log({ from: "oldest" }));
   return entries.map(({ bytes }) => new TextDecoder().decode(bytes));
 }
 
