@@ -109,12 +109,13 @@ async function copyLog(
   let bytes = 0;
   try {
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
+      const isFirstPage = isNew && bytes === 0;
       // Not before it is known where the copy begins: they must not be older than that.
-      const names = isNew && bytes === 0 ? await client.names() : [];
-      if (isNew && bytes === 0 && page.firstIndex > 1)
+      const names = isFirstPage ? await client.names() : [];
+      if (isFirstPage && page.firstIndex > 1)
         copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
       // The first record may begin with entries that have been trimmed.
-      const trimmedTo = isNew && bytes === 0 ? (await client.kept()).firstIndex : 0;
+      const trimmedTo = isFirstPage ? (await client.kept()).firstIndex : 0;
       const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
       const problem = copy.add(page, names, firstEntry);
       if (problem !== null && isNeed(problem))

@@ -16,8 +16,8 @@ import type { ClusterId, NodeId } from "../base/types.ts";
 import type { NodeSnapshot } from "../http/own-node.ts";
 import type { RunningNode } from "../node/types.ts";
 import type { CommandContext } from "./command.ts";
+import { dieWithParent } from "./posix.ts";
 import { LOOPBACK_VARIABLE } from "./settings.ts";
-import { dieWithParent } from "./signals.ts";
 import { pause } from "./terminal.ts";
 
 /** Holds the `ParentInfo` as JSON in the child's environment. */

@@ -4,10 +4,10 @@
 import { outerAddress } from "../base/hosts.ts";
 import { listOf } from "../base/lists.ts";
 import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
+import { isSuperseded as isNodeSuperseded } from "../client/binding.ts";
 import type { SurveyedNode } from "../client/survey.ts";
 import type { Hints } from "../explain/hints.ts";
 import { onHost, type PeerName, shellQuote, shortId } from "../explain/wording.ts";
-import { heirOf } from "../node/formation-record.ts";
 import { votersOf } from "../raft/membership.ts";
 import { isChildOf } from "../storage/child.ts";
 import { clusterIdOf, logIdOf } from "../storage/identity.ts";
@@ -48,7 +48,7 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
       members: configuration!.members.map(({ id }) => id),
       leader: reports.find(({ role }) => role === "leader")?.id ?? null,
       lastIndex,
-      isSuperseded: group.some(({ hello }) => heirOf(hello.children) !== undefined),
+      isSuperseded: group.some(({ connection }) => isNodeSuperseded(connection)),
       reports,
     };
   });

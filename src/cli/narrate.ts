@@ -5,7 +5,7 @@ import { addressText, isLoopback } from "../base/hosts.ts";
 import type { NodeId, WallMs } from "../base/types.ts";
 import { commandVoice, endOf, sentenceOf, type Voice } from "../explain/facts.ts";
 import { clusterFlag, type Hints } from "../explain/hints.ts";
-import { dayAndTime, entriesText, numberWord, peerText } from "../explain/wording.ts";
+import { dayAndTime, entriesText, numberWord, peerText, shortId } from "../explain/wording.ts";
 import type { NodeEvent } from "../node/events.ts";
 import { timeOfDay } from "../transport/clock.ts";
 
@@ -134,7 +134,7 @@ function pastText(event: EventOf<"opened">, hints: Hints): string {
 }
 
 function foundedText(event: EventOf<"founded">, { hints, self, ending }: Voice): string {
-  const head = `founded cluster ${event.cluster} (${event.clusterId.slice(0, 8)}) with`;
+  const head = `founded cluster ${event.cluster} (${shortId(event.clusterId)}) with`;
   if (event.mixed) {
     const named = event.founders.map((peer) =>
       peer.userHost === null ? `${peer.id}` : `${peer.id} (${peer.userHost})`,

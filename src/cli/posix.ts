@@ -26,7 +26,7 @@ export const IS_LINUX = process.platform === "linux";
 const BOOT_CLOCK = IS_LINUX ? 7 : 6;
 const FIOCLEX = IS_LINUX ? 0x5451 : 0x20006601;
 const [F_GETFD, F_SETFL, F_SETOWN, F_SETSIG, O_ASYNC] = [1, 4, 8, 10, 0x2000];
-const [PR_SET_NAME, PR_SET_CHILD_SUBREAPER] = [15, 36];
+const [PR_SET_PDEATHSIG, PR_SET_NAME, PR_SET_CHILD_SUBREAPER] = [1, 15, 36];
 const [POSIX_SPAWN_SETSIGDEF, POSIX_SPAWN_SETSIGMASK] = [4, 8];
 const SIG_BLOCK = IS_LINUX ? 0 : 1;
 const SIG_IGN = 1;
@@ -374,6 +374,11 @@ function signalSet(signals: readonly number[]): BigUint64Array {
 /** Makes this process the parent of every descendant whose own parent exits. */
 export function adoptOrphans(): void {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
+}
+
+/** Asks Linux to kill this process when its parent exits. Does nothing on other systems. */
+export function dieWithParent(): void {
+  prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL);
 }
 
 /** Sets the name that ps(1), pkill(1) and killall(1) see, of at most 15 bytes. */

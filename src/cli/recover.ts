@@ -8,7 +8,7 @@ import type { NodeId } from "../base/types.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import { withoutDamageText } from "../explain/facts.ts";
 import { isElsewhere } from "../explain/refusals.ts";
-import { dayAndTime, onHost, shellQuote } from "../explain/wording.ts";
+import { dayAndTime, onHost, shellQuote, shortId } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { childStart } from "../storage/child.ts";
@@ -359,7 +359,7 @@ function whatIsLeft(
 }
 
 function recoveredText({ cluster, founding }: Identity): string {
-  const now = founding === null ? "" : clusterIdOf(founding).slice(0, 8);
+  const now = founding === null ? "" : shortId(clusterIdOf(founding));
   const index = founding?.parent?.index ?? 0;
   return `cluster ${cluster} is ${now} now, with the entries up to ${index}; new ones are numbered from ${childStart(index)} on.`;
 }

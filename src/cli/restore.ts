@@ -1,7 +1,7 @@
 /** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
 
 import type { NodeId } from "../base/types.ts";
-import { shellQuote } from "../explain/wording.ts";
+import { shellQuote, shortId } from "../explain/wording.ts";
 import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
@@ -92,7 +92,7 @@ async function restoreHere(
   }
   const { founding } = identity;
   const upTo = founding?.parent?.index ?? 0;
-  const name = founding === null ? "" : clusterIdOf(founding).slice(0, 8);
+  const name = founding === null ? "" : shortId(clusterIdOf(founding));
   await terminal.out(
     `node ${id} has the entries up to ${upTo}, as new cluster ${name}. Next: ${hints.up({ id, dataDir: isUsual ? null : directory })}\n`,
   );

@@ -194,7 +194,7 @@ export const FLAG_ENVIRONMENT: Readonly<Record<string, string>> = {
 };
 
 /** Tests move the shared multicast port; people have no reason to. */
-const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
+export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
 /** Tests stay on this machine: "1" keeps nodes and clients on loopback. */
 export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
 

@@ -36,14 +36,6 @@ export function dieBy(signal: EndingSignal): void {
   process.kill(process.pid, signal);
 }
 
-/** Asks Linux to kill this process when its parent exits. Does nothing on other systems. */
-export function dieWithParent(): void {
-  if (process.platform !== "linux") return;
-  const PR_SET_PDEATHSIG = 1;
-  const prctl = { args: ["i32", "usize", "usize", "usize", "usize"], returns: "i32" } as const;
-  dlopen(LIBC, { prctl }).symbols.prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL, 0, 0, 0);
-}
-
 function openSigaction() {
   return dlopen(LIBC, { sigaction: { args: ["i32", "ptr", "ptr"], returns: "i32" } }).symbols;
 }

@@ -22,7 +22,14 @@ import {
   serviceConfigDirectory,
   serviceDataDirectory,
 } from "./places.ts";
-import { type FlagDefinition, type FLAGS, parseHttp, type SettingsReader } from "./settings.ts";
+import {
+  type FlagDefinition,
+  type FLAGS,
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  parseHttp,
+  type SettingsReader,
+} from "./settings.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 import { KEY_FILE_NAME } from "./target.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./up-settings.ts";
@@ -34,7 +41,7 @@ const UNAVAILABLE_PATH = /^\/(home|root|run|tmp|var\/tmp|dev)\//;
 /** Flags that are left out of the service's command, or that are given another value there. */
 const REPLACED_FLAGS = new Set(["unit", "cluster", "data-dir", "key-file", "http-token-file"]);
 /** Variables that affect a node and have no flag. */
-const CARRIED_VARIABLES = ["RAFT_LOOPBACK", "RAFT_MULTICAST_PORT"];
+const CARRIED_VARIABLES = [LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE];
 const UNPRIVILEGED_PORT_MIN = 1_024;
 
 /**

@@ -10,7 +10,7 @@
 
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../explain/facts.ts";
-import { type PeerName, peerText } from "../explain/wording.ts";
+import { type PeerName, peerText, shortId } from "../explain/wording.ts";
 import { newerOf } from "../storage/child.ts";
 import type { Response } from "../transport/requests.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
@@ -124,7 +124,7 @@ export class ClusterBinding {
   }
 
   #replaced(other: NodeConnection): RaftError {
-    const [own, theirs] = [this.#clusterId, clusterOf(other)].map((id) => id?.slice(0, 8));
+    const [own, theirs] = [this.#clusterId, clusterOf(other)].map((id) => id && shortId(id));
     const what =
       `cluster ${this.#name} has been replaced: this client belongs to cluster ID ${own}, but ` +
       `only ${peerText(nameOf(other))} of cluster ID ${theirs} is in service. A cluster that ` +

@@ -519,7 +519,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   },
 
   "left behind": ({ id, own, child, entries, from, dataDir }, { hints, ending, here }) => {
-    const [old, renewed] = [own.slice(0, 8), child.slice(0, 8)];
+    const [old, renewed] = [shortId(own), shortId(child)];
     const what =
       entries === 0
         ? "All it holds is there"

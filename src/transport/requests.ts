@@ -153,10 +153,10 @@ export const requests = variants({
   /** Asks the leader for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
-  /** A linearizable read of single entries, without the rest of their records. */
-  readEntries: [14, { indexes: list(ordinal, POINT_READS_PER_REQUEST_MAX) }],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
   resume: [13, { successors: list(id16, SUCCESSORS_MAX) }],
+  /** A linearizable read of single entries, without the rest of their records. */
+  readEntries: [14, { indexes: list(ordinal, POINT_READS_PER_REQUEST_MAX) }],
 });
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
@@ -325,12 +325,15 @@ export type NodeReport = ValueOf<typeof report>;
 
 const APPENDED_CODE = 0;
 
-/** Copied, because the datagram's memory is reused before the caller sees the response. */
-const copiedPayload = converted(
-  bytes(ENTRY_BYTES_MAX),
-  (payload): Uint8Array => new Uint8Array(payload),
-  (payload) => payload,
-);
+/** Describes a byte string that is copied when it is decoded, because the datagram's memory is
+ *  reused before the caller sees the response. */
+function copiedBytes(bytesMax: number) {
+  return converted(
+    bytes(bytesMax),
+    (view): Uint8Array => new Uint8Array(view),
+    (copy) => copy,
+  );
+}
 
 export const responses = variants({
   appended: [
@@ -395,19 +398,12 @@ export const responses = variants({
     { rows: converted(bytes(ROWS_BYTES_MAX), decodeRows, encodeRows), commitIndex: count },
   ],
   /** The session table, encoded as in a segment header. */
-  sessions: [
-    9,
-    {
-      // Copied, because the datagram's memory is reused before the caller sees the response.
-      rows: converted(
-        bytes(ROWS_BYTES_MAX),
-        (rows): Uint8Array => new Uint8Array(rows),
-        (rows) => rows,
-      ),
-    },
-  ],
+  sessions: [9, { rows: copiedBytes(ROWS_BYTES_MAX) }],
   /** The payloads for a non-empty prefix of the requested indexes. */
-  entries: [10, { payloads: list(maybe(copiedPayload), POINT_READS_PER_REQUEST_MAX) }],
+  entries: [
+    10,
+    { payloads: list(maybe(copiedBytes(ENTRY_BYTES_MAX)), POINT_READS_PER_REQUEST_MAX) },
+  ],
 });
 export type Response = ValueOf<typeof responses>;
 

@@ -1,7 +1,7 @@
 /** What `raft lock` and `raft each` do when the cluster stops responding. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { isAlive } from "../bench/process-use.ts";
 import { cluster, onTerminal, until } from "./harness.ts";
 import { linesOf } from "./lock-writer.ts";
 
@@ -9,10 +9,6 @@ const CTRL_S = "\u0013";
 
 /** A script that ignores SIGTERM and appends its process ID to the file `$0`. */
 const STUBBORN = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
-
-function isAlive(pid: string): boolean {
-  return existsSync(`/proc/${pid}`);
-}
 
 describe.skipIf(process.platform !== "linux")("the watchdog", () => {
   it("kills the command although a terminal is stopped or an entry is not read", async () => {
@@ -28,7 +24,7 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
     terminal.type(CTRL_S);
     await made.node(1).pause();
 
-    await until("both commands have been killed", () => !pids.some(isAlive));
+    await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
   });
 });
 
