@@ -37,7 +37,7 @@ export const clustersCommand: RaftCommand = {
         return { ...cluster, voters, lastIndex, nodes };
       });
       const rows = heard.map((cluster) => {
-        if (cluster.clusterId === null || !hasNamesake(cluster, heard)) return cluster;
+        if (cluster.clusterId === null || !hasDuplicateName(cluster, heard)) return cluster;
         return { ...cluster, cluster: `${cluster.cluster} (${shortId(cluster.clusterId)})` };
       });
       const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
@@ -62,7 +62,7 @@ interface NameConflict {
 }
 
 /** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
-function hasNamesake(one: HeardCluster, all: readonly HeardCluster[]): boolean {
+function hasDuplicateName(one: HeardCluster, all: readonly HeardCluster[]): boolean {
   return all.some(
     ({ cluster, auth, clusterId }) =>
       cluster === one.cluster && auth === one.auth && ![null, one.clusterId].includes(clusterId),
@@ -74,7 +74,7 @@ async function findConflicts(
   heard: readonly HeardCluster[],
   { client, cluster: ownName, hints: ownHints }: ClientSession,
 ): Promise<readonly NameConflict[]> {
-  const duplicates = heard.filter((one) => one.clusterId !== null && hasNamesake(one, heard));
+  const duplicates = heard.filter((one) => one.clusterId !== null && hasDuplicateName(one, heard));
   const targets = new Map(duplicates.map((one) => [`${one.cluster} ${one.auth}`, one]));
   const pending = [...targets.values()].slice(0, CONFLICTS_MAX).map(async (target) => {
     const name = target.cluster;

@@ -134,8 +134,8 @@ export class Guard {
 class WatchdogProcess {
   readonly #program: Program;
   readonly #context: CommandContext;
-  /** Children that the shell created before it executed raft, as in `raft lock ... > >(tee
-   *  log)`. */
+  /** Children that the shell created before it executed raft, for example the reader in
+   *  `raft lock ... > >(tee log)`. */
   readonly #unrelatedChildren: readonly number[];
   readonly #child: ChildProcess;
   /** Messages that wait until the watchdog is ready; null from then on. */

@@ -474,7 +474,8 @@ class Reader {
     }
   }
 
-  /** Adopts the cluster's position if `each --from` has moved it past `index`, and reports that. */
+  /** Returns true, and continues at the cluster's position, if `each --from` has moved the consumer
+   *  past `index`. */
   async #followMove(index: LogIndex): Promise<boolean> {
     const { client, say } = this.#holder.env;
     const { name } = this.#row;

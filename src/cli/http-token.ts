@@ -8,6 +8,7 @@ import { readNamedFile } from "./target.ts";
 
 const TOKEN_FILE_BYTES_MAX = 4_096;
 
+/** A token file that has been read and validated. */
 export interface TokenFile {
   /** The absolute path. */
   readonly path: string;
@@ -17,7 +18,7 @@ export interface TokenFile {
 }
 
 /**
- * Returns null if the flag was not given.
+ * Reads the file that `--http-token-file` names. Returns null if the flag was not given.
  *
  * @throws {CommandError} Exit code 2 if the file cannot be read or does not hold a token.
  */

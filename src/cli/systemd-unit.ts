@@ -8,7 +8,7 @@ import { EXIT_MEANINGS } from "./exit-codes.ts";
 import { SERVICE_USER } from "./places.ts";
 
 /** Everything that determines a node's unit. All paths are absolute. */
-export interface Service {
+export interface SystemdService {
   readonly id: NodeId;
   readonly cluster: string;
   /** The executable and its arguments. */
@@ -75,7 +75,7 @@ const HARDENING = [
 ];
 
 /** Returns the text of the unit file, without a final newline. */
-export function formatSystemdUnit(service: Service): string {
+export function formatSystemdUnit(service: SystemdService): string {
   const { id, cluster, command, dataDirectory } = service;
   const [executable = ""] = command;
   const capabilities = service.hasPrivilegedPort ? "CAP_NET_BIND_SERVICE" : "";
@@ -110,7 +110,7 @@ export function formatSystemdUnit(service: Service): string {
   ].join("\n");
 }
 
-function storageDirectives(service: Service): readonly string[] {
+function storageDirectives(service: SystemdService): readonly string[] {
   const { id, cluster, stateDirectory, dataDirectory, closedParent } = service;
   if (dataDirectory === stateDirectory)
     return [`StateDirectory=raft/${cluster}/${id}`, "StateDirectoryMode=0700"];
@@ -125,7 +125,7 @@ function storageDirectives(service: Service): readonly string[] {
 
 /** Returns shell commands, one per element, that install and start the service. */
 export function formatInstallCommands(
-  service: Service,
+  service: SystemdService,
   { stopCommand, executable, secrets }: Preparation,
 ): readonly string[] {
   const { stateDirectory, dataDirectory, configDirectory, environment } = service;

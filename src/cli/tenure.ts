@@ -16,6 +16,7 @@ import type { LogIndex } from "../base/types.ts";
 /** Parts of the period. How long after a question the next one is asked: */
 export const ASK = 1 / 10;
 export const TERMINATE = 1 / 2;
+/** The share of the TTL after which the command gets SIGKILL. */
 export const KILL = 4 / 5;
 /** Timers stand still while a machine sleeps: one that looks again so soon after it has woken is
  *  not late by T/10. */

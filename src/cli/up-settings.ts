@@ -110,8 +110,8 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
   const numbered = isLocal ? null : id;
   const named =
     typed === null ? usualDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
-  // A service goes by its state directory, even if that is a link, so that advice names the
-  // service.
+  // Use a service's state directory even if it is a link, because messages derive the name of the
+  // service from that path.
   const service = serviceDataDirectory(machine, cluster, id);
   const place = !isLocal && isSameFile(named, service) ? service : named;
   const isElsewhere = !isUsualDirectory(machine, place, cluster, numbered);
@@ -146,7 +146,8 @@ export function readUpSettings(reader: SettingsReader, context: CommandContext):
   };
 }
 
-/** Reads the token file here as well, so that an invalid one prevents the node from starting. */
+/** Returns the arguments of `raft http`. Also reads the token file, so that an invalid one prevents
+ *  the node from starting. */
 function readGatewayArgs(
   reader: SettingsReader,
   machine: Machine,

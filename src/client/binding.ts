@@ -17,16 +17,17 @@ import type { Connection, NodeConnection } from "../transport/types.ts";
 import { RaftError } from "./types.ts";
 import type { ClientWire } from "./wire.ts";
 
-/** A node answers within half of this (WIRE.md, rule 9). */
-const ANSWERED_MS = 100;
+/** A node acknowledges a datagram within half of this time (WIRE.md, rule 9). */
+const ACK_TIMEOUT_MS = 100;
 /** Time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
 
+/** Holds the cluster ID of one client, and classifies its connections and responses by it. */
 export class ClusterBinding {
   readonly #wire: ClientWire;
   readonly #name: string;
   #clusterId: ClusterId | null;
-  /** Since when the client is connected to a second cluster; null if it is not. */
+  /** The time at which the client connected to a second cluster; null if there is none. */
   #contestedSinceMs: MonotonicMs | null = null;
 
   /** @param clusterId - The cluster to bind to, or null for the first one that responds. */
@@ -41,8 +42,8 @@ export class ClusterBinding {
     return this.#clusterId;
   }
 
-  /** Whether more than one cluster is in play. The caller must then poll all nodes, because
-   *  `conflict` depends on which of them still respond. */
+  /** Whether the client is connected to a second cluster. The caller must then poll all nodes,
+   *  because `conflict` depends on which of them still respond. */
   get isContested(): boolean {
     return this.#contestedSinceMs !== null;
   }
@@ -134,9 +135,9 @@ export class ClusterBinding {
   }
 }
 
-/** It was sent something, and should have answered by now, if only that it has got it. */
+/** Reports whether a node has failed to acknowledge a datagram in time. */
 export function isSilent({ unansweredMs, rttMs }: Connection, nowMs: MonotonicMs): boolean {
-  return nowMs - unansweredMs >= ANSWERED_MS + (rttMs ?? 0);
+  return nowMs - unansweredMs >= ACK_TIMEOUT_MS + (rttMs ?? 0);
 }
 
 /** Whether the node waits because a successor of its cluster has been restored or recovered. */

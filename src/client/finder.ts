@@ -26,6 +26,7 @@ const QUERY_EVERY_MS = 1_000;
 /** A denial of leadership is believed this long: a leader of that term may still be finding out. */
 const DENIAL_MS = 200;
 
+/** Returns true for the nodes that may receive a request. */
 export type NodeFilter = (node: NodeConnection) => boolean;
 
 export class Finder {
@@ -91,11 +92,13 @@ export class Finder {
   /** Met nodes: this machine's first, then the nearest. With `isEligible`, only those that satisfy
    *  it. Nodes in service in another cluster are never included. */
   nodes(isEligible?: NodeFilter): readonly NodeConnection[] {
-    const isOwn = ({ remote: { address } }: Connection): boolean =>
+    const isLocal = ({ remote: { address } }: Connection): boolean =>
       isLoopback(address.host) || this.#ownHosts.has(address.host);
     return this.all()
       .filter((node) => this.connection(node.remote.identity.id, isEligible) === node)
-      .sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || (a.rttMs ?? 1e9) - (b.rttMs ?? 1e9));
+      .sort(
+        (a, b) => Number(isLocal(b)) - Number(isLocal(a)) || (a.rttMs ?? 1e9) - (b.rttMs ?? 1e9),
+      );
   }
 
   /** Of two processes under one id the one that was heard last: the other has ended, or will be

@@ -251,11 +251,14 @@ export class AdminClient extends LockClient {
     return { rule: keep.rule, firstIndex, lastIndex: commitIndex, bytes: disk.logBytes };
   }
 
-  /** From now on the oldest entries go when there are more bytes than that, or when they are older;
-   *  both null: everything is kept, as at first. A size limit deletes whole segments of up to 32
-   *  MB. Resolves to the first retained index, once the leader has deleted the entries before it.
-   *  `isTrial`: tells it, and changes
-   *  nothing. */
+  /**
+   * Sets the retention policy: the oldest entries are deleted when the log exceeds `rule.bytes`, or
+   * when they are older than `rule.ageMs`. If both are null, all entries are retained. A size limit
+   * deletes whole segments of up to 32 MB.
+   *
+   * @returns The first retained index, once the leader has deleted the entries before it. With
+   *   `isTrial`, the index that the policy would retain; nothing is changed.
+   */
   async keep(
     rule: KeepRule,
     options: TimeOptions & { readonly isTrial?: boolean } = {},

@@ -11,6 +11,7 @@ type Payload = Uint8Array | null;
 /** Reads a non-empty prefix of `indexes`. An error about an entry concerns the first index. */
 type ReadPrefix = (indexes: readonly LogIndex[]) => Promise<readonly Payload[]>;
 
+/** Merges concurrent calls of `RaftClient.entry` into requests of up to 64 indexes. */
 export class PointReads {
   readonly #clock: Clock;
   readonly #readPrefix: ReadPrefix;

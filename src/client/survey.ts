@@ -32,6 +32,7 @@ export interface SurveyedNode {
   readonly report: NodeReport;
 }
 
+/** Connections to all nodes of one cluster name, on a separate socket. Create it with `run`. */
 export class Survey {
   readonly #wire: ClientWire;
   readonly #clock: Clock;

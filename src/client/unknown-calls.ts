@@ -1,6 +1,5 @@
 /**
- * Keeps the entries of calls that failed with an unknown outcome, because later calls may need
- * them.
+ * Keeps the entries of calls with an unknown outcome, because later calls may need them.
  *
  * A leader appends the requests of a session in the order of their sequence numbers. If the request
  * of a failed call was lost, it leaves a gap that blocks every later call of that session, and
@@ -23,6 +22,7 @@ const BYTES_MAX = 16 << 20;
 type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
 type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "bornAt">;
 
+/** The entries of one client's calls with an unknown outcome, up to 100,000 entries or 16 MiB. */
 export class UnknownCalls {
   readonly #calls: Calls;
   /** Keyed by `keyOf`, oldest first. */

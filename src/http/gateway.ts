@@ -22,6 +22,7 @@ const FLUSH_TIMEOUT_MS = 250;
 export const MEMORY_BYTES_MAX = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
 
+/** The dependencies and settings of a gateway. */
 export interface GatewayOptions extends Answering {
   readonly client: Answering["client"] & Pick<RaftClient, "clusterId" | "close">;
   /** The bearer token that requests for the log need; null serves local programs without one. */

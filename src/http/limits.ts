@@ -26,7 +26,7 @@ export interface Exchange {
  * new large transfers are rejected and stalled ones are disconnected.
  */
 export class TransferBudget {
-  readonly #transfers = new Map<Exchange, { readonly bytes: number; isOnNotice: boolean }>();
+  readonly #transfers = new Map<Exchange, { readonly bytes: number; hasStallTimeout: boolean }>();
   #bytes = 0;
 
   /**
@@ -48,7 +48,7 @@ export class TransferBudget {
   /** Like `reserve`, but never fails. For responses to requests that were accepted earlier. */
   track(exchange: Exchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
-    this.#transfers.set(exchange, { bytes, isOnNotice: false });
+    this.#transfers.set(exchange, { bytes, hasStallTimeout: false });
     this.#bytes += bytes;
   }
 
@@ -58,7 +58,7 @@ export class TransferBudget {
     if (transfer === undefined) return;
     this.#transfers.delete(exchange);
     this.#bytes -= transfer.bytes;
-    if (transfer.isOnNotice) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
+    if (transfer.hasStallTimeout) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
   }
 
   /**
@@ -70,8 +70,8 @@ export class TransferBudget {
     if (this.#bytes + neededBytes <= TRANSFER_BYTES_MAX) return true;
     for (const [exchange, transfer] of this.#transfers) {
       // Setting the timeout again would restart it.
-      if (!transfer.isOnNotice) exchange.setIdleTimeout(STALL_TIMEOUT_S);
-      transfer.isOnNotice = true;
+      if (!transfer.hasStallTimeout) exchange.setIdleTimeout(STALL_TIMEOUT_S);
+      transfer.hasStallTimeout = true;
     }
     return false;
   }

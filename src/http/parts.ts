@@ -23,6 +23,7 @@ const ANSWER: Size = { entries: 1_000, bytes: 1 << 20 };
 export const FOLLOWED: Size = { entries: 250, bytes: 64 << 10 };
 /** All parts in memory. Those that were read longest ago go first. */
 const PARTS_BYTES_MAX = 16 << 20;
+/** The estimated memory of a stored part, apart from its lines. */
 const PART_OVERHEAD_BYTES = 256;
 /** Older ones are read of so many entries at a time, or of so many bytes. */
 const OLDER: Size = { ...FOLLOWED, bytes: 1 << 20 };

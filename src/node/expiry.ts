@@ -8,8 +8,7 @@ import { type LogStore, RECORD_KIND } from "../storage/types.ts";
 /** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.
  *  Every trim begins a segment, and this keeps their number at about a hundred. */
 const REUSE_SHARE = 0.01;
-/** The least time for which a result is reused, so that a short limit does not trim every
- *  second. */
+/** The minimum time for which a result is reused, so that short limits do not trim constantly. */
 const REUSE_MIN_MS = 1_500;
 /** The time that a search has to finish, and its caller to collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;
@@ -52,9 +51,9 @@ export class ExpirySearches {
   firstUnexpired(from: LogIndex, ageMs: number, wallMs: WallMs): LogIndex | null {
     let search = this.#searches.get(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
+    const lifetimeMinMs = search?.isCollected === true ? REUSE_MIN_MS : COLLECT_TIMEOUT_MS;
     // A search that began at a later time used a clock that has since been set back.
-    const leastMs = search?.isCollected === true ? REUSE_MIN_MS : COLLECT_TIMEOUT_MS;
-    const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(leastMs, ageMs * REUSE_SHARE);
+    const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(lifetimeMinMs, ageMs * REUSE_SHARE);
     if (search === undefined || isOutdated) {
       const steps = skipExpired(this.#log, from, wallMs - ageMs);
       search = { startedMs: wallMs, steps, result: null, isCollected: false };

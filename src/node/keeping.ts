@@ -105,19 +105,22 @@ export class Keeping {
     const { core, log } = this.#parts;
     const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
     if (rule.ageMs === null || wallMs === null) return bySize;
-    const bySegments = this.#spareConsumers(firstKept(rule, log, core, wallMs));
+    const bySegments = this.#retainForConsumers(firstKept(rule, log, core, wallMs));
     return this.#searches.firstUnexpired(Math.max(bySize, bySegments), rule.ageMs, wallMs);
   }
 
   /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
    *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
-  #spareConsumers(firstEntry: LogIndex): LogIndex {
+  #retainForConsumers(firstEntry: LogIndex): LogIndex {
     const { closedSegments, names } = this.#parts.log;
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
-    const least = Math.max(last.lastUserIndex, firstEntry - SPARED_RECORDS_MAX);
+    const offsetMin = Math.max(last.lastUserIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
     const offsets = [...names.open].flatMap(({ position }) => position ?? []);
-    return Math.min(firstEntry, ...offsets.filter((offset) => offset >= least).map((at) => at + 1));
+    return Math.min(
+      firstEntry,
+      ...offsets.filter((offset) => offset >= offsetMin).map((at) => at + 1),
+    );
   }
 
   #offerTrim(firstEntry: LogIndex): Pending {
@@ -152,9 +155,10 @@ export class Keeping {
   }
 }
 
+/** The interval between two steps of a search for expired entries. */
 const STEP_INTERVAL_MS = 2;
-/** The most internal records that an idle consumer keeps from expiring. */
-const SPARED_RECORDS_MAX = 10_000;
+/** The maximum number of expired internal records that are retained for an idle consumer. */
+const CONSUMER_RETAINED_RECORDS_MAX = 10_000;
 const UNSETTLED = "this leader has not committed an entry of its term yet";
 
 /** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of

@@ -211,12 +211,13 @@ export class Member {
   }
 
   #answerWhenTrue(pending: Pending, answer: Answer): void {
-    if (this.#isTrue(pending)) answer(pending.response);
+    if (this.#hasTakenEffect(pending)) answer(pending.response);
     else this.#operators.push({ ...pending, answer });
   }
 
-  /** A response that reports deleted entries is true only once they can no longer be read here. */
-  #isTrue({ index, response }: Pending): boolean {
+  /** Reports whether a request is committed and the entries that it deletes can no longer be read
+   *  on this node. */
+  #hasTakenEffect({ index, response }: Pending): boolean {
     const firstEntry = response.type === "kept" ? response.firstEntry : 0;
     return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
   }
@@ -296,8 +297,13 @@ export class Member {
     this.#lookAtDamage(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
     if (nowMs >= this.log.headers.nextDeadlineMs()) this.log.headers.tick(nowMs);
-    const isUnfit = !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
-    this.#handOver.maybeHandOver(this.core, isUnfit ? this.#machines.withRoom(nowMs) : null, nowMs);
+    const shouldTransfer =
+      !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
+    this.#handOver.maybeHandOver(
+      this.core,
+      shouldTransfer ? this.#machines.withRoom(nowMs) : null,
+      nowMs,
+    );
     if (nowMs >= this.#secondMs) this.#everySecond(nowMs);
   }
 
@@ -471,8 +477,8 @@ export class Member {
   #answerOperators(): void {
     // After a change of role the same indexes may hold other records; `leaderChanged` responds.
     if (this.core.role !== "leader") return;
-    const decided = this.#operators.filter((pending) => this.#isTrue(pending));
-    this.#operators = this.#operators.filter((pending) => !this.#isTrue(pending));
+    const decided = this.#operators.filter((pending) => this.#hasTakenEffect(pending));
+    this.#operators = this.#operators.filter((pending) => !this.#hasTakenEffect(pending));
     for (const { answer, response } of decided) answer(response);
   }
 

@@ -71,8 +71,8 @@ import { finish, gapText } from "./segment-scan.ts";
 const CORRUPT_HEADER = "its header is corrupt";
 const MISSING = "entries are missing that it had";
 
-/** Reports if a node's log ends at `lastIndex` although it held more before corruption was
- *  found. */
+/** Returns an error if a node's log had entries after `lastIndex` before corruption was found, and
+ *  null otherwise. */
 export function missingEntries(disk: Disk, lastIndex: LogIndex): StorageDamage | null {
   // A note that cannot be read may have named any index.
   if ((readNote(disk) ?? Infinity) <= lastIndex) return null;
@@ -237,8 +237,9 @@ const HARMLESS = [
   /^\.(nfs.*|smb.*|fuse_hidden.*|snapshots?|zfs|stfolder)$/,
 ];
 
-/** Reasons why `BackupWriter.open` rejects a directory that holds another cluster's backup. */
+/** The reason that `BackupWriter.open` returns for the backup of an unrelated cluster. */
 export const OTHER_CLUSTER = "it is a backup of another cluster";
+/** The reason that `BackupWriter.open` returns for the backup of this cluster's predecessor. */
 export const PREDECESSOR = `${OTHER_CLUSTER}, from which this one was restored or recovered`;
 
 /** Another run of `raft backup` writes to the same directory, so this run must stop. */
@@ -247,6 +248,7 @@ export class ConcurrentBackup extends DiskFailure {
     super("EBUSY", "another backup is being written to this directory");
   }
 }
+
 const NOTHING = new Uint8Array(0);
 
 /** What the closed segments hold, and the one that is being written. */

@@ -124,7 +124,7 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
 
   it("inherits ignored signals, as under flock", async () => {
     const script = `trap '' HUP INT QUIT USR1 TERM 40; "$@" grep SigIgn /proc/self/status`;
-    expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t000000800000420[7]/);
+    expect(await compare(script, ["flock"])).toMatch(/SigIgn:\t0000008000004207/);
   });
 
   it("fails with 126 or 127 if it cannot be run, as under timeout, and keeps its key free", async () => {
