@@ -13,7 +13,7 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   3: "nobody answers",
   4: "not done by this command, safe to repeat it (no leader, not founded, not committed)",
   5: "outcome unknown (send prints the --request-id that repeats it safely; send - needs yours)",
-  6: "degraded: a voter is missing, or its disk is full (status --check)",
+  6: "degraded: a voter is missing, stalled, corrupt or out of disk space (status --check)",
   7: "storage damaged",
   8: "refused by a safety rule, or id or directory in use",
   124: "another has the lock (lock --no-wait)",

@@ -20,7 +20,7 @@ import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
 
 export const httpCommand: RaftCommand = {
   name: "http",
-  summary: "gives the log over HTTP to programs on this machine, until Ctrl-C",
+  summary: "serves the log over HTTP until Ctrl-C, by default only to programs on this machine",
   notes: [
     "Beside a node that runs here `raft up --http` does the same.",
     "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if the cluster has a key.",

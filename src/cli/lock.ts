@@ -81,7 +81,7 @@ export const onceCommand: RaftCommand = {
     json: FLAGS.json,
     ...CLIENT_FLAGS,
   },
-  json: JSON_FIELDS,
+  json: `${JSON_FIELDS}; exit and tookMs are null if the outcome of a job is unknown`,
   examples: [
     ['once "backup 2026-12-24" -- /usr/local/bin/backup.sh', "whoever is first does it"],
     ["once", "what ran where, for how long, and how it ended"],
@@ -104,6 +104,7 @@ export const eachCommand: RaftCommand = {
   notes: [
     "The entry is on standard input, its index in RAFT_INDEX. Exit code 0: done; any other: again after 1 s, then 2 s, up to a minute. It goes on where it was, on any machine where the same is typed, one at a time.",
     "After a crash the last entries may come again, with the same index.",
+    "An entry is done only when the command's background processes have exited too. More: `raft help lock`",
   ],
   words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
   args: {

@@ -81,7 +81,7 @@ export const FLAGS = {
   port: value("P", "the UDP port; by default 7400 + ID, or a free one from 7401 to 7499"),
   http: value(
     "[HOST:]PORT",
-    "the log over HTTP for programs on this machine (help http); with a HOST, states for monitors elsewhere too",
+    "serve the log over HTTP (help http); with a HOST, other machines can read the metrics, and with a token also the log",
   ),
   "http-token-file": value(
     "F",
