@@ -262,8 +262,8 @@ export const configuration = record({ index: count, members });
 /** A KeepRule. */
 export const keepRule = record({ bytes: maybe(count), ageMs: maybe(count) });
 
-/** A cluster that was founded on this one's log. `outlived`: this one has had a leader since,
- *  or the user has run `raft resume`. */
+/** A cluster that was restored or recovered from this one's log. `outlived` is set if this cluster
+ *  has had a leader since, or the user has run `raft resume`. */
 export const child = record({ clusterId: id16, outlived: flag });
 export const CHILDREN_MAX = 8;
 

@@ -36,7 +36,7 @@ export const WATCHDOG_NAME = "lock-watchdog";
 const GROUP_SIGNAL_DELAY_MS = 20;
 /** The interval at which SIGKILL is repeated, for processes that were forked in the meantime. */
 export const KILL_INTERVAL_MS = 20;
-/** The user is told about background processes that outlive the command by this long. */
+/** The time after the command has exited at which its background processes are reported. */
 const BACKGROUND_NOTICE_DELAY_MS = 2_000;
 
 /** A request to run a command as soon as its lease is confirmed. */

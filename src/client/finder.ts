@@ -165,7 +165,7 @@ export class Finder {
     this.#heard.set(report.id, { report, atMs: nowMs, ...measured });
   }
 
-  /** A node said who leads. */
+  /** Handles a node's report of the current leader. */
   heardLeader(hint: LeaderHint | null, nowMs: MonotonicMs): void {
     if (hint === null) return;
     const known = this.#leader;

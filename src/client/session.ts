@@ -3,7 +3,7 @@
  *  What one of them waits for holds up no other.
  *
  *  To the cluster a session is (client id, sequences from 1, bornAt). Calls of one turn, and
- *  whatever gathers while WINDOW requests are under way, become one request and so one record. If a
+ *  whatever gathers while WINDOW requests are in flight, become one request and so one record. If a
  *  request ends without a response, the session takes nothing new. Requests that provably never
  *  entered the log move to a fresh session. The others stay, and unknown-calls.ts fills the gap
  *  before them. */

@@ -163,8 +163,8 @@ const UNSETTLED = "this leader has not committed an entry of its term yet";
 
 /** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of
  *  records are left without them, or while all in them is too old. What goes is committed, and one
- *  entry that is stays, unless the segment still stores deleted entries. `wallMs` null: nobody
- *  knows how old anything is. */
+ *  entry that is stays, unless the segment still stores deleted entries. If `wallMs` is null, the
+ *  age limit is ignored. */
 export function firstKept(
   { bytes, ageMs }: KeepRule,
   {

@@ -661,7 +661,7 @@ export function writeFileAtomically(path: string, bytes: Uint8Array): void {
 }
 
 /** Makes a private file (0600), durable on return. Throws DiskFailure, EEXIST where anything has
- *  that name: whoever laid it there could read what is written. If `model` names a file, the new
+ *  that name, because its owner could read what is written. If `model` names a file, the new
  *  file gets its owner, group and mode, provided that the caller may assign that owner. */
 export function writeNewFile(path: string, bytes: Uint8Array, model?: string): void {
   guarded(path, () => {
