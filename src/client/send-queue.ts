@@ -16,7 +16,8 @@ const TAKEN_MAX = 4_096;
 
 /** The entries of one call. */
 export interface Submission {
-  readonly payloads: readonly Uint8Array[];
+  /** The caller's buffers, or copies of them once the call has failed with an unknown outcome. */
+  payloads: readonly Uint8Array[];
   /** Of the payloads' array. */
   readonly bytes: number;
   /** Among the calls of its session, in their order. */

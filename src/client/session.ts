@@ -280,6 +280,8 @@ export class Session {
   /** Ensures that a retry under the request ID of `submission` can finish: all earlier sequence
    *  numbers of its session must reach the log. */
   #pin(request: AppendCall, submission: Submission): void {
+    // The entries may be encoded again, and the caller may now reuse its buffers.
+    submission.payloads = submission.payloads.map((payload) => new Uint8Array(payload));
     this.#shared.unknownCalls.add(request.positionOf(submission), submission);
     for (const earlier of this.#requests) {
       if (earlier.session === request.session) earlier.isPinned = true;

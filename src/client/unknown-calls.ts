@@ -36,10 +36,9 @@ export class UnknownCalls {
     this.#calls = calls;
   }
 
-  /** Keeps a copy of the call's entries, because its caller may now reuse the buffers. */
+  /** Keeps the call's entries, which must not be modified afterwards. */
   add({ clientId, firstSequence }: Position, { payloads, bytes, lock }: UnknownCall): void {
-    const copies = payloads.map((payload) => new Uint8Array(payload));
-    this.#kept.set(keyOf(clientId, firstSequence), { payloads: copies, bytes, lock });
+    this.#kept.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
     this.#entries += payloads.length;
     this.#bytes += bytes;
     for (const [key, oldest] of this.#kept) {

@@ -32,6 +32,22 @@ describe("a call that was merged with one that timed out", () => {
     expect(await cluster.time.settled(plain)).toMatchObject({ index: 4, duplicate: false });
     expect(cluster.committed()).toEqual(["first", "short", "plain"]);
   });
+
+  it("does not append what a failed call's buffer holds after its caller has reused it", async () => {
+    const { cluster, client } = await connectedWith("first");
+    let isLost = true;
+    cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
+    const buffer = new TextEncoder().encode("reused");
+    const retried = client.send("retried", { timeoutMs: 100 });
+    const reused = client.send(buffer, { timeoutMs: 100 }).catch(() => buffer.fill(0x78));
+    const plain = client.send("plain");
+    const { requestId } = await failure(cluster, retried);
+    await reused;
+    await cluster.time.settled(client.send("retried", { requestId: requestId! }));
+    isLost = false;
+    await cluster.time.settled(plain);
+    expect(cluster.committed()).toEqual(["first", "retried", "reused", "plain"]);
+  });
 });
 
 describe("a call after one of unknown outcome that is never retried", () => {
