@@ -21,12 +21,16 @@ import type { ClientWire } from "./wire.ts";
 const ACK_TIMEOUT_MS = 100;
 /** Time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
+/** Time that the client's own nodes have to discover a successor that the client has found. */
+const SUCCESSOR_GRACE_MS = 1_500;
 
 /** Holds the cluster ID of one client, and classifies its connections and responses by it. */
 export class ClusterBinding {
   readonly #wire: ClientWire;
   readonly #name: string;
   #clusterId: ClusterId | null;
+  /** When the client accepted the first response from its own cluster. */
+  #firstResponseMs: MonotonicMs = Infinity;
   /** The time at which the client connected to a second cluster; null if there is none. */
   #contestedSinceMs: MonotonicMs | null = null;
 
@@ -72,7 +76,10 @@ export class ClusterBinding {
       this.#wire.reconnect(from);
       return false;
     }
-    if (this.isOwn(from)) return true;
+    if (this.isOwn(from)) {
+      this.#firstResponseMs = Math.min(this.#firstResponseMs, nowMs);
+      return true;
+    }
     // Operators must be able to see and stop a superseded node through any client.
     if (isSuperseded(from) && response.type !== "records" && response.type !== "entries")
       return true;
@@ -80,6 +87,7 @@ export class ClusterBinding {
     if (!showsLog(from, response)) return true;
     if (this.conflict(nowMs) !== null) return false;
     this.#clusterId = clusterOf(from);
+    this.#firstResponseMs = nowMs;
     this.update(nowMs);
     return true;
   }
@@ -100,6 +108,10 @@ export class ClusterBinding {
     const two = responsive.find((node) => clusterOf(node) !== clusterOf(one));
     if (two === undefined) return null;
     const newer = newerOf(one.remote.hello.founding, two.remote.hello.founding);
+    // Nodes without a leader leave service as soon as they discover their successor. A client that
+    // was already running waits for that, so that it reports the replacement and not a conflict.
+    const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
+    if (mayBeReplaced && nowMs - this.#contestedSinceMs < SUCCESSOR_GRACE_MS) return null;
     const fact = { type: "two clusters", peers: [nameOf(one), nameOf(two)], newer } as const;
     return new RaftError(sentenceOf(fact, commandVoice(this.#name)), 8, { fact });
   }

@@ -156,20 +156,45 @@ describe("a bound client", () => {
     await cluster.time.settled(client.send("after"));
     expect(cluster.committed()).toEqual(["before", "after"]);
   });
+});
 
-  it("reports a replacement when a surviving node begins to wait for the recovered cluster", async () => {
-    const first: FoundingRecord = { cluster: "raft", founders: [], parent: null };
+describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
+  const first: FoundingRecord = { cluster: "raft", founders: [], parent: null };
+  const superseded = { founding: first, children: [{ clusterId: NEW, outlived: false }] };
+
+  async function recover(): ReturnType<typeof connectedWith> {
     const parent = { clusterId: clusterIdOf(first), index: 2, term: 1, chain: 0, earlier: [] };
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.hello = { founding: first };
     cluster.elect(1);
     const client = await connect(cluster);
     await cluster.time.settled(client.send("before"));
+    await cluster.time.run(5_000);
     for (const id of [1, 3]) cluster.kill(id);
     const hello = { founding: { ...first, parent } };
     Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello });
-    cluster.node(2).hello = { founding: first, children: [{ clusterId: NEW, outlived: false }] };
+    return { cluster, client };
+  }
+
+  it("reports a replacement when node 2 begins to wait for the recovered cluster", async () => {
+    const { cluster, client } = await recover();
+    cluster.node(2).hello = superseded;
     expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+  });
+
+  it("reports a replacement if it discovers the recovered node before node 2 does", async () => {
+    const { cluster, client } = await recover();
+    cluster.announce(3);
+    cluster.time.after(300, () => (cluster.node(2).hello = superseded));
+    await cluster.time.run(20);
+    expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+  });
+
+  it("reports two clusters if node 2 never discovers the recovered node", async () => {
+    const { cluster, client } = await recover();
+    cluster.announce(3);
+    const error = await failure(cluster, client.follow({ from: 50 }).next());
+    expect(error.fact?.type).toBe("two clusters");
   });
 });
 
