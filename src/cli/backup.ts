@@ -115,7 +115,7 @@ async function copyLog(
       if (isFirstPage && page.firstIndex > 1)
         copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
       // The first record may begin with entries that have been trimmed.
-      const trimmedTo = isFirstPage ? (await client.kept()).firstIndex : 0;
+      const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
       const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
       const problem = copy.add(page, names, firstEntry);
       if (problem !== null && isNeed(problem))
@@ -145,6 +145,12 @@ async function copyLog(
   const how = `${sizeText(bytes)} from ${from} in ${spanText(clock.monotonicMs() - startedMs)}`;
   if (isNew) return `${there}, ${how}`;
   return `added ${lastIndex + 1} to ${copy.lastIndex}, ${how}. There are ${there} now`;
+}
+
+/** Returns the leader's first retained index, or 0 if it is unknown. Unlike `client.kept`, a status
+ *  is available even if this machine reaches only a follower. */
+function firstRetainedIndex({ rows, leader }: ClusterStatus): LogIndex {
+  return rows.find(({ id }) => id === leader)?.firstIndex ?? 0;
 }
 
 /** Compares the backup's last entry with the cluster's, because two clusters that were restored

@@ -186,8 +186,8 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Returns the leader's table of client sessions, encoded as in a segment header, for backups.
-   * The result is empty if the leader runs a version that cannot provide the table.
+   * Returns the cluster's table of client sessions, encoded as in a segment header, for backups.
+   * The result is empty if the responding node runs a version that cannot provide the table.
    *
    * @throws {RaftError} If no leader responds in time.
    */

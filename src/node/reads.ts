@@ -101,6 +101,20 @@ export class Reads {
     this.offer({ type: "read", from, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
   }
 
+  /** Accepts a read of the session table. Like a linearizable read of the log, it waits until this
+   *  node has every entry that was committed before the request. */
+  offerSessions(answer: Answer, nowMs: MonotonicMs): void {
+    const respond: Answer = (response) =>
+      answer(
+        response.type === "records"
+          ? { type: "sessions", rows: this.#parts.log.encodeSessions() }
+          : response,
+      );
+    const from = Number.MAX_SAFE_INTEGER;
+    const consistency = "linearizable";
+    this.offer({ type: "read", from, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
+  }
+
   /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
   #payloads(indexes: readonly LogIndex[], first: Uint8Array): (Uint8Array | null)[] {
     const { core, log } = this.#parts;

@@ -29,12 +29,7 @@ const STATUS_OF_MS = 1_000;
 const CLIENTS_TOLD_MAX = 1_000;
 
 /** What a client's key is enough for, of what the leader does. */
-const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set([
-  "append",
-  "lockedAppend",
-  "names",
-  "sessions",
-]);
+const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set(["append", "lockedAppend", "names"]);
 
 /** A client numbers its questions from 1. */
 const UNASKED = 0;
@@ -112,9 +107,7 @@ export class Service {
       if (member.core.role !== "leader") return answer(refused("not leader"));
       return member.reads.offer(null, answer, nowMs);
     }
-    // The response is too large to forward.
-    if (request.type === "sessions" && member.core.role !== "leader")
-      return answer(refused("not leader"));
+    if (request.type === "sessions") return member.reads.offerSessions(answer, nowMs);
     const operates = !CLIENTS_OWN.has(request.type);
     if (operates && !this.#parts.peers.mayOperate(from)) return answer(this.#forbidden(from));
     if (member.core.role !== "leader") return this.#passOn(request, hops, answer, nowMs);
@@ -124,8 +117,6 @@ export class Service {
         return member.appends.offer(request, answer, nowMs);
       case "names":
         return member.offerName(request.ask, answer, nowMs);
-      case "sessions":
-        return answer({ type: "sessions", rows: member.log.encodeSessions() });
       case "transfer":
         return answer(this.#transfer(member, request.term, request.to, nowMs));
       case "members":

@@ -150,7 +150,7 @@ export const requests = variants({
   names: [10, { ask: nameAsk }],
   /** An append that enters only while that token has that lock. */
   lockedAppend: [11, { ...append, lock: heldLock }],
-  /** Asks the leader for its table of client sessions, which a backup needs to remember the request
+  /** Asks a member for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */

@@ -3,6 +3,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { cluster, parseLog, refused, until, type World } from "./harness.ts";
+import { found, lan, noLanReason } from "./lan.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
 async function singleNode(): Promise<World> {
@@ -83,4 +84,26 @@ describe("a restored cluster", () => {
     expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.periodMs);
     expect(claim?.index).toBeGreaterThan(old.row.token);
   });
+});
+
+describe.skipIf(noLanReason !== null)("a machine that reaches only a follower", () => {
+  it("starts a backup of a trimmed log, with its request IDs", async () => {
+    const machines = lan(3);
+    const client = machines[2]!;
+    const { leader, others } = await found(machines.slice(0, 2));
+    await leader.must(["send", "trimmed", "--request-id", "order-1"]);
+    const { index } = JSON.parse(await leader.must(["send", "kept", "--json"]));
+    await leader.must(["keep", "--from", `${index}`, "--yes"]);
+    await others[0].runUntil(["log", "--stale", "--raw", "--node", `${others[0].id}`], /^kept/);
+    client.avoid(leader.address);
+    const backup = join(client.directory, "backup");
+    await client.must(["backup", backup, "--timeout", "10s"]);
+
+    const trial = ["--cluster", "trial"];
+    await client.must(["restore", backup, "--id", "3", ...trial]);
+    await client.up(3, ...trial).ready();
+    expect(await client.must(["log", "--raw", ...trial])).toBe("kept\n");
+    const retry = ["send", "trimmed", "--request-id", "order-1", ...trial];
+    await refused(client, retry, 8, /already added/);
+  }, 120_000);
 });
