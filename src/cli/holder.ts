@@ -72,6 +72,7 @@ export class Holder {
   #stopSignal: number | null = null;
   #running: Running | null = null;
   #isConsumer = false;
+  #hasReachedCluster = false;
 
   constructor(env: HolderEnvironment) {
     this.env = env;
@@ -143,10 +144,13 @@ export class Holder {
     for (let mayBeDone = false; ;) {
       try {
         const answer = await call();
+        this.#hasReachedCluster = true;
         onSilence(null);
         return answer;
       } catch (error) {
-        const isSilent = isSilence(error);
+        // A stray node must not end a service for good on all machines. A new command still fails,
+        // because it does not know which of the two clusters is meant.
+        const isSilent = isSilence(error) || (this.#hasReachedCluster && isNameConflict(error));
         mayBeDone ||= isSilent && error.exitCode === 5 && undo !== null;
         if (!this.ending.aborted) {
           if (!isSilent || (!mayBeDone && clock.monotonicMs() >= untilMs)) throw error;
@@ -366,6 +370,9 @@ export async function runEach(
     const reader = new Reader(holder, hold, row, place);
     try {
       await reader.run();
+    } catch (error) {
+      // The next claim waits until the conflict is resolved.
+      if (!isNameConflict(error)) throw error;
     } finally {
       // In this order: without the token a position counts for nothing.
       await reader.save();
@@ -541,6 +548,11 @@ function lockVariables({ name, token }: NameRow): Readonly<Record<string, string
 function isSilence(error: unknown): error is RaftError {
   if (!(error instanceof RaftError) || error.isClusterReplaced) return false;
   return [3, 4, 5].includes(error.exitCode);
+}
+
+/** Reports whether a call failed because two running clusters have the same name. */
+function isNameConflict(error: unknown): error is RaftError {
+  return error instanceof RaftError && error.fact?.type === "two clusters";
 }
 
 /** What the cluster refuses is no more than that. */

@@ -128,6 +128,12 @@ function refused(exitCode: 4 | 5): RaftError {
   return new RaftError(exitCode === 5 ? "unknown" : "no leader", exitCode);
 }
 
+function nameConflict(): RaftError {
+  const peer = { id: 1, userHost: null, address: null, dataDir: null };
+  const fact = { type: "two clusters", peers: [peer, peer], newer: 1 } as const;
+  return new RaftError("two clusters", 8, { fact });
+}
+
 /** The exit code that a command ends with. */
 async function codeOf(running: Promise<number>): Promise<number> {
   return running.catch((error: { exitCode: number }) => error.exitCode);
@@ -237,6 +243,26 @@ describe("raft lock", () => {
     expect([runs.length, claimants.size]).toEqual([count, count]);
   });
 
+  it("keeps waiting while two clusters have the name, but not once its own is replaced", async () => {
+    const conflict = nameConflict();
+    const replaced = new RaftError("replaced", 8, { isClusterReplaced: true });
+    const errors = [null, conflict, conflict, null, conflict, replaced];
+    const { time, runs, holder } = stage({
+      async claim() {
+        const error = errors.shift();
+        if (error) throw error;
+        return { isYours: true, row: row() };
+      },
+    });
+    const error = runLocked(holder, "vip", { ...LOCK, restarts: true }).catch((e: unknown) => e);
+    for (const run of [0, 1]) {
+      await time.run(3_000);
+      runs[run]?.end({ exit: 143, isLost: true });
+    }
+    expect(await time.settled(error)).toBe(replaced);
+    expect(runs).toHaveLength(2);
+  });
+
   it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
     const wish = { ...LOCK, waits: false };
     const answers: [Client["claim"], number][] = [
@@ -333,6 +359,19 @@ describe("raft each", () => {
   const claim: Client["claim"] = async () => ({ isYours: true, row: reader });
   const reading = (answers: Partial<Client> = {}) => stage({ claim, ...answers }, entries);
   const each = (holder: Holder) => codeOf(runEach(holder, "mailer", { periodMs: T, from: null }));
+
+  it("acquires the consumer again after two clusters had the name", async () => {
+    const { time, count, holder } = reading({
+      async *pages() {
+        yield pageOf([]);
+        await new Promise<void>((resolve) => time.after(100, resolve));
+        throw nameConflict();
+      },
+    });
+    void each(holder);
+    await time.run(150);
+    expect(count("claim")).toBe(2);
+  });
 
   it("gives each entry to the command, in order, and one that failed again", async () => {
     const { time, runs, said, holder } = reading();
