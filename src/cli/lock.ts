@@ -16,8 +16,9 @@ import { entriesBetween } from "../storage/child.ts";
 import { userAtHost } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { Guard, type Program } from "./guard.ts";
+import { Guard, type Program, type Run } from "./guard.ts";
 import { Holder, moveReader, runEach, runLocked, runOnce } from "./holder.ts";
+import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
 import { silenceTeller } from "./log.ts";
 import { sinceBootMs } from "./posix.ts";
 import { FLAGS, parseDuration, parseIndex, type SettingsReader } from "./settings.ts";
@@ -195,22 +196,24 @@ async function withHolder(
   // cron mails all output, so `once` reports progress only to a person.
   const isQuiet = !program.isBound && !terminal.talkIsTerminal && !args.on("verbose");
   const hold = async (session: ClientSession): Promise<number> => {
-    const { RAFT_CLUSTER: cluster, RAFT_LOCK: held } = machine.environment;
-    if (cluster === session.cluster && held === program.name)
+    const { client, cluster } = session;
+    const held = inheritedLock(cluster, machine.environment);
+    if (held === program.name)
       throw new CommandError(`this runs under ${held} already, and would wait for itself`, 8);
     // With these a raft inside means the same cluster.
-    const environment = {
-      RAFT_CLUSTER: session.cluster,
+    const environment = (): Run["environment"] => ({
+      ...clusterVariables(cluster, client.clusterId, machine.environment),
       ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
       ...(peers !== null && { RAFT_PEERS: peers }),
-    };
+    });
     const holder = new Holder({
-      client: session.client,
+      client,
       clock,
       sinceBootMs,
       userHost: userAtHost(),
       file,
-      start: (run) => guard.start({ ...run, environment: { ...environment, ...run.environment } }),
+      start: (run) =>
+        guard.start({ ...run, environment: { ...environment(), ...run.environment } }),
       takeSignals: (handle) => guard.takeSignals(handle),
       say: isQuiet ? () => {} : (line) => terminal.say(line),
       command: (words) => session.hints.command(words),

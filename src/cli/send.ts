@@ -5,6 +5,7 @@ import { RaftError, type Receipt, type SendOptions } from "../client/types.ts";
 import { shellQuote } from "../explain/wording.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
+import { inheritedLock } from "./inherited-cluster.ts";
 import { absolutePath, type Machine } from "./places.ts";
 import { receiptText } from "./receipts.ts";
 import { type InputSession, InputSending } from "./send-input.ts";
@@ -70,8 +71,9 @@ export const sendCommand: RaftCommand = {
 /** Inside `raft lock` an entry is added only while that lock is held. In another cluster it has no
  *  meaning. */
 function boundToLock(session: ClientSession, { environment }: Machine): InputSession {
-  const { RAFT_LOCK: name = "", RAFT_LOCK_TOKEN: text = "", RAFT_CLUSTER: cluster } = environment;
-  if (name === "" || cluster !== session.cluster) return session;
+  const name = inheritedLock(session.cluster, environment);
+  if (name === null) return session;
+  const { RAFT_LOCK_TOKEN: text = "" } = environment;
   const token = parseWhole(text, "a token", 1, Number.MAX_SAFE_INTEGER);
   if (!token.ok) throw new UsageError(`RAFT_LOCK_TOKEN=${text}: ${token.rule}`, false);
   const lock = { name, token: token.value };

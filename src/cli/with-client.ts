@@ -15,6 +15,7 @@ import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import { userAtHost } from "../transport/machine.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { inheritedClusterId } from "./inherited-cluster.ts";
 import {
   dataOf,
   foundersIn,
@@ -76,7 +77,8 @@ interface ClientUse {
   readonly running?: readonly string[] | undefined;
   /** A person waits for the answer, and is told for whom when that takes long. */
   readonly saysWait?: boolean;
-  /** The ID of the only cluster that the client may use; by default, the first that responds. */
+  /** The ID of the only cluster that the client may use. By default it is that of an enclosing
+   *  `raft lock`, `once` or `each`, or else that of the first cluster that responds. */
   readonly clusterId?: string | undefined;
 }
 
@@ -103,7 +105,7 @@ export async function withClient<Code extends number = ExitCode>(
   const client = await RaftClient.connect({
     key,
     reloadKey: target.reloadKey,
-    clusterId,
+    clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
     peers,
     remembered: rememberedAddresses(nodesSeen(context.machine), ofAllClusters ? null : cluster),
     timeoutMs,
@@ -167,6 +169,10 @@ function explained(
   }
   const text = isAdvised ? error.message : error.what;
   const lines = [fact === null ? text : typedHere(text, fact, cluster, hints)];
+  if (error.isClusterReplaced && inheritedClusterId(cluster, context.machine.environment))
+    lines.push(
+      "  This command inherited its cluster ID from raft lock, once or each, in RAFT_CLUSTER_ID. Restart that outer command.",
+    );
   if (isAdvised && error.exitCode === 4) {
     const suspended = suspendedHere(near, cluster);
     const own = wanted === null ? undefined : suspended.get(wanted);

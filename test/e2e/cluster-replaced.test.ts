@@ -1,7 +1,7 @@
 /** Long-running clients fail when their cluster is replaced, and readers cross the index gap. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, world } from "./harness.ts";
+import { cluster, executable, world } from "./harness.ts";
 
 const REPLACED = /has been replaced: this client belongs to cluster ID \w{8}, but only node \d/;
 
@@ -36,6 +36,39 @@ it("ends every long-running command when a restored cluster takes the place of i
   expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
   expect(follower.stdoutLines).toEqual(["kept", "lost"]);
   expect(await made.must(["log", "--raw"])).toBe("kept\nnew\n");
+});
+
+it("keeps a raft command inside lock and once out of a restored cluster", async () => {
+  const made = await cluster(1);
+  const backup = join(made.directory, "backup");
+  // The command ignores SIGTERM, so it outlives the loss of the lock, as a paused process would.
+  const script = 'trap "" TERM; echo started; read -r line; "$0" send "$line"; echo "exit $?"';
+  const command = ["--", "sh", "-c", script, executable];
+  const jobs = [
+    made.start(["lock", "vip", "--ttl", "600s", ...command]),
+    made.start(["once", "job", ...command]),
+  ];
+  for (const job of jobs) await job.waitForLine(/^started$/);
+  // The restored cluster knows the lock and would accept its token.
+  await made.must(["backup", backup]);
+  await made.node(1).stop();
+  await made.must(["restore", backup, "--id", "2"]);
+  await made.up(2).ready();
+  for (const job of jobs) job.write("stray\n");
+  for (const job of jobs) expect((await job.waitForLine(/^exit (\d+)$/))[1]).toBe("8");
+  expect(await made.must(["log", "--raw"])).toBe("");
+});
+
+it("does not apply a lock or its cluster ID to a cluster of another name", async () => {
+  const made = await cluster(1);
+  const other = world({ beside: made });
+  await other.founded(1);
+  const script = `
+    "$0" send --cluster "$1" flag
+    RAFT_CLUSTER="$1" "$0" send variable
+    "$0" once job --cluster "$1" -- "$0" send nested`;
+  await made.must(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
+  expect(await other.must(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
 });
 
 it("binds a client that connected before bootstrap, and keeps it out of a recovered cluster", async () => {
