@@ -103,8 +103,10 @@ async function readBody(
   const declared = request.headers.get("content-length");
   try {
     if (declared === null) return await readChunkedBody(request, exchange, budget);
-    if (Number(declared) > PAYLOADS_BYTES_MAX) throw tooLarge();
-    budget.reserve(exchange, Number(declared));
+    // A repeated header arrives as "5, 5". The server has checked that the values are equal.
+    const length = Number.parseInt(declared, 10);
+    if (!(length <= PAYLOADS_BYTES_MAX)) throw tooLarge();
+    budget.reserve(exchange, length);
     // This is several times as fast as reading the stream.
     return await request.bytes();
   } finally {

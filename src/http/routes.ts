@@ -61,7 +61,7 @@ export function createRoutes(
     following.close(new Problem(503, "the gateway is stopping")),
   );
   const reading = { client, clock, following, rangeReads, pointReads, budget };
-  app.post("/log", (context) => append(client, budget, context));
+  app.post("/log", (context) => append(answering, budget, context));
   app.get("/log", (context) => readLog(reading, context));
   app.get("/log/:index", (context) => readEntry(reading, context));
   app.get("/leader", async () => json(leaderJson(await pointReads.run(() => client.leader()))));
@@ -152,7 +152,7 @@ function snapshotOf(node: NonNullable<Answering["node"]>, clock: Clock): Promise
 /** The body is an entry, or with `application/x-ndjson` one a line, all of them or none. Of these
  *  the answer names the first, and how many there are; the others follow it. */
 async function append(
-  client: Answering["client"],
+  { client, clock }: Answering,
   budget: TransferBudget,
   { req, env }: RouteContext,
 ): Promise<Response> {
@@ -173,6 +173,10 @@ async function append(
     );
   }
   const entries = await readEntries(req.raw, env, budget);
+  // Bun delivers the body before it parses the bytes that follow. If those are invalid, as with a
+  // Content-Length that is too small, it responds with 400 by itself and closes the connection.
+  await new Promise<void>((resolve) => clock.soon(resolve));
+  if (!env.isActive()) throw new Problem(400, "not added: the connection was closed");
   // The client's timeout applies from here on, and it may be longer than the idle timeout.
   env.setIdleTimeout(0);
   try {

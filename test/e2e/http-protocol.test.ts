@@ -1,6 +1,7 @@
 /** What real HTTP clients and reverse proxies send, and who may use the gateway. */
 
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -50,6 +51,24 @@ describe("the gateway", () => {
     const chunked = "Transfer-Encoding: chunked\r\n\r\n2\r\naf\r\n3\r\nter\r\n0\r\n\r\n";
     await api.exchange(`${head}Connection: close\r\n${chunked}`);
     expect(await made.must(["log", "--raw", "--from", String(index)])).toBe("before\nafter\n");
+  });
+
+  it.each([
+    ["a Content-Length that counts characters", "Content-Length: 5\r\n\r\nhéllö"],
+    ["a trailer field", "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n"],
+  ])("appends nothing if the server itself rejects %s", async (_, rest) => {
+    const { index } = await api.post("before");
+    const response = await api.exchange(`POST /log HTTP/1.1\r\nHost: localhost\r\n${rest}`);
+    expect(response).toMatch(/^HTTP\/1.1 400 /);
+    expect(await api.post("after")).toMatchObject({ index: index + 1 });
+  });
+
+  it("applies the size limit to a repeated Content-Length", async () => {
+    const head = "POST /log HTTP/1.0\r\n";
+    const twice = (length: number): string => `Content-Length: ${length}\r\n`.repeat(2);
+    expect(await api.exchange(`${head}${twice(2)}\r\nab`)).toMatch(/^HTTP\/1.1 200 /);
+    const [response] = await once(api.open(`${head}${twice(1e9)}\r\nab`), "data");
+    expect(String(response)).toMatch(/^HTTP\/1.1 413 /);
   });
 
   it("responds to HEAD with the length of the body", async () => {
