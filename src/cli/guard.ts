@@ -11,6 +11,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
+import { isSuspended } from "../storage/real-disk.ts";
 import { sleep } from "../transport/clock.ts";
 import { type CommandContext, GUARD } from "./command.ts";
 import {
@@ -98,8 +99,9 @@ export class Guard {
     this.#program = program;
     this.#context = context;
     this.#launch = prepareLaunch(program.command);
-    // An inherited SIG_IGN would make the kernel discard the watchdog's exit status.
-    process.on("SIGCHLD", () => {});
+    // The handler also replaces an inherited SIG_IGN, which would make the kernel discard the
+    // watchdog's exit status.
+    process.on("SIGCHLD", () => this.#watchdog.resume());
     if (program.isBound) adoptOrphans();
     this.#watchdog = new WatchdogProcess(program, this.#launch, context);
   }
@@ -160,7 +162,9 @@ class WatchdogProcess {
     const env = Object.fromEntries(variables.filter(([name]) => !name.startsWith("BUN_")));
     if (program.isBound && !IS_LINUX) env[NO_ORPHANS] = "1";
     const [self = "", ...words] = context.selfCommand;
-    this.#child = spawn(self, [...words, GUARD, program.name], {
+    // The arguments omit the lock's name. Otherwise `pkill -f NAME` would signal both processes,
+    // which looks like a signal to the group and is not forwarded.
+    this.#child = spawn(self, [...words, GUARD], {
       argv0: WATCHDOG_NAME,
       stdio,
       serialization: "advanced",
@@ -187,6 +191,12 @@ class WatchdogProcess {
       givenUp: givenUp.promise,
       ended: ended.promise,
     };
+  }
+
+  /** Undoes a SIGSTOP, because a stopped watchdog would let the command outlive its lease. */
+  resume(): void {
+    const { pid } = this.#child;
+    if (pid !== undefined && this.isConnected && isSuspended(pid)) this.#child.kill("SIGCONT");
   }
 
   async close(): Promise<void> {

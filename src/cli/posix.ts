@@ -217,6 +217,10 @@ export type Spawned =
  */
 export function spawnCommand(launch: Launch, input: Uint8Array | null): Spawned {
   const { path, argv } = launch;
+  // The copies and the IPC channel, which takes the first free number, must not leak into the
+  // command. The runtime sets close-on-exec only from descriptor 4 on, and only on Linux 5.11+.
+  const highest = Math.max(2, ...launch.descriptors.map(({ source }) => source));
+  for (let fd = 3; fd <= highest + 1; fd++) closeOnExec(fd);
   const pipe = input === null ? null : openPipe();
   const others = launch.descriptors.filter(({ target }) => target !== 0);
   const descriptors =
@@ -301,7 +305,7 @@ export function keepTerminalSettingsOnExit(): void {
 }
 
 /** Keeps commands from inheriting a descriptor. */
-export function closeOnExec(fd: number): void {
+function closeOnExec(fd: number): void {
   libc().ioctl(fd, FIOCLEX);
 }
 

@@ -15,7 +15,6 @@ import {
   adoptOrphans,
   catchSignals,
   children,
-  closeOnExec,
   descendants,
   ignoreSignals,
   isInOwnProcessGroup,
@@ -80,8 +79,6 @@ export async function runWatchdog(context: CommandContext): Promise<ExitCode> {
   if (process.send === undefined)
     throw new UsageError(`${executable} lock starts this for itself`, false);
   setProcessName(WATCHDOG_NAME);
-  // The runtime sets close-on-exec from descriptor 4 on.
-  closeOnExec(3);
   const { SIGTSTP, SIGTTIN, SIGTTOU } = constants.signals;
   ignoreSignals([SIGTSTP, SIGTTIN, SIGTTOU]);
   context.takeSignals(() => {});

@@ -1,6 +1,6 @@
 /** What `raft lock` and `raft each` do when the cluster stops responding. */
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive } from "../bench/process-use.ts";
 import { cluster, onTerminal, until } from "./harness.ts";
 import { linesOf } from "./lock-writer.ts";
@@ -25,6 +25,20 @@ describe.skipIf(process.platform !== "linux")("the watchdog", () => {
     await made.node(1).pause();
 
     await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
+  });
+
+  it("kills the command although the watchdog itself has received SIGSTOP", async () => {
+    const made = await cluster(1);
+    const script = "echo $PPID $$; exec sleep 600";
+    const holder = made.start(["lock", "stopped", "--", "sh", "-c", script]);
+    const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
+    const [watchdog = NaN, command = NaN] = line.split(" ").map(Number);
+
+    process.kill(watchdog, "SIGSTOP");
+    onTestFinished(() => void (isAlive(watchdog) && process.kill(watchdog, "SIGCONT")));
+    await made.node(1).pause();
+
+    await until("the command has been killed", () => !isAlive(command));
   });
 });
 

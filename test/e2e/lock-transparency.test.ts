@@ -11,6 +11,8 @@ import { linesOf } from "./lock-writer.ts";
 const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
 const isSupported = process.platform === "linux" && missing.length === 0;
 if (!isSupported) console.warn("skipped: needs Linux with bash, flock, timeout and perl");
+const hasStrace = Bun.which("strace") !== null;
+if (!hasStrace) console.warn("skipped: a kernel without close_range (needs strace)");
 
 let made: World;
 let names = 0;
@@ -120,6 +122,12 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
     ],
   ])("gets %s, as under flock and timeout", async (_, script, expected) => {
     expect(await compare(script, ["flock", "timeout"])).toMatch(expected);
+  });
+
+  it.skipIf(!hasStrace)("gets no descriptor of raft on a kernel without close_range", async () => {
+    const oldKernel = "strace -f -o /dev/null -e close_range -e inject=close_range:error=ENOSYS";
+    const script = `${oldKernel} "$@" sh -c 'ls /proc/$$/fd; :'`;
+    expect(await compare(script, ["timeout"])).toMatch(/^0\n1\n2\n/);
   });
 
   it("inherits ignored signals, as under flock", async () => {
@@ -280,7 +288,7 @@ describe.skipIf(!isSupported)("SIGKILL to every process that is called raft", ()
     ]);
     const [, watchdog, child] = await running.waitForLine(/^(\d+) (\d+)$/);
     for (const file of ["comm", "cmdline"])
-      expect(readFileSync(`/proc/${watchdog}/${file}`, "utf8")).not.toContain("raft");
+      expect(readFileSync(`/proc/${watchdog}/${file}`, "utf8")).not.toMatch(/raft|named/);
     await running.kill();
     await until("the child is gone", () => !existsSync(`/proc/${child}`));
   });
