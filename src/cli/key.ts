@@ -15,6 +15,7 @@ import {
   keyTagOf,
   newKey,
   openKey,
+  parseKeyFile,
   renderKeyFile,
   withFormer,
 } from "../transport/key.ts";
@@ -131,7 +132,7 @@ async function addKey(
   const both = withFormer(key, former);
   // Another user may have planted an empty file in order to read the key.
   const isReusable = found !== null || (fileIdentity(path) !== null && strangerAt(path) === null);
-  if (isReusable) rewriteKeyFile(path, renderKeyFile(both));
+  if (isReusable) rewrite(path, both);
   else write(path, both, "name another with --key-file F");
   await terminal.out(`${path}\n`);
   terminal.say(
@@ -166,7 +167,7 @@ async function createClients(
   const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
   const holds = (source: ClusterKey | null): boolean =>
     source !== null && new TextDecoder().decode(there?.bytes) === renderKeyFile(clientKey(source));
-  if (holds(found.key.former)) rewriteKeyFile(path, renderKeyFile(key));
+  if (holds(found.key.former)) rewrite(path, key);
   else if (there === null || holds(key)) write(path, key, "copy it as it is", found.path);
   else throw new CommandError(`${path} is not made of the key in force: move it away first`, 8);
   await terminal.out(`${path}\n`);
@@ -174,6 +175,10 @@ async function createClients(
     `a key for sending to cluster ${found.key.cluster} and reading it. Copy it to their machines as raft.key, beside raft; whoever holds only this can be no node, stop none and change no members`,
   );
   return 0;
+}
+
+function rewrite(path: string, key: ClusterKey): void {
+  rewriteKeyFile(path, renderKeyFile(key), (old) => parseKeyFile(old).ok);
 }
 
 /** `otherwise`: what else can be done when there is a file already. `model`: a file whose owner and

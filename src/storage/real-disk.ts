@@ -130,7 +130,7 @@ class RealDisk implements Disk {
         const { enter, isOffline } = this;
         // What lies on a read-only disk can still be verified.
         const flags = !create && (isOffline || isReadOnly(full)) ? O_RDONLY : O_RDWR;
-        const fd = create ? openOrCreate(full, flags) : fs.openSync(full, flags);
+        const fd = create ? openOrCreate(full, flags) : openExisting(full, flags);
         return new RealFile(path, full, fd, enter, isOffline);
       },
       this.directory,
@@ -348,6 +348,13 @@ function maybeSetOwner(fd: number, owner: Owner | null): boolean {
   } catch {
     return false;
   }
+}
+
+/** Opens an existing file. Root does not write through a link in another user's directory. */
+function openExisting(path: string, flags: number): number {
+  const { O_RDONLY, O_NOFOLLOW } = fs.constants;
+  const mayFollow = flags === O_RDONLY || inheritedOwner(dirname(path)) === null;
+  return fs.openSync(path, mayFollow ? flags : flags | O_NOFOLLOW);
 }
 
 /** Opens a file, creating it with mode 0600 and the inherited owner if it is missing. */
@@ -690,28 +697,55 @@ export function writeNewFile(path: string, bytes: Uint8Array, model?: string): v
  * After a crash the file holds the old or the new text, possibly followed by blank lines, because
  * the text fits into one sector and is written only after the file has been extended.
  *
- * @throws {DiskFailure} If the file cannot be written.
+ * The file is checked and changed through descriptors, because `path` may be a link that another
+ * user controls.
+ *
+ * @param isKey - Reports whether the current text is a key. An empty file is accepted too.
+ * @throws {DiskFailure} If the file cannot be written, or is anything else.
  */
-export function rewriteKeyFile(path: string, text: string): void {
+export function rewriteKeyFile(path: string, text: string, isKey: (old: string) => boolean): void {
   guarded(path, () => {
-    const { mode, size } = fs.statSync(path);
-    // The owner may replace a read-only key. If chmod fails, opening the file reports the reason.
-    orNull(() => fs.chmodSync(path, (mode & 0o770) | 0o200));
+    const checked = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
     try {
-      const file = new RealFile(path, path, fs.openSync(path, "r+"), (run) => run(), false);
+      const stat = fs.fstatSync(checked);
+      const old = stat.isFile() ? fs.readFileSync(checked, "utf8") : null;
+      // Root must not follow another user's link to a file that shows no sign of being a key.
+      const isForeignLink =
+        inheritedOwner(dirname(path)) !== null && !isSameInode(fs.lstatSync(path), stat);
+      if (old === null || (old === "" ? isForeignLink : !isKey(old)))
+        throw new DiskFailure("EINVAL", `${path}: not a key file, so it was not changed`);
+      // The owner may replace a read-only key. If chmod fails, opening the file reports the reason.
+      orNull(() => fs.fchmodSync(checked, (stat.mode & 0o770) | 0o200));
       try {
-        file.writeSync(size, Buffer.alloc(Math.max(0, text.length - size), "\n"));
-        file.syncNow();
-        file.writeSync(0, Buffer.from(text.padEnd(size, "\n")));
-        file.syncNow();
-        fs.truncateSync(path, text.length);
+        overwrite(path, stat, text);
       } finally {
-        file.close();
+        orNull(() => fs.fchmodSync(checked, stat.mode & 0o770));
       }
     } finally {
-      orNull(() => fs.chmodSync(path, mode & 0o770));
+      fs.closeSync(checked);
     }
   });
+}
+
+/** Writes `text` over the file that `stat` describes, provided that `path` still leads to it. */
+function overwrite(path: string, stat: fs.Stats, text: string): void {
+  const fd = fs.openSync(path, "r+");
+  const file = new RealFile(path, path, fd, (run) => run(), false);
+  try {
+    if (!isSameInode(fs.fstatSync(fd), stat))
+      throw new DiskFailure("EINVAL", `${path}: it was replaced during this command`);
+    file.writeSync(stat.size, Buffer.alloc(Math.max(0, text.length - stat.size), "\n"));
+    file.syncNow();
+    file.writeSync(0, Buffer.from(text.padEnd(stat.size, "\n")));
+    file.syncNow();
+    fs.ftruncateSync(fd, text.length);
+  } finally {
+    file.close();
+  }
+}
+
+function isSameInode(a: fs.Stats, b: fs.Stats): boolean {
+  return a.dev === b.dev && a.ino === b.ino;
 }
 
 /** Who laid a file, or a link, into a directory that others may write to, when that is neither this
@@ -800,7 +834,8 @@ export function lockOwnerPid(path: string): number | null {
   const fcntl = { args: ["i32", "i32", "ptr"], returns: "i32" } as const;
   const libc = orNull(() => dlopen("libc.so.6", { fcntl }));
   if (libc === null) return null;
-  const fd = orNull(() => fs.openSync(path, "r"));
+  // A link could lead to a file that an unrelated process has locked.
+  const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
   // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
   const flock = new Int32Array(FLOCK_WORDS);
   const isAnswered = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;

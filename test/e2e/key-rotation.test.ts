@@ -1,7 +1,9 @@
 /** A key rotation preserves the key file's attributes and keeps long-running clients working. */
+import { execSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { lockOwnerPid, openRealDisk } from "../../src/storage/real-disk.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { refused, until, world } from "./harness.ts";
 
@@ -115,6 +117,37 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     await run("verify", ...data);
     await run("wipe", "--yes", ...data);
     await run("restore", join(home, "backups", "raft"), "--id", "1", ...data);
+  });
+
+  it.each(["an empty file", "a device"])("write no key through a link to %s", async (kind) => {
+    const machine = world();
+    const [home = "", target = ""] = ["home", "target"].map((name) =>
+      join(machine.directory, name),
+    );
+    fs.mkdirSync(home);
+    fs.chownSync(home, USER, GROUP);
+    // These are the numbers of /dev/null on Linux. A FIFO stands in where mknod is not permitted.
+    if (kind === "an empty file") fs.writeFileSync(target, "");
+    else execSync(`mknod target c 1 3 || mkfifo target`, { cwd: machine.directory, stdio: "pipe" });
+    fs.chmodSync(target, 0o666);
+    const link = join(home, "raft.key");
+    fs.symlinkSync(target, link);
+    const { stderr } = await machine.run(["key", "new", "--add", "--key-file", link]);
+    expect([attributesOf(target), fs.statSync(target).size]).toEqual(["0:0 666", 0]);
+    expect(stderr).toContain("not a key file");
+  });
+
+  it("neither change a file nor signal a process that a link in the data leads to", async () => {
+    const machine = world();
+    await machine.founded(1);
+    const data = join(machine.directory, "data");
+    fs.mkdirSync(data);
+    fs.chownSync(data, USER, GROUP);
+    const lock = join(machine.dataOf(1), "lock");
+    fs.symlinkSync(lock, join(data, "link"));
+    expect(() => openRealDisk(data, false).open("link", false)).toThrow(/ELOOP/);
+    if (process.platform !== "linux") return;
+    expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([machine.node(1).pid, null]);
   });
 
   it("neither write a key into another user's empty file nor follow a planted link", async () => {
