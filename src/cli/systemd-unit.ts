@@ -96,6 +96,8 @@ export function formatSystemdUnit(service: SystemdService): string {
     ...storageDirectives(service),
     "# Only the node receives SIGTERM, so that it can drain its HTTP gateway.",
     "KillMode=mixed",
+    "# The node keeps running if the kernel kills its HTTP gateway for lack of memory.",
+    "OOMPolicy=continue",
     "Restart=on-failure",
     "RestartSec=10s",
     `# ${reasons.join("; ")}`,

@@ -33,6 +33,7 @@ describe("raft up --unit", () => {
         "StateDirectory=raft/g4/2",
         "CapabilityBoundingSet=",
         "KillMode=mixed",
+        "OOMPolicy=continue",
         "RestartPreventExitStatus=2 7",
       ]),
     );
