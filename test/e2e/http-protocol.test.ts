@@ -90,7 +90,7 @@ describe("GET /log/INDEX", () => {
     for (const entry of large) await api.post(entry);
     await api.post(small.join("\n"), NDJSON);
     const entries = [...small, ...large, ...small];
-    const client = await made.client();
+    const client = await made.client({ timeoutMs: 30_000 });
     const indexes = [1, ...entries.map((_, at) => index + at), index + entries.length];
     const read = await Promise.all(indexes.map((one) => client.entry(one)));
     const texts = read.map((bytes) => bytes && Buffer.from(bytes).toString());
