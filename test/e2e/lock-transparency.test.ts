@@ -73,7 +73,7 @@ describe.skipIf(!isSupported)("a command under raft lock and raft once", () => {
     [
       "the environment, in order, with non-UTF-8 values and BUN_* variables",
       String.raw`env A=$'\xff' $'\xfe=1' EMPTY= a.b=c BUN_FEATURE_FLAG_NO_ORPHANS=0 \
-        RAFT_DETACHED=1 NODE_ENV=x "$@" env | grep -avE '^RAFT_(CLUSTER|CLUSTER_ID|LOCK|LOCK_TOKEN)='`,
+        RAFT_DETACHED=1 NODE_ENV=x "$@" env | grep -avE '^RAFT_(CLUSTER(_ID)?|LOCK(_TOKEN)?)='`,
       "A=\xff\n\xfe=1\nEMPTY=\na.b=c\nBUN_FEATURE_FLAG_NO_ORPHANS=0\n",
     ],
     [
