@@ -18,7 +18,13 @@ const OWN_HOSTS_MS = 5_000;
 /** What Linux says of each interface. */
 const INTERFACES = "/sys/class/net";
 
-let knownInterfaces: readonly NetworkInterfaceInfo[] = [];
+interface Ipv4Interface {
+  readonly entry: NetworkInterfaceInfo;
+  /** True for a bridge that leads only to containers or virtual machines on this host. */
+  readonly isInner: boolean;
+}
+
+let knownInterfaces: readonly Ipv4Interface[] = [];
 let knownHosts: { readonly hosts: readonly string[]; readonly untilMs: MonotonicMs } | null = null;
 
 /** IPv4 interfaces of this machine, the most useful for others first. Bridges that lead only to
@@ -26,29 +32,33 @@ let knownHosts: { readonly hosts: readonly string[]; readonly untilMs: Monotonic
  *  told last: it needs a free descriptor for that, and a program around a node may have none
  *  left. */
 export function ipv4Interfaces(ask = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  try {
-    const all = Object.entries(ask()).flatMap(([name, entries = []]) =>
-      entries
-        .filter(({ family }) => family === "IPv4")
-        .map((entry) => ({ entry, isInner: !entry.internal && isInnerBridge(name) })),
-    );
-    const rank = ({ entry, isInner }: (typeof all)[number]): number =>
-      entry.internal ? 1 : isInner ? 2 : 0;
-    knownInterfaces = all.toSorted((a, b) => rank(a) - rank(b)).map(({ entry }) => entry);
-  } catch {
-    // What was known stays.
-  }
-  return knownInterfaces;
+  const rank = ({ entry, isInner }: Ipv4Interface): number =>
+    entry.internal ? 1 : isInner ? 2 : 0;
+  return listInterfaces(ask)
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map(({ entry }) => entry);
 }
 
 /** Returns the IPv4 interfaces that can reach other machines: those that are up, have a link, and
  *  are neither loopback nor a bridge to local containers. Empty if this machine has no network. */
 export function connectedInterfaces(ask = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  return Object.entries(ask()).flatMap(([name, entries = []]) =>
-    entries.filter(
-      ({ family, internal }) => family === "IPv4" && !internal && !isInnerBridge(name),
-    ),
-  );
+  return listInterfaces(ask)
+    .filter(({ entry, isInner }) => !entry.internal && !isInner)
+    .map(({ entry }) => entry);
+}
+
+/** Lists the IPv4 interfaces. If the system call fails, returns the last successful result. */
+function listInterfaces(ask: typeof networkInterfaces): readonly Ipv4Interface[] {
+  try {
+    knownInterfaces = Object.entries(ask()).flatMap(([name, entries = []]) =>
+      entries
+        .filter(({ family }) => family === "IPv4")
+        .map((entry) => ({ entry, isInner: !entry.internal && isInnerBridge(name) })),
+    );
+  } catch {
+    // The call needs a free file descriptor and a netlink socket, and may get neither.
+  }
+  return knownInterfaces;
 }
 
 /** The addresses of `ipv4Interfaces`; only loopback when asked for, or when there is nothing else.

@@ -2,7 +2,13 @@
 
 import type { networkInterfaces } from "node:os";
 import { expect, it } from "vitest";
-import { datagramSizes, homeOf, ipv4Interfaces, ownHosts } from "../../src/transport/machine.ts";
+import {
+  connectedInterfaces,
+  datagramSizes,
+  homeOf,
+  ipv4Interfaces,
+  ownHosts,
+} from "../../src/transport/machine.ts";
 
 it("a machine's former address is another machine's by now, and gets datagrams that pass a network", () => {
   let own = ["192.168.1.5"];
@@ -20,6 +26,7 @@ it("has the addresses that it had where the system cannot tell them now", () => 
     throw new Error("getifaddrs returned an error");
   };
   expect(ipv4Interfaces(refused)).toEqual(before);
+  expect(connectedInterfaces(refused)).toEqual(connectedInterfaces());
 });
 
 it("asks the system for its addresses every 5 s at most, which some take 100 ms to tell", () => {
