@@ -2,11 +2,13 @@
 import { expect, it } from "vitest";
 import { cluster, refused, sleep } from "./harness.ts";
 
-/** Three of the longest election timeouts. */
-const SUSPENDED_MS = 1_200;
+/** Long enough that a busy machine does not cause an election by itself. */
+const ELECTION_FLAGS = ["--election", "1s"];
+/** Longer than the longest election timeout with these flags, which is 1.6 s. */
+const SUSPENDED_MS = 2_000;
 
 it("a follower is stopped by its id, with raft stop or raft down, and the leader stays", async () => {
-  const made = await cluster(3);
+  const made = await cluster(3, ...ELECTION_FLAGS);
   const before = await made.leader();
   const [, first = 0, second = 0] = await made.roles();
   await refused(
@@ -25,7 +27,7 @@ it("a follower is stopped by its id, with raft stop or raft down, and the leader
 });
 
 it("a follower that was suspended reads what its leader sent before it believes that it is silent", async () => {
-  const made = await cluster(3, "--verbose");
+  const made = await cluster(3, "--verbose", ...ELECTION_FLAGS);
   const before = await made.leader();
   const [, id = 0] = await made.roles();
   const follower = made.node(id);
