@@ -9,6 +9,9 @@ const LINES = 100;
 const AT_ONCE = 4;
 /** As a shell says it: there is no such command to run. */
 const NO_PROGRAM = 127;
+/** Arguments that a process cannot be given, and valid timeouts that it would wait for. */
+const UNUSABLE = ["\0", "24h", "86400s"];
+const isUsable = (text: string) => !UNUSABLE.some((part) => text.includes(part));
 /** These go on by themselves. */
 const LONG = ["up", "simulate", "bench"];
 
@@ -17,7 +20,7 @@ it("any command line ends with a result or a refusal, never as a bug", async () 
   const quick = commands.filter(({ name }) => !LONG.includes(name));
   const lines = fc
     .sample(commandLines(quick), { seed: 1, numRuns: LINES })
-    .map(({ command, typed }) => [command.name, ...typed.filter((text) => !text.includes("\0"))]);
+    .map(({ command, typed }) => [command.name, ...typed.filter(isUsable)]);
   const codes = new Set<number | null>();
   const work = async (): Promise<void> => {
     for (let line = lines.pop(); line !== undefined; line = lines.pop()) {
