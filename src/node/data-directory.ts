@@ -2,7 +2,7 @@
  *  cluster. */
 
 import { type Address, addressText, parseAddress, userAndHost } from "../base/hosts.ts";
-import { reserveOf } from "../base/limits.ts";
+import { MEMBERS_MAX, reserveOf } from "../base/limits.ts";
 import type { ClusterId, FoundingRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
   type Disk,
@@ -21,6 +21,7 @@ import {
   logIdOf,
   openIdentity,
   readIdentity,
+  type Successor,
   wipeDisk,
   writeIdentity,
   writeIdentitySoon,
@@ -232,6 +233,18 @@ export class DataDirectory {
     const text = addressText(address);
     if (this.#identity.addresses[id] === text) return;
     this.#identity = { ...this.#identity, addresses: { ...this.#identity.addresses, [id]: text } };
+    this.#isDirty = true;
+  }
+
+  /** Records the successor cluster's node that uses a member's ID; null removes the record. Like an
+   *  address, it is written within about a second. */
+  rememberSuccessor(id: NodeId, successor: Successor | null): void {
+    const known = this.#identity.successors ?? [];
+    const previous = known.find((one) => one.id === id) ?? null;
+    if (JSON.stringify(previous) === JSON.stringify(successor)) return;
+    const others = known.filter((one) => one !== previous);
+    const all = successor === null ? others : [...others, successor].slice(-MEMBERS_MAX);
+    this.#identity = { ...this.#identity, successors: all.length > 0 ? all : undefined };
     this.#isDirty = true;
   }
 

@@ -65,8 +65,6 @@ export class Peers {
   readonly memories = new Map<NodeId, PeerMemory>();
   /** What each was last known to hold: shown to people when it is silent. */
   readonly lastSeen = new Map<NodeId, Seen>();
-  /** The node IDs that were last used by a node of a successor cluster. */
-  readonly successors = new Map<NodeId, SuccessorNode>();
   /** This node as a member of its cluster; null until it is one. */
   membership: Member | null = null;
   /** Since when this node has known the leader. */
@@ -85,15 +83,27 @@ export class Peers {
 
   remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     const { id, founding, userHost, dataDir } = hello;
-    const own = this.#parts.directory.identity.founding;
-    if (own !== null && founding !== null && isChildOf(founding, own))
-      this.successors.set(id, { clusterId: clusterIdOf(founding), userHost, dataDir });
-    else this.successors.delete(id);
+    const { directory } = this.#parts;
+    const own = directory.identity.founding;
+    const incarnation = this.#memberIncarnation(id);
+    const isSuccessor = own !== null && founding !== null && isChildOf(founding, own);
+    if (!isSuccessor) directory.rememberSuccessor(id, null);
+    else if (incarnation !== null) {
+      const clusterId = clusterIdOf(founding);
+      directory.rememberSuccessor(id, { id, incarnation, clusterId, userHost, dataDir });
+    }
     if (this.#isImpostor(hello)) return;
     this.memories.set(hello.id, { hello, address, lastHeardMs: nowMs, stopped: false });
     // Another cluster of this name is not looked for on the next network.
-    if (!this.isForeign(hello)) this.#parts.directory.rememberAddress(hello.id, address);
+    if (!this.isForeign(hello)) directory.rememberAddress(hello.id, address);
     this.#addressBook.add(address);
+  }
+
+  /** Returns the node of a successor cluster that last used the ID of a member, if any. */
+  successorOf(id: NodeId): SuccessorNode | undefined {
+    return this.#parts.directory.identity.successors?.find(
+      (one) => one.id === id && one.incarnation === this.#memberIncarnation(id),
+    );
   }
 
   /** That process said goodbye just now; its connection, which knows when, is dropped. */

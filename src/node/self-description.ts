@@ -218,7 +218,7 @@ export function peerReports(
             : Math.max(progress?.matchIndex ?? 0, seen?.lastIndex ?? 0),
         term: seen?.term ?? null,
         member: configured.includes(id),
-        successor: peers.successors.get(id),
+        successor: peers.successorOf(id),
       };
     });
   return [...rows, ...impostors(members, endpoint.nodes(), nowMs)].sort((a, b) => a.id - b.id);

@@ -7,6 +7,7 @@
 
 import { createHash } from "node:crypto";
 import { DISCOVERY_PORT, usualPort } from "../base/hosts.ts";
+import { MEMBERS_MAX } from "../base/limits.ts";
 import {
   child,
   CHILDREN_MAX,
@@ -24,6 +25,7 @@ import {
   rawText,
   record,
   Refusal,
+  since,
   type ValueOf,
 } from "../base/schema.ts";
 import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../base/types.ts";
@@ -51,6 +53,17 @@ const texts: Kind<Readonly<Record<string, string>>> = {
       : new Refusal("not texts by name"),
 };
 
+/** A member whose node ID was last used by a node of the successor cluster `clusterId`. */
+const successor = record({
+  id: nodeId,
+  /** The member's incarnation. The entry does not apply to a node that replaces the member. */
+  incarnation: id16,
+  clusterId: id16,
+  userHost: rawText(1_024),
+  dataDir: maybe(rawText(1_024)),
+});
+export type Successor = ValueOf<typeof successor>;
+
 const identityFields = record({
   cluster: clusterName,
   id: nodeId,
@@ -66,6 +79,8 @@ const identityFields = record({
   member: flag,
   /** Clusters that were founded on this one's log (src/node/formation-record.ts). */
   children: list(child, CHILDREN_MAX),
+  /** Used only for advice in `raft status`. Omitted if there are none. */
+  successors: since<readonly Successor[] | undefined>(list(successor, MEMBERS_MAX), undefined),
   /** Last good addresses of others: "host:port" by node id. Hints. */
   addresses: texts,
   /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
@@ -157,6 +172,7 @@ export function freshIdentity(wanted: IdentityWanted): Identity {
     foundedMs: null,
     member: false,
     children: [],
+    successors: undefined,
     addresses: {},
     port: usualPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : usualPort(wanted.id),
     lastUsedMs: wanted.nowMs,

@@ -3,7 +3,7 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, parseLog, refused, until, type World } from "./harness.ts";
+import { cluster, parseLog, refused, until, world, type World } from "./harness.ts";
 import { found, lan, type Machine, noLanReason } from "./lan.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
@@ -20,12 +20,12 @@ async function follow(advice: string, worldOf: (heading: string) => World): Prom
       heading = line;
       continue;
     }
-    const world = worldOf(heading);
+    const machine = worldOf(heading);
     const words = command.split(" ");
-    if (words[0] === "up") await world.start(words).waitForLine(/members (add|replace)/);
+    if (words[0] === "up") await machine.start(words).waitForLine(/members (add|replace)/);
     else if (file !== undefined)
-      await Bun.write(join(world.directory, file), await world.must(words));
-    else await world.must(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
+      await Bun.write(join(machine.directory, file), await machine.must(words));
+    else await machine.must(/^(wipe|resume)/.test(command) ? [...words, "--yes"] : words);
   }
 }
 
@@ -35,8 +35,8 @@ function choicesIn(text: string): { id: string; steps: string }[] {
   return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
 }
 
-function savedEntries(world: Machine, clusterId: string): (string | undefined)[] {
-  const saved = readFileSync(join(world.directory, `${clusterId}-${world.id}.jsonl`), "utf8");
+function savedEntries(machine: Machine, clusterId: string): (string | undefined)[] {
+  const saved = readFileSync(join(machine.directory, `${clusterId}-${machine.id}.jsonl`), "utf8");
   return parseLog(saved).map(({ entry }) => entry);
 }
 
@@ -70,6 +70,38 @@ describe("raft resume", () => {
     for (const id of [2, 3]) made.again(id);
     await made.must(["send", "after"]);
     expect(await made.must(["log", "--raw"])).toBe("only in the real cluster\nafter\n");
+  });
+});
+
+describe("a member whose ID a restored cluster has used", () => {
+  it("is not advised to start again, even after the other members have restarted", async () => {
+    const made = await cluster(3);
+    allowSlowCommands(made);
+    // Its data is not in this world's state directory, so only the other members can know of it.
+    const elsewhere = world({ beside: made, cluster: made.cluster });
+    const backup = join(made.directory, "backup");
+    await made.must(["backup", backup]);
+    await made.node(3).stop();
+    // restore refuses while it hears the cluster.
+    const unheard = `${world().multicastPort}`;
+    await elsewhere.must(["restore", backup, "--id", "3"], {
+      env: { RAFT_MULTICAST_PORT: unheard },
+    });
+    await made.must(["send", "has a leader"]);
+    const stray = elsewhere.up(3);
+    for (const id of [1, 2]) {
+      const identity = join(made.dataOf(id), "identity");
+      await until("it is saved", () => readFileSync(identity, "utf8").includes("successors"));
+    }
+    await stray.stop();
+    for (const id of [1, 2]) await made.node(id).stop();
+    for (const id of [1, 2]) made.again(id);
+    await made.runUntil(["status"], /node 3 .*now belongs to cluster/);
+
+    await made.again(3).ready();
+    await made.healthy();
+    await made.node(3).stop();
+    expect(await made.must(["status"])).not.toMatch(/now belongs to cluster/);
   });
 });
 

@@ -39,6 +39,7 @@ function setUp(
     directory: {
       identity: { founding: null },
       rememberAddress: () => {},
+      rememberSuccessor: () => {},
       rememberedAddress: () => remembered,
     },
     ownHosts: () => ["10.0.0.1", "127.0.0.1"],

@@ -51,6 +51,7 @@ export const FRESH_IDENTITY = {
   foundedMs: null,
   member: false,
   children: [],
+  successors: undefined,
   addresses: {},
   port: null,
   lastUsedMs: 0,

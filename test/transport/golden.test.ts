@@ -75,6 +75,7 @@ const identity: Identity = {
   foundedMs: 1_700_000_000_000,
   member: true,
   children: [{ clusterId: hex16(0xdd), outlived: false }],
+  successors: undefined,
   addresses: { 1: "10.0.0.7:7401" },
   port: 7_402,
   lastUsedMs: 1_700_000_000_001,
