@@ -19,7 +19,7 @@ export const keepCommand: RaftCommand = {
   summary: "shows how much of the log is kept, or lets the oldest entries go from now on",
   notes: [
     "It is typed once, on any machine, and holds for all members and for those to come, until it is typed again. With a size and an age, whichever is reached first counts. The whole rule is typed each time: `keep 30GB` ends an earlier 30d. A size limit deletes whole files of up to 32 MB, so that much more may be kept.",
-    "An age limit deletes an entry at most 1% or a few seconds later than the limit says, also in an idle log. After the clocks jump, or a single voter starts, deletion by age pauses for up to an hour in case the clock is wrong; `raft status` says so, and setting the rule again deletes the expired entries at once.",
+    "An age limit deletes an entry at most 1% or a few seconds later than the limit says, also in an idle log. After the clocks jump, or the leader's process starts, deletion by age pauses for up to an hour in case the clock is wrong; `raft status` says so, and setting the rule again deletes the expired entries at once.",
     "A deleted entry cannot be read or backed up any more. Its bytes leave the disk together with the last entry of the same file.",
     "Reading a deleted entry is an error; `raft log` without --from begins with the oldest that is kept. To keep a copy of entries, run `raft backup` before they are deleted.",
   ],

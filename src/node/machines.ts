@@ -39,17 +39,16 @@ export class Machines {
   readonly #words = new Map<Incarnation, Word>();
   /** How far the log's time is ahead of the monotonic one. */
   #aheadMs: number;
-  readonly #startedMs: MonotonicMs;
-  /** When the log's time last jumped by more than `CLOCKS_APART_MS`. */
-  #jumpedMs: MonotonicMs = -Infinity;
+  /** When this node started, or the log's time last jumped by more than `CLOCKS_APART_MS`. */
+  #steadyMs: MonotonicMs;
   /** The size of the log at which no majority has room any more. */
   #fullAtBytes = Infinity;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     const { clock } = parts;
-    this.#startedMs = clock.monotonicMs();
-    this.#aheadMs = clock.wallMs() - this.#startedMs;
+    this.#steadyMs = clock.monotonicMs();
+    this.#aheadMs = clock.wallMs() - this.#steadyMs;
   }
 
   /** The log's time, for a record that is written now. */
@@ -80,7 +79,7 @@ export class Machines {
   look(nowMs: MonotonicMs): void {
     const { configuration } = this.#parts.core;
     const aheadMs = this.#commonAheadMs(nowMs);
-    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#jumpedMs = nowMs;
+    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#steadyMs = nowMs;
     this.#aheadMs = aheadMs;
     const fullAtBytes = majorityValue(configuration, ({ incarnation }) => {
       return this.#fullAt(incarnation, nowMs) ?? SILENT;
@@ -115,14 +114,13 @@ export class Machines {
   /**
    * Returns the agreed time if it is safe to delete entries by it, and null otherwise.
    *
-   * It is not safe for an hour after the time has jumped, nor for an hour after the start of a
-   * single voter, which has no other clock to compare with. If `ageMs` is shorter than that, the
-   * wait ends after `ageMs`, because all earlier entries have expired by then on any clock.
+   * It is not safe for an hour after the time has jumped or this node has started. Agreement does
+   * not prove the time right, because the voters may share a machine, a hypervisor or a time
+   * server. If `ageMs` is shorter than an hour, the wait ends after `ageMs`, because all earlier
+   * entries have expired by then on any clock.
    */
   steadyTimeMs(nowMs: MonotonicMs, ageMs: number): WallMs | null {
-    const isAlone = votersOf(this.#parts.core.configuration).length === 1;
-    const sinceMs = Math.max(this.#jumpedMs, isAlone ? this.#startedMs : -Infinity);
-    return nowMs - sinceMs < Math.min(STEADY_MS, ageMs) ? null : this.agreedTimeMs();
+    return nowMs - this.#steadyMs < Math.min(STEADY_MS, ageMs) ? null : this.agreedTimeMs();
   }
 
   #commonAheadMs(nowMs: MonotonicMs): number {

@@ -87,10 +87,11 @@ it.each([
   expect(machines.timeMs()).toBe(YEAR_MS);
 });
 
-it("trusts the time right after a start if a majority of several voters agrees on it", () => {
+it("delays deletion after a start even if the voters agree, because they may share a wrong clock", () => {
   const { machines, hear } = leader(3);
   hear(2, 0);
-  expect(machines.steadyTimeMs(0, YEAR_MS)).toBe(0);
+  expect(machines.agreedTimeMs()).toBe(0);
+  expect(machines.steadyTimeMs(0, YEAR_MS)).toBeNull();
 });
 
 it("delays deletion by a single voter no longer than the age limit", () => {
