@@ -511,14 +511,15 @@ function storageFacts(
 }
 
 /** Returns how a member gets its vote back. Without a leader there is no advice, because neither
- *  remedy can be carried out and the member's data may be needed. */
+ *  remedy can be carried out and the member's data may be needed. The same holds if too few other
+ *  members vote, because an election would then leave the cluster without a leader. */
 function voteRemedy(
   { id, mute }: StatusRow,
-  leader: NodeId | null,
-  reports: readonly NodeReport[],
+  { leader, reports, rows, voters }: ClusterStatus,
 ): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
   const health = reports.find((report) => report.id === id && report.mute !== null)?.health;
   if (leader === null || mute === SUPERSEDED || health === undefined) return {};
+  if (rows.filter(mayVote).length < majorityOf(voters)) return {};
   return { remedy: health.diverged ? "replace" : "new term" };
 }
 
@@ -544,9 +545,10 @@ export function nameOf({ id, host, address, dataDir }: StatusRow): PeerName {
 
 function rowFacts(
   row: StatusRow,
-  { rows, lost, leader, reports }: ClusterStatus,
+  status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string>,
 ): readonly Fact[] {
+  const { rows, lost, leader, reports } = status;
   const { id, member, role, mute, lostData, cutOff } = row;
   const peer = nameOf(row);
   if (member !== "none" && role === "unreachable") {
@@ -563,7 +565,7 @@ function rowFacts(
   if (lost.includes(id)) return [];
   if (member === "none") return isForeign(row, leader, reports) ? [] : [strangerFact(row, rows)];
   if (mute !== null) {
-    const remedy = voteRemedy(row, leader, reports);
+    const remedy = voteRemedy(row, status);
     return [{ type: "does not vote", peer, reason: mute, lostData, ...remedy }];
   }
   if (leader === null) return [];

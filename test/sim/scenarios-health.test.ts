@@ -11,8 +11,8 @@ import { FAST_DISK, type Machine } from "./machine.ts";
 import { provenRecords } from "./nemesis/disks.ts";
 import { numbered, Stage } from "./stage.ts";
 
-async function startCluster() {
-  const stage = await Stage.founded();
+async function startCluster(nodes = 3) {
+  const stage = await Stage.founded({ nodes });
   const client = await stage.client(stage.machine(1).host);
   await stage.send(client, "first");
   const leader = stage.leader()!;
@@ -170,17 +170,18 @@ describe("a corrupt identity file", () => {
 
 describe("a former leader whose uncommitted entries are corrupt", () => {
   /** Leaves the leader stopped with 200 entries that no other node has, the first one corrupt. */
-  async function loseUncommittedEntries() {
-    const cluster = await startCluster();
-    const { stage, client, leader, one, two } = cluster;
+  async function loseUncommittedEntries(nodes = 3) {
+    const cluster = await startCluster(nodes);
+    const { stage, client, leader } = cluster;
+    const followers = stage.cluster.others(leader);
     await stage.pass(2);
     const common = stage.member(leader.id).log.lastIndex;
-    for (const machine of [one, two]) machine.kill();
+    for (const machine of followers) machine.kill();
     client.send(numbered(1, 200)).catch(() => {});
     await stage.pass(25);
     leader.kill();
     corruptAfter(stage, leader, common, 1);
-    for (const machine of [one, two]) machine.start();
+    for (const machine of followers) machine.start();
     await stage.until("a new leader", () => stage.leader() !== null);
     return cluster;
   }
@@ -197,8 +198,10 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     expect(stage.entries(leader.id)).toEqual(["first", "second"]);
   });
 
-  it("needs the advised election if it restarted after it had learned of the new term", async () => {
-    const { stage, client, leader, passSeconds, status } = await loseUncommittedEntries();
+  /** Restarts the former leader after it has learned of the new term, so it still may not vote. */
+  async function restartInNewTerm(nodes = 3) {
+    const cluster = await loseUncommittedEntries(nodes);
+    const { stage, leader, passSeconds } = cluster;
     const { term } = stage.member(stage.leader()!.id).core;
     leader.start();
     await stage.until("the new term", () => leader.process?.member?.core.term === term);
@@ -206,6 +209,22 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     leader.kill();
     leader.start();
     await passSeconds(3);
+    return cluster;
+  }
+
+  it("gets no advice to hold an election that the other voters could not win", async () => {
+    const { stage, leader, passSeconds, status } = await restartInNewTerm(5);
+    const followers = stage.cluster.others(leader).filter((other) => other !== stage.leader());
+    for (const machine of followers.slice(0, 2)) machine.kill();
+    await passSeconds(3);
+    await stage.sendAll(["second"]);
+    const text = textOf(await status());
+    expect(text).toContain(`node ${leader.id} does not vote`);
+    expect(text).not.toContain("raft transfer");
+  });
+
+  it("needs the advised election if it restarted after it had learned of the new term", async () => {
+    const { stage, client, passSeconds, status } = await restartInNewTerm();
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
     expect(textOf(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer$/m);
