@@ -29,7 +29,7 @@ import {
   segmentHeadBytes,
   segmentName,
 } from "./segment-head.ts";
-import { type Disk, type DiskFile, isFull, toDiskError } from "./types.ts";
+import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "./types.ts";
 
 const CHECKSUM_BYTES = 4;
 /** The pause after a check if some headers have not been checked since the start. */
@@ -211,11 +211,15 @@ function overwriteHeader(file: DiskFile, header: Uint8Array): void {
   file.syncNow();
 }
 
-/** Returns the header in a copy, or null if the copy is missing or corrupt. */
+/** Returns the header in a copy, or null if the copy is missing, unreadable or corrupt. */
 function readCopy(disk: Disk, creation: number, seed: number): Uint8Array | null {
   const name = headerCopyName(creation);
   if (!disk.exists(name)) return null;
-  const bytes = withFile(disk.open(name, false), (file) => file.readSync(0, file.size()));
+  // A bad sector in a redundant file must not stop the node.
+  const bytes = orNull(() =>
+    withFile(disk.open(name, false), (file) => file.readSync(0, file.size())),
+  );
+  if (bytes === null) return null;
   const size = segmentHeadBytes(bytes);
   if (size === 0 || bytes.length !== size + CHECKSUM_BYTES) return null;
   const header = bytes.subarray(0, size);

@@ -134,6 +134,16 @@ describe("the copy of a header", () => {
     expect(copies.map((name) => contentsOf(disk, name))).toEqual(before);
   });
 
+  it("is written again if the disk cannot read it, and the log stays open", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    const copy = copyOf(names[0]!);
+    const before = contentsOf(disk, copy);
+    disk.faults.push({ operation: "read", path: copy, code: "EIO", after: 0 });
+    scrub(log);
+    expect(log.acceptsEntries).toBe(true);
+    expect(contentsOf(disk, copy)).toEqual(before);
+  });
+
   it("waits for free space on a full disk", async () => {
     const { disk, log, names } = await scrubbedLog();
     const copy = copyOf(names[0]!);
