@@ -45,8 +45,11 @@ export class ExpirySearches {
   }
 
   /**
-   * Returns the first index to retain under an age limit, which is at least `from`. Returns null
-   * while the search is in progress; call again later.
+   * Returns the first index to retain under an age limit. Returns null while the search is in
+   * progress; call again later.
+   *
+   * @param from - The index at which a new search starts. It does not affect a reused result,
+   *   because trims between two searches would add segments, whose expiry causes further trims.
    */
   firstUnexpired(from: LogIndex, ageMs: number, wallMs: WallMs): LogIndex | null {
     let search = this.#searches.get(ageMs);
@@ -64,7 +67,7 @@ export class ExpirySearches {
     const [oldest] = this.#searches.keys();
     if (this.#searches.size > SEARCHES_MAX) this.#searches.delete(oldest!);
     search.isCollected = search.result !== null;
-    return search.result === null ? null : Math.max(from, search.result);
+    return search.result;
   }
 
   /** Continues every search that is in progress. */

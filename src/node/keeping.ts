@@ -105,8 +105,21 @@ export class Keeping {
     const { core, log } = this.#parts;
     const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
     if (rule.ageMs === null || wallMs === null) return bySize;
-    const bySegments = this.#retainForConsumers(firstKept(rule, log, core, wallMs));
-    return this.#searches.firstUnexpired(Math.max(bySize, bySegments), rule.ageMs, wallMs);
+    const boundary = firstKept(rule, log, core, wallMs);
+    const bySegments = this.#isWorthTrimming(boundary) ? this.#retainForConsumers(boundary) : 0;
+    const byAge = this.#searches.firstUnexpired(Math.max(bySize, bySegments), rule.ageMs, wallMs);
+    return byAge === null ? null : Math.max(bySize, byAge);
+  }
+
+  /** Returns false if the segments before an index store only a few internal records. Deleting
+   *  them takes a trim record and a segment that expire in turn, so an idle log would never stop
+   *  writing. */
+  #isWorthTrimming(firstEntry: LogIndex): boolean {
+    const expired = this.#parts.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
+    return (
+      expired.some(({ firstIndex, lastUserIndex }) => lastUserIndex >= firstIndex) ||
+      expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
+    );
   }
 
   /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
@@ -159,6 +172,8 @@ export class Keeping {
 const STEP_INTERVAL_MS = 2;
 /** The maximum number of expired internal records that are retained for an idle consumer. */
 const CONSUMER_RETAINED_RECORDS_MAX = 10_000;
+/** The minimum size of expired internal records that justifies a trim by itself. */
+const INTERNAL_TRIM_BYTES_MIN = 65_536;
 const UNSETTLED = "this leader has not committed an entry of its term yet";
 
 /** The first entry that a rule keeps. Whole segments go, the oldest first: while so many bytes of

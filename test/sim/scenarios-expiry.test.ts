@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
+import { ExpirySearches } from "../../src/node/expiry.ts";
 import { contentsOf } from "../storage/fixture.ts";
 import { Stage } from "./stage.ts";
 
@@ -50,6 +51,19 @@ describe("retention by age", () => {
     expect(stage.member(1).log.lastIndex).toBe(lastIndex);
   });
 
+  it("stops writing after entries that expired at different times are gone", async () => {
+    const { stage, client, passMs, read } = await startCluster();
+    await stage.settled("a policy", client.keep(RULE));
+    await stage.send(client, "older");
+    await passMs(4_000);
+    await stage.send(client, "newer");
+    await passMs(2.5 * AGE_MS);
+    expect(await read()).toEqual([]);
+    const { lastIndex } = stage.member(1).log;
+    await passMs(1.2 * AGE_MS);
+    expect(stage.member(1).log.lastIndex).toBe(lastIndex);
+  });
+
   it("has deleted exactly what it reports by the time it responds", async () => {
     const { stage, client, passMs, read } = await startCluster();
     // More than one step of the search can read.
@@ -73,5 +87,16 @@ describe("retention by age", () => {
     await passMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
     expect(stage.member(1).log.firstEntry).toBe(position + 1);
+  });
+});
+
+describe("ExpirySearches", () => {
+  it("advances at most once in 1% of the age limit, even if segments expire in between", () => {
+    const log = { committedIndex: 0, read: () => null, isSought: () => false };
+    const searches = new ExpirySearches(log);
+    const ageMs = 1_000_000;
+    expect(searches.firstUnexpired(10, ageMs, 0)).toBe(10);
+    expect(searches.firstUnexpired(20, ageMs, 10_000)).toBe(10);
+    expect(searches.firstUnexpired(30, ageMs, 10_001)).toBe(30);
   });
 });
