@@ -208,7 +208,8 @@ function commit(): string {
 function hostTarget(): string | null {
   if (process.arch !== "x64" || process.platform === "darwin") return null;
   if (process.platform === "win32") return "bun-windows-x64-baseline";
-  const isMusl = existsSync("/lib/ld-musl-x86_64.so.1");
+  // Check which C library this process uses, because a glibc system can have musl installed too.
+  const isMusl = readFileSync("/proc/self/maps", "utf8").includes("/ld-musl-");
   return isMusl ? "bun-linux-x64-musl-baseline" : "bun-linux-x64-baseline";
 }
 
