@@ -13,6 +13,18 @@ export function nodesText(ids: readonly NodeId[], word: "and" | "or" = "and"): s
   return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${listOf(ids, word)}`;
 }
 
+/** Groups items by key, preserving their order. Replaces `Map.groupBy`, which Node 20 lacks. */
+export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
+  const groups = new Map<K, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
 /** How many items `isBefore` is true of: they are in front of all others. By halving. */
 export function placeIn<T>(list: readonly T[], isBefore: (item: T) => boolean): number {
   let low = 0;

@@ -5,6 +5,7 @@
  *  believed to lead that term again, whoever says so (two followers may name each other). */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
+import { groupBy } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import {
@@ -233,7 +234,7 @@ export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly
 /** Separates clusters that have the same name and key. If there is only one, nodes that have no
  *  cluster ID yet are counted as part of it. */
 function splitByClusterId(hints: readonly Hint[]): readonly (readonly Hint[])[] {
-  const groups = Map.groupBy(hints, ({ beacon }) => beacon.clusterId);
+  const groups = groupBy(hints, ({ beacon }) => beacon.clusterId);
   return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [hints];
 }
 

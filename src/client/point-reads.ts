@@ -11,13 +11,19 @@ type Payload = Uint8Array | null;
 /** Reads a non-empty prefix of `indexes`. An error about an entry concerns the first index. */
 type ReadPrefix = (indexes: readonly LogIndex[]) => Promise<readonly Payload[]>;
 
+/** The settlement functions of one call's promise. */
+interface Caller {
+  readonly resolve: (payload: Payload) => void;
+  readonly reject: (error: unknown) => void;
+}
+
 /** Merges concurrent calls of `RaftClient.entry` into requests of up to 64 indexes. */
 export class PointReads {
   readonly #clock: Clock;
   readonly #readPrefix: ReadPrefix;
   /** The reads that have not been sent. Later reads must not join one that has been sent, because
    *  its response may be older than their call. */
-  #queued = new Map<LogIndex, PromiseWithResolvers<Payload>>();
+  #queued = new Map<LogIndex, Caller[]>();
 
   constructor(clock: Clock, readPrefix: ReadPrefix) {
     this.#clock = clock;
@@ -27,32 +33,33 @@ export class PointReads {
   /** Reads the entry at `index`. Concurrent callers may get the same array. */
   read(index: LogIndex): Promise<Payload> {
     if (this.#queued.size === 0) this.#clock.soon(() => this.#flush());
-    const read = this.#queued.get(index) ?? Promise.withResolvers();
-    this.#queued.set(index, read);
-    return read.promise;
+    const callers = this.#queued.get(index) ?? [];
+    this.#queued.set(index, callers);
+    return new Promise((resolve, reject) => void callers.push({ resolve, reject }));
   }
 
   #flush(): void {
     // In ascending order, the node reads each record only once.
     const reads = [...this.#queued]
-      .map(([index, result]) => ({ index, result }))
+      .map(([index, callers]) => ({ index, callers }))
       .sort((a, b) => a.index - b.index);
     this.#queued = new Map();
     while (reads.length > 0) void this.#complete(reads.splice(0, POINT_READS_PER_REQUEST_MAX));
   }
 
   async #complete(
-    reads: { readonly index: LogIndex; readonly result: PromiseWithResolvers<Payload> }[],
+    reads: { readonly index: LogIndex; readonly callers: readonly Caller[] }[],
   ): Promise<void> {
     while (reads.length > 0) {
       try {
         const payloads = await this.#readPrefix(reads.map(({ index }) => index));
-        for (const payload of payloads) reads.shift()?.result.resolve(payload);
+        for (const payload of payloads)
+          for (const { resolve } of reads.shift()?.callers ?? []) resolve(payload);
       } catch (error) {
         const isTrimmedOrCorrupt =
           error instanceof RaftError && (error.first !== null || error.exitCode === 7);
-        for (const { result } of reads.splice(0, isTrimmedOrCorrupt ? 1 : reads.length))
-          result.reject(error);
+        for (const { callers } of reads.splice(0, isTrimmedOrCorrupt ? 1 : reads.length))
+          for (const { reject } of callers) reject(error);
       }
     }
   }

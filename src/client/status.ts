@@ -5,6 +5,7 @@
  *  wait outside. Before founding: one row per founder. Pure. */
 
 import { userAndHost } from "../base/hosts.ts";
+import { groupBy } from "../base/lists.ts";
 import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { fillingDisk, foundersSaid, fullDisks } from "../explain/findings.ts";
 import type { Fact, JoiningFact } from "../explain/facts.ts";
@@ -130,7 +131,7 @@ function brokenLinks(
 function countConnected(voters: readonly StatusRow[], reports: readonly NodeReport[]): number {
   let count = voters.length;
   for (let links = brokenLinks(voters, reports); links.length > 0; count -= 1) {
-    const ends = [...Map.groupBy(links.flat(), (id) => id).values()];
+    const ends = [...groupBy(links.flat(), (id) => id).values()];
     const worst = ends.toSorted((a, b) => b.length - a.length)[0]?.[0];
     links = links.filter(([one, other]) => one !== worst && other !== worst);
   }

@@ -18,6 +18,7 @@ import {
   PERIOD_MS_MAX,
   UNKNOWN_OUTCOME,
 } from "../base/names.ts";
+import { groupBy } from "../base/lists.ts";
 import { encode } from "../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { RECORD_KIND } from "../storage/types.ts";
@@ -217,7 +218,7 @@ export class Names {
   #rows(name: string | null, token: LogIndex): Response | null {
     const { core, log } = this.#parts;
     if (name === null) {
-      const waiting = Map.groupBy(this.#waiting, (one) => one.token);
+      const waiting = groupBy(this.#waiting, (one) => one.token);
       return this.#told(log.names.upTo(core.commitIndex).rows, waiting);
     }
     const row = this.#committed(name);

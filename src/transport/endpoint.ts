@@ -5,6 +5,7 @@
  *  silent. */
 
 import { type Address, sameAddress } from "../base/hosts.ts";
+import { groupBy } from "../base/lists.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { randomId } from "./clock.ts";
 import {
@@ -466,7 +467,7 @@ class ConnectionTable {
     if (this.peers.size < most) return null;
     const alike = [...this.peers.values()].filter((peer) => peer.remote.kind === kind);
     if (alike.length < most) return null;
-    const byHost = Map.groupBy(alike, ({ remote }) => remote.address.host);
+    const byHost = groupBy(alike, ({ remote }) => remote.address.host);
     const crowd = [...byHost.values()].reduce((a, b) => (a.length >= b.length ? a : b));
     return crowd.reduce((a, b) => (a.lastHeardMs <= b.lastHeardMs ? a : b));
   }

@@ -139,6 +139,15 @@ export const rules: Rule[] = [
       ["src/node/a.ts", "const b = Buffer.alloc(1);"],
     ],
   },
+  {
+    sentence: "the code that the simulator runs on Node 20 avoids functions of later versions",
+    check: (path, text) =>
+      /^src\/(?!cli\/|http\/|bench\/).*\.ts$/.test(path)
+        ? matches(codeOf(text), /\b(Map|Object)\.groupBy|\.withResolvers|Array\.fromAsync/g)
+        : [],
+    planted: [["src/client/a.ts", "const groups = Map.groupBy(items, keyOf);"]],
+    allowed: [["src/cli/a.ts", "const groups = Map.groupBy(items, keyOf);"]],
+  },
   ...edges.map((edge): Rule => edgeRule(edge)),
   {
     sentence: `a line has at most ${columnsMax} columns`,
