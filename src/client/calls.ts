@@ -31,7 +31,7 @@ import {
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
 import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { callFailure, type Circumstances } from "./failures.ts";
+import { callFailure, changes, type Circumstances } from "./failures.ts";
 import { Finder, type NodeFilter } from "./finder.ts";
 import { type ClientOptions, RaftError } from "./types.ts";
 import type { ClientWire, ClientEnvironment } from "./wire.ts";
@@ -61,6 +61,8 @@ const KEEP_MET_MS = 20_000;
 const CONTESTED_POLL_INTERVAL_MS = 500;
 /** While a large request is on its way, a node that was not heard for so long is taken for gone. */
 const HEARD_MS = 1_000;
+/** A node that has been silent for this long must answer a probe before it is sent a new write. */
+const PROBE_AFTER_SILENCE_MS = 1_000;
 /** A node answers whatever reaches it within 50 ms, if only that it did: one that is silent for so
  *  long has not got a long poll. */
 const ARRIVED_MS = 250;
@@ -94,6 +96,10 @@ export class Calls {
    *  sequences. */
   readonly #calls = new Set<Call>();
   readonly #copies = new Map<number, Copy>();
+  /** Connections to processes that have said goodbye. */
+  readonly #stopped = new WeakSet<NodeConnection>();
+  /** Connections that have been sent a probe in place of a write, and have not responded since. */
+  readonly #probed = new WeakSet<NodeConnection>();
   /** Who answered last what any node may: whoever reads on finds it where it was. */
   #served: NodeConnection | null = null;
   #nextId = 1;
@@ -234,12 +240,13 @@ export class Calls {
   /** A response, from whichever node. */
   takeFrame(from: Connection, frame: Frame, nowMs: MonotonicMs): void {
     if (!isNode(from)) return;
-    if (frame.type === "bye")
-      return this.#handleBye(from.remote.identity.bootId, frame.reason, nowMs);
+    if (frame.type === "bye") return this.#handleBye(from, frame.reason, nowMs);
     if (frame.type !== "response") return;
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
     this.finder.learn(from, response, nowMs);
+    if (this.#probed.delete(from))
+      for (const call of this.#calls) if (isUnsentWrite(call)) this.nudge(call);
     const copy = this.#copies.get(frame.requestId);
     if (copy === undefined) return;
     const { call } = copy;
@@ -256,7 +263,9 @@ export class Calls {
   }
 
   /** A process that was told to stop is gone, and its answer may be lost. */
-  #handleBye(bootId: string, text: string, nowMs: MonotonicMs): void {
+  #handleBye(from: NodeConnection, text: string, nowMs: MonotonicMs): void {
+    const { bootId } = from.remote.identity;
+    this.#stopped.add(from);
     for (const call of this.#calls) {
       if (call.request.type !== "stop" || call.request.bootId !== bootId) continue;
       this.cancel(call);
@@ -317,6 +326,8 @@ export class Calls {
     if (call.node !== null && call.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
       return this.#rest(call, nowMs, answerMs);
     const { to, hops } = route;
+    // A write that is sent to a dead node has an unknown outcome; one that is withheld has none.
+    if (isUnsentWrite(call) && this.#isPresumedDown(to, nowMs)) return this.#probe(call, to, nowMs);
     // A moment's silence changes the route, and is no reason to begin a large request anew.
     const last = call.unanswered > 0 ? this.#copies.get(call.lastCopy)?.to : undefined;
     if (this.#stillTravels(call, last ?? to, nowMs))
@@ -333,6 +344,17 @@ export class Calls {
     call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to, nowMs) + arrivedMs);
+  }
+
+  #isPresumedDown(node: NodeConnection, nowMs: MonotonicMs): boolean {
+    return this.#stopped.has(node) || isSilent(node, nowMs - PROBE_AFTER_SILENCE_MS);
+  }
+
+  /** Sends a harmless request in place of the call, which continues when the node responds. */
+  #probe(call: Call, to: NodeConnection, nowMs: MonotonicMs): void {
+    if (!this.#stopped.has(to)) this.#probed.add(to);
+    this.#askAll([to], { type: "leader" });
+    this.#rest(call, nowMs, this.#retryTimes.restMs(Math.min(call.wayless++, WAYLESS_MAX)));
   }
 
   /** A long poll that has arrived may be held there. */
@@ -381,13 +403,14 @@ export class Calls {
     const direct = finder.connection(leader.id, this.#isOwn);
     // One that falls silent under this call gets its copies: to pass them on burdens two nodes.
     const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
-    const isMissed = direct !== undefined && isSilent(direct, sinceMs);
+    const isMissed =
+      direct !== undefined && (this.#stopped.has(direct) || isSilent(direct, sinceMs));
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
     const others = finder
       .nodes(this.#isOwn)
-      .filter((node) => node !== direct && !isSilent(node, nowMs));
+      .filter((node) => node !== direct && !this.#stopped.has(node) && !isSilent(node, nowMs));
     // One that refused or brings nothing does not reach the leader either: the next one may.
     const turn = call.refusals + ((call.unanswered + 1) >> 1);
     const other = others[turn % Math.max(1, others.length)];
@@ -548,6 +571,11 @@ function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
   const bytes = takeWireMemory(page.bytes.length);
   bytes.set(page.bytes);
   return { ...page, bytes };
+}
+
+/** Reports whether the call asks the leader for a change, and none of its copies is in flight. */
+function isUnsentWrite({ request, target, open }: Call): boolean {
+  return target === "leader" && open.length === 0 && ("payloads" in request || changes(request));
 }
 
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */

@@ -146,8 +146,8 @@ function noAnswer(around: Circumstances, name: string | null = null): RaftError 
   return conflict ?? (answering(around).length === 0 ? nobodyAnswers(around, name) : null);
 }
 
-/** Whether somebody has to know what became of it. */
-function changes(request: Request): boolean {
+/** Reports whether a request other than an append changes the state of a node or the cluster. */
+export function changes(request: Request): boolean {
   if (request.type === "keep") return request.after !== null;
   if (request.type === "names") return !["look", "wait"].includes(request.ask.type);
   return ["stop", "transfer", "members", "trim"].includes(request.type);
@@ -210,12 +210,12 @@ function unknown(
 ): RaftError {
   const { finder, nowMs, waitedMs } = around;
   const conflict = finder.binding.conflict(nowMs);
+  const sent = `unknown: ${what} was sent to node ${call.node}, which`;
   if (conflict?.isClusterReplaced === true) {
-    const text = `unknown: node ${call.node} took ${what} and did not respond, and ${conflict.what}`;
+    const text = `${sent} did not respond, and ${conflict.what}`;
     return new RaftError(text, 5, { requestId, isClusterReplaced: true });
   }
-  const told = (how: string): RaftError =>
-    new RaftError(`unknown: node ${call.node} took ${what} and ${how}`, 5, { requestId });
+  const told = (how: string): RaftError => new RaftError(`${sent} ${how}`, 5, { requestId });
   if (waitedMs < HASTY_MS)
     return told(`has not answered within ${Math.max(1, Math.round(waitedMs))} ms`);
   const time = `(${(waitedMs / 1_000).toFixed(1)} s)`;

@@ -166,7 +166,10 @@ describe("an input that fails in the middle", () => {
     throw new Error("it did not fail as a command does", { cause: ended });
   }
 
-  const silent = new RaftError("unknown: node 2 took the entry and fell silent (5.0 s)", 5);
+  const silent = new RaftError(
+    "unknown: the entry was sent to node 2, which fell silent (5.0 s)",
+    5,
+  );
   const forgotten = new RaftError("not added now: the cluster has forgotten this request id", 8);
 
   it("is finished by the same input under the same request id", async () => {

@@ -168,6 +168,14 @@ export class FakeCluster {
     this.#listener?.onFrame(connection, frame, this.time.nowMs);
   }
 
+  /** Stops node `id` as `raft stop` does: it says goodbye to the client first. */
+  stop(id: number): void {
+    const connection = this.#connectionTo(id);
+    if (connection !== undefined)
+      this.#listener?.onFrame(connection, { type: "bye", reason: "stopped" }, this.time.nowMs);
+    this.kill(id);
+  }
+
   /** Delivers the beacon that node `id` sends when it starts. */
   announce(id: number): void {
     this.#listener?.onHint(this.hintOf(id));

@@ -55,7 +55,7 @@ it("raft send tells an unknown outcome from what was not added, and finishes it 
   const [word = "", bare, named] = asked.map(({ stderr }) => golden(stderr, made));
   const [what, repeat = ""] = word.split("\n");
   expect(what).toMatch(
-    /^unknown: node \d took the entry and has not finished it \(T\)\. To finish it without adding it twice:$/,
+    /^unknown: the entry was sent to node \d, which has not finished it \(T\)\. To finish it without adding it twice:$/,
   );
   const [, id = ""] = /^\.\/raft send --request-id (\S+) -- "Nova entrada"$/.exec(repeat) ?? [];
   expect(bare).toMatch(

@@ -105,7 +105,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
   it("says who has its entry, entrusts none to the silent, and tells whom it misses", async () => {
     const { stage, client, leader, followers } = await connected(3);
     for (const machine of [leader, followers[0]!]) machine.kill();
-    await expect(stage.send(client, "second")).rejects.toThrow(`node ${leader.id} took the entry`);
+    await expect(stage.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);
     const third = stage.send(client, "third");
     await expect(third).rejects.toThrow(/^not added: .* no leader .* are silent/);
     expect(await stage.settled("why", client.waitsFor(null, 5_000))).toMatch(
