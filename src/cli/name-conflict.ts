@@ -6,7 +6,7 @@ import { listOf } from "../base/lists.ts";
 import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
 import { isSuperseded as isNodeSuperseded } from "../client/binding.ts";
 import type { SurveyedNode } from "../client/survey.ts";
-import type { Hints } from "../explain/hints.ts";
+import { clusterFlag, type Hints } from "../explain/hints.ts";
 import { onHost, type PeerName, shellQuote, shortId } from "../explain/wording.ts";
 import { votersOf } from "../raft/membership.ts";
 import { isChildOf } from "../storage/child.ts";
@@ -85,9 +85,11 @@ export function formatNameConflict(
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
   ];
   if (new Set(clusters.map(({ founding }) => logIdOf(founding))).size > 1) {
+    // The key needs a file of its own, because raft.key may already hold the key that both use.
+    const keyFile = `--key-file ${name}-separate.key`;
     lines.push(
-      "To keep unrelated clusters on one network, give one of them a key of its own. Run this on one of its machines, copy the key to the others, and restart its nodes:",
-      `    ${hints.command("key new")}`,
+      `To keep unrelated clusters on one network, give one of them a key of its own. Run this on one of its machines, copy the file to the others, then restart its nodes and run its clients with ${keyFile}:`,
+      `    ${hints.executable} key new${clusterFlag(name)} ${keyFile}`,
     );
   }
   for (const kept of clusters) {

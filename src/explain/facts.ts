@@ -6,7 +6,7 @@ import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/type
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { hourAndMinute } from "../transport/clock.ts";
-import { clusterFlag, foundersFlag, Hints } from "./hints.ts";
+import { foundersFlag, Hints } from "./hints.ts";
 import {
   DAY_MS,
   dayAndTime,
@@ -561,7 +561,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         : ` That of node ${peers[newer].id} is the newer one, founded on the other's log.`;
     return (
       `two clusters are named ${cluster}: ${listOf(those)}.${which} They do not mix, and what is sent may reach either: ` +
-      `stop all nodes of one, or give it a key of its own, on one of its machines: ${hints.executable} key new${clusterFlag(cluster)}\n` +
+      "stop all nodes of one.\n" +
       `To compare their voters and logs, and to see how to remove one of them:\n    ${hints.command("clusters")}`
     );
   },

@@ -57,13 +57,31 @@ it("two clusters have one name, and a key of its own parts them", async () => {
   await made.up(2, "--voters", "2", ...far, ...key).ready();
   await made.node(2).stop();
   const without = made.up(2, ...far);
-  await without.waitForLine(/two clusters are named .*, or give it a key of its own, .* key new/);
+  await without.waitForLine(/two clusters are named .*: stop all nodes of one\.$/);
+  expect(await made.must(["clusters"])).toMatch(/a key of its own.*\n +\S+ key new/);
   await made.must(["stop", "2"]);
   await made.up(2, ...far, ...key).ready();
   for (const flags of [[], key]) await made.must(["send", "x", ...flags]);
   await made.node(2).stop();
   await made.up(2, ...far).waitForLine(/two clusters are named/);
   expect((await made.run(["stop", "all"])).stderr).toBe("nodes 1 and 2 have stopped\n");
+});
+
+it("separates two clusters that have the same name and the same key", async () => {
+  const made = world();
+  const [shared, own] = [await newKey(made, "shared"), await newKey(made, "own")];
+  const far = ["--data-dir", `${made.directory}/far/away`];
+  await made.up(1, "--size", "1", ...shared).ready();
+  await made.up(2, "--voters", "2", ...far, ...own).ready();
+  await made.node(2).stop();
+  await made.up(2, ...far, ...shared).waitForLine(/two clusters are named/);
+
+  const [, command = ""] = /raft (key new.*)/.exec(await made.must(["clusters", ...shared])) ?? [];
+  expect(command).toMatch(/--key-file/);
+  const separate = ["--key-file", (await made.must(command.split(" "))).trim()];
+  await made.node(2).stop();
+  await made.up(2, ...far, ...separate).ready();
+  for (const flags of [shared, separate]) await made.must(["send", "x", ...flags]);
 });
 
 it("founders are missing", async () => {
