@@ -31,6 +31,9 @@ const AGAIN_MS_MAX = 60_000;
 /** The interval at which a consumer that waits to retry an entry checks whether it was moved. */
 const MOVE_CHECK_INTERVAL_MS = 1_000;
 
+/** How long after a name conflict a holder keeps waiting if only the other cluster responds. */
+const CONFLICT_GRACE_MS = 30_000;
+
 /** What a holder needs; tests bring their own. */
 export interface HolderEnvironment {
   readonly client: Pick<
@@ -73,6 +76,8 @@ export class Holder {
   #running: Running | null = null;
   #isConsumer = false;
   #hasReachedCluster = false;
+  /** When a call last failed because two clusters had the name, on the monotonic clock. */
+  #lastConflictMs = -Infinity;
 
   constructor(env: HolderEnvironment) {
     this.env = env;
@@ -148,9 +153,7 @@ export class Holder {
         onSilence(null);
         return answer;
       } catch (error) {
-        // A stray node must not end a service for good on all machines. A new command still fails,
-        // because it does not know which of the two clusters is meant.
-        const isSilent = isSilence(error) || (this.#hasReachedCluster && isNameConflict(error));
+        const isSilent = isSilence(error) || this.#mayOutlastConflict(error);
         mayBeDone ||= isSilent && error.exitCode === 5 && undo !== null;
         if (!this.ending.aborted) {
           if (!isSilent || (!mayBeDone && clock.monotonicMs() >= untilMs)) throw error;
@@ -161,6 +164,19 @@ export class Holder {
       if (this.ending.aborted && mayBeDone) await undo?.();
       this.throwIfEnding();
     }
+  }
+
+  /** Reports whether `error` is due to a second cluster that the holder's own may outlast. A stray
+   *  node must not end a service for good on all machines. A new command still fails, because it
+   *  does not know which of the two clusters is meant. */
+  #mayOutlastConflict(error: unknown): error is RaftError {
+    if (!this.#hasReachedCluster || !(error instanceof RaftError)) return false;
+    const nowMs = this.env.clock.monotonicMs();
+    // During a conflict, a brief silence of the holder's own cluster looks like a replacement.
+    if (error.isClusterReplaced) return nowMs - this.#lastConflictMs < CONFLICT_GRACE_MS;
+    if (!isNameConflict(error)) return false;
+    this.#lastConflictMs = nowMs;
+    return true;
   }
 
   /** Gives a name back if that process has it. While nobody has it a claim may still be under

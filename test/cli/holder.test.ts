@@ -246,17 +246,17 @@ describe("raft lock", () => {
   it("keeps waiting while two clusters have the name, but not once its own is replaced", async () => {
     const conflict = nameConflict();
     const replaced = new RaftError("replaced", 8, { isClusterReplaced: true });
-    const errors = [null, conflict, conflict, null, conflict, replaced];
+    const errors = [null, conflict, replaced, conflict, null, conflict];
     const { time, runs, holder } = stage({
       async claim() {
-        const error = errors.shift();
+        const error = errors.length > 0 ? errors.shift() : replaced;
         if (error) throw error;
         return { isYours: true, row: row() };
       },
     });
     const error = runLocked(holder, "vip", { ...LOCK, restarts: true }).catch((e: unknown) => e);
     for (const run of [0, 1]) {
-      await time.run(3_000);
+      await time.run(4_000);
       runs[run]?.end({ exit: 143, isLost: true });
     }
     expect(await time.settled(error)).toBe(replaced);

@@ -137,6 +137,17 @@ describe.skipIf(noLanReason !== null)("raft recover on a machine whose cable is 
     });
   }
 
+  it("interrupts a service under lock --restart only until the stray node is stopped", async () => {
+    const { leader, stray } = await recoverStray();
+    const command = ["sh", "-c", "echo started; exec sleep 600"];
+    const service = leader.start(["lock", "api", "--restart", "--", ...command]);
+    await until("the command runs", () => service.stdoutLines.length === 1);
+    await reconnect(stray, leader);
+    await service.waitForLine(/two clusters are named/);
+    await stray.node(stray.id).stop();
+    await until("the command runs again", () => service.stdoutLines.length >= 2);
+  });
+
   it("refuses by default, and the advice restores the majority if it was forced", async () => {
     const { leader, stray, at } = await recoverStray(async (machine) => {
       machine.bridge("docker0", "172.17.0.1/16");
