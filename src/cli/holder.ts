@@ -378,6 +378,7 @@ export async function runEach(
   const { say } = holder.env;
   const anyPlace = { kind: "reader", periodMs, waits: true, patienceMs: Infinity } as const;
   const wish = from === null ? anyPlace : { ...anyPlace, position: from - 1 };
+  if (from !== null) await holder.insist(() => checkStart(holder, name, from), Infinity);
   for (;;) {
     const { row } = await holder.claim(name, wish);
     const place = Math.max(row.position ?? 0, from === null ? 0 : from - 1);
@@ -395,6 +396,25 @@ export async function runEach(
       await hold.end();
     }
     holder.throwIfEnding();
+  }
+}
+
+/** Throws a CommandError with code 8 if `name` would be a new consumer that starts at a trimmed
+ *  entry. An existing consumer may be past that entry already. */
+async function checkStart({ env }: Holder, name: string, from: LogIndex): Promise<void> {
+  if ((await env.client.lookup(name)) !== undefined) return;
+  try {
+    const pages = env.client.pages({ from, to: from });
+    await pages.next();
+    await pages.return();
+  } catch (error) {
+    const first = error instanceof RaftError ? error.first : null;
+    if (first === null) throw error;
+    const retry = env.command(`each ${shellQuote(name)} --from ${first}`);
+    throw new CommandError(
+      `${name} was not created, because entry ${from} has been trimmed. The oldest retained index is ${first}. To start there:\n    ${retry} -- COMMAND`,
+      8,
+    );
   }
 }
 

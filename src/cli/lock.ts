@@ -111,7 +111,8 @@ export const eachCommand: RaftCommand = {
   args: {
     from: {
       ...FLAGS.from,
-      description: "where a new reader begins, 1 for all; another one leaves out what is before it",
+      description:
+        "the first index for a new reader, which must not be trimmed; an existing reader skips ahead to it",
     },
     forget: FLAGS.forget,
     ttl: FLAGS.ttl,
@@ -121,7 +122,10 @@ export const eachCommand: RaftCommand = {
   json: JSON_FIELDS,
   examples: [
     ["each mailer -- ./send-mail.py", "every entry from now on"],
-    ["each index --from 1 -- ./add-to-index.sh", "those that are there already, too"],
+    [
+      "each index --from 1 -- ./add-to-index.sh",
+      "existing entries too, unless the log has been trimmed",
+    ],
     ["each", "how far each reader is, and who is behind"],
     ["each mailer --from 4108", "leaves out what is before 4108, also while it runs elsewhere"],
   ],
