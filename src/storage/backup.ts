@@ -558,13 +558,10 @@ export function* restore(
 ): Generator<LogIndex, Identity, void> {
   if (source.damage !== null) throw source.damage;
   beginWipe(disk);
-  const { configurations } = foundingHead(foundingOn(source, [], founder));
   const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
-  const copy = BackupWriter.begin(
-    disk,
-    owner,
-    new Derived({ ...source.headBefore(), configurations }),
-  );
+  // The old configuration is kept, as in `recover`, so that status knows how many voters the old
+  // cluster had. The new cluster's first record replaces it before the node starts.
+  const copy = BackupWriter.begin(disk, owner, new Derived(source.headBefore()));
   const earlier: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);
