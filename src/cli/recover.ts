@@ -299,7 +299,7 @@ function checkDamage(
   const newest = files.findLast(({ verdict, entries }) => verdict === "in use" || entries > 0);
   const mayGoOn = last !== newest && damaged.every(({ lastIndex }) => lastIndex !== null);
   const found = damaged.map(({ file, reason }) => `${join(node.directory, file)}: ${reason}`);
-  const price = `They are lost then, though old nodes will say that all they hold is there, and ${withoutDamageText((last.lastIndex ?? 0) + 1, hints)}`;
+  const price = `The new cluster will not have the damaged entries, so save the log of every old node before you wipe it. Also, ${withoutDamageText((last.lastIndex ?? 0) + 1, hints)}`;
   if (mayGoOn && takesDamage) return terminal.say([...found, price].join("\n"));
   const lines = [
     ...found,

@@ -522,13 +522,15 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     const [old, renewed] = [shortId(own), shortId(child)];
     const what =
       entries === 0
-        ? "All it holds is there"
+        ? `It has no newer entries than ${renewed} inherited, but it may have the only intact copy of older entries`
         : `${entries === null ? "Its last entries may be" : `${entriesText(entries)} ${entries === 1 ? "is" : "are"}`} only ${here}`;
     const log = `${hints.executable} log --offline ${shellQuote(dataDir)}`;
     const shown = entries === null ? `${log} -n 100` : `${log} --from ${from}`;
     return block(
       `this node belongs to cluster ${old}, which was founded anew as ${renewed}: it waits. ${what}.`,
       ...(entries === 0 ? [] : [[`To read them, ${here}:`, `${ending}, then ${shown}`] as const]),
+      // Only the ends of the logs are compared. The successor may have lost or trimmed any entry.
+      [`Save its log first, ${here}:`, `${ending}, then ${log} --json > ${old}-${id}.jsonl`],
       // Only then is it known whether that one has a member of this id.
       [`To let it in there, ${here}:`, `${renewText(id, hints, ending)}, which says how`],
       [`If ${renewed} was deleted:`, `do not wipe this node; run ${hints.command("resume")}`],

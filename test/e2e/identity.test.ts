@@ -160,7 +160,7 @@ it("a cluster whose majority is lost goes on with what one node holds, and tells
   expect(await made.must(["send", "three"])).toMatch(/^1000000002 /);
 
   const back = made.up(2, "--data-dir", old);
-  await back.waitForLine(new RegExp(`founded anew as ${child}: it waits. All it holds is there`));
+  await back.waitForLine(new RegExp(`founded anew as ${child}: it waits. It has no newer entries`));
   // What it says there helps, and not what helps whoever has no data.
   const status = await made.runUntil(["status"], /node 2 says: /);
   expect(status).not.toMatch(/is (not|no longer) a member/);
