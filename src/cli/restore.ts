@@ -3,6 +3,8 @@
 import type { NodeId } from "../base/types.ts";
 import { shellQuote, shortId } from "../explain/wording.ts";
 import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
+import { type FileReport, verifyDirectory } from "../storage/inspect.ts";
+import { creationOf } from "../storage/segment-head.ts";
 import { openRealDisk } from "../storage/real-disk.ts";
 import { restore } from "../storage/backup.ts";
 import type { Disk, Identity } from "../storage/types.ts";
@@ -16,10 +18,6 @@ import { absolutePath, isUsualDirectory } from "./places.ts";
 import { FLAGS, parseNodeId, type SettingsReader } from "./settings.ts";
 import { successorNotes } from "./successor-notes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "./with-client.ts";
-
-/** What helps where a file of a backup is damaged or missing. */
-const MENDED =
-  "Put another copy of that file in its place. Without one, the files before it can be restored: copy them to a directory of their own";
 
 export const restoreCommand: RaftCommand = {
   name: "restore",
@@ -84,7 +82,7 @@ async function restoreHere(
     if (!(error instanceof CommandError) || error.exitCode !== 7) throw error;
     const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
     const next = isBackup
-      ? MENDED
+      ? corruptBackupAdvice(absolutePath(machine, from), context)
       : `Take another node's data, or see whether this one can be repaired: ${hints.executable} verify ${shellQuote(from)}`;
     throw new CommandError(`${error.message}. ${next}`, 7);
   } finally {
@@ -97,6 +95,51 @@ async function restoreHere(
     `node ${id} has the entries up to ${upTo}, as new cluster ${name}. Next: ${hints.up({ id, dataDir: isUsual ? null : directory })}\n`,
   );
   return 0;
+}
+
+/** Verifies a backup that could not be restored, and explains which parts of it are usable. */
+function corruptBackupAdvice(directory: string, { terminal, executable }: CommandContext): string {
+  terminal.progress("looking for intact files");
+  const { files, ok } = verifyDirectory(directory);
+  terminal.progress("");
+  const lines = ["Put another copy of that file in its place."];
+  if (ok) return lines.join("\n");
+  const groups = intactGroups(files).map((group) => {
+    const [first, last] = [group[0]!, group.at(-1)!];
+    const names = first === last ? first.file : `${first.file} to ${last.file}`;
+    return `    ${names} (entries ${first.firstIndex} to ${last.lastIndex})`;
+  });
+  lines.push(
+    groups.length === 0
+      ? "Without one, nothing can be restored, because this backup has no intact file."
+      : "Without one, you can restore a part of the log; the new cluster will lack all other entries. Copy the files of one line below to an empty directory, and use that directory with restore or log --offline:",
+    ...groups,
+  );
+  const log = `    ${executable} log --offline ${shellQuote(directory)}`;
+  const commands = readableRanges(files).map((flag) => `${log} ${flag}`);
+  if (commands.length > 0) lines.push("To read the entries outside the damage:", ...commands);
+  return lines.join("\n");
+}
+
+/** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
+function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
+  const intact = files.filter(({ verdict }) => verdict === "good");
+  // Within a run, a file's number and its position in the list increase together.
+  return [...Map.groupBy(intact, ({ file }, at) => (creationOf(file) ?? 0) - at).values()];
+}
+
+/** Returns the flags of `raft log` that select the entries before and after all corrupt entries.
+ *  Returns none if a file is missing or has a corrupt header, because the log may not open then. */
+function readableRanges(files: readonly FileReport[]): readonly string[] {
+  const ranges = files
+    .filter(({ verdict }) => verdict === "damaged")
+    .map((file) => file.corruptRange);
+  const [first, last] = [ranges[0], ranges.at(-1)];
+  if (first === undefined || last === undefined || ranges.includes(undefined)) return [];
+  return [
+    ...(first.from > (files[0]?.firstIndex ?? Infinity) ? [`--to ${first.from - 1}`] : []),
+    ...(last.to < (files.at(-1)?.lastIndex ?? 0) ? [`--from ${last.to + 1}`] : []),
+  ];
 }
 
 /** Leaves the directory empty when it fails. */

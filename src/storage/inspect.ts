@@ -147,6 +147,8 @@ export interface FileReport {
   readonly offset: number | null;
   /** True if its header is corrupt and the node can repair that from its own copy. */
   readonly isHeaderRepairable?: boolean;
+  /** The range from its first to its last corrupt entry, if only entries are corrupt. */
+  readonly corruptRange?: { readonly from: number; readonly to: number };
 }
 
 export interface DirectoryReport {
@@ -312,8 +314,11 @@ function verifySegment(segment: SegmentFile): FileReport {
     const lastIndex = Math.min(scan.lastIndex, segment.untilIndex - 1);
     const found = { ...range, lastIndex, entries: lastIndex - segment.firstIndex + 1 };
     const gap = scan.gaps[0];
-    if (gap !== undefined)
-      return { ...found, verdict: "damaged", reason: gapText(gap), offset: gap.offset };
+    if (gap !== undefined) {
+      const corruptRange = { from: gap.from, to: scan.gaps.at(-1)!.to };
+      const { offset } = gap;
+      return { ...found, verdict: "damaged", reason: gapText(gap), offset, corruptRange };
+    }
     if (scan.torn === null) return { ...found, verdict: "good", reason: null, offset: null };
     return {
       ...found,
