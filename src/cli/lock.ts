@@ -239,6 +239,9 @@ async function withHolder(
 interface Shown {
   readonly row: NameRow;
   readonly nowMs: WallMs;
+  /** The first index that counts as lag. In a restored cluster it is the first retained index,
+   *  because index gaps before the start of the log may be unknown. */
+  readonly countFrom: LogIndex;
   /** Index of the last users' entry; 0: there is none. */
   readonly lastEntry: LogIndex;
   /** The log that the cluster was restored or recovered from, which determines its index gaps. */
@@ -275,7 +278,8 @@ const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
 };
 
 function lagOf(shown: Shown): number {
-  return Math.max(0, entriesBetween(shown.parent, doneUpTo(shown), shown.lastEntry));
+  const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
+  return Math.max(0, entriesBetween(shown.parent, after, shown.lastEntry));
 }
 
 /** Behind the last entry lie only the cluster's own. */
@@ -337,7 +341,11 @@ function list(args: SettingsReader, context: CommandContext, kind: NameKind): Pr
       let lastEntry = 0;
       if (kind === "reader")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
-      const now = { nowMs: clock.wallMs(), lastEntry, parent: client.founding?.parent ?? null };
+      const parent = client.founding?.parent ?? null;
+      // Unlike `client.kept`, a status is available even if only a follower is reachable.
+      const reports = kind === "reader" && parent !== null ? (await client.status()).reports : [];
+      const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
+      const now = { nowMs: clock.wallMs(), countFrom, lastEntry, parent };
       const table = renderNames(kind, names, now);
       await terminal.out(`${table}\n`);
       if (kind === "once" && names.some(isSilent))

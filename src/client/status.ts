@@ -245,9 +245,11 @@ function healthOf(
   };
 }
 
-/** How many committed entries there are behind that index. */
-function lagOf({ parent, commitIndex }: NodeReport, index: LogIndex): number {
-  return Math.max(0, entriesBetween(parent, index, commitIndex));
+/** Counts the committed entries after `index`. In a restored cluster only retained entries count,
+ *  because index gaps before the start of the log may be unknown. */
+function lagOf({ parent, firstIndex, commitIndex }: NodeReport, index: LogIndex): number {
+  const after = parent === null ? index : Math.max(index, firstIndex - 1);
+  return Math.max(0, entriesBetween(parent, after, commitIndex));
 }
 
 /** True when one of the two has not heard the other lately, though that one leads long enough. */

@@ -17,6 +17,7 @@ import type {
   Ready,
   SendOrder,
 } from "../raft/types.ts";
+import { entriesBetween } from "../storage/child.ts";
 import { FORMAT, formatOf } from "../storage/format.ts";
 import {
   encodeFormat,
@@ -241,7 +242,7 @@ export class Member {
         return this.#machines.heard(peer.incarnation, frame, nowMs);
       case "heal":
         return this.#repair.take(frame, (from, to) => {
-          this.#repairedEntries += to - from + 1;
+          this.#repairedEntries += this.#countEntries(from, to);
         });
       default:
         return;
@@ -335,11 +336,21 @@ export class Member {
     if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(FORMAT));
   }
 
+  /** Counts the entries in an inclusive range, without the index gaps of restores and recoveries. A
+   *  range that only covers a gap counts as the one record that spans it. */
+  #countEntries(from: LogIndex, to: LogIndex): number {
+    const parent = this.#parts.directory.identity.founding?.parent ?? null;
+    return Math.max(1, entriesBetween(parent, from - 1, to));
+  }
+
   /** What people should know of this member's disk and clock. */
   get facts(): readonly Fact[] {
     const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
     const repaired = this.#repairedEntries;
-    const left = this.log.damage.reduce((sum, { from, to }) => sum + to - from + 1, 0);
+    const left = this.log.damage.reduce(
+      (sum, { from, to }) => sum + this.#countEntries(from, to),
+      0,
+    );
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
     const keepFrom = isAlone ? this.log.soundFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });

@@ -464,7 +464,9 @@ describe("raft each", () => {
 
 describe("the list of", () => {
   const list = (kind: NameKind, rows: readonly NameRow[], lastEntry = 4_112): readonly string[] =>
-    renderNames(kind, rows, { nowMs: at(14, 10), lastEntry, parent: null }).split("\n");
+    renderNames(kind, rows, { nowMs: at(14, 10), countFrom: 1, lastEntry, parent: null }).split(
+      "\n",
+    );
   const live = { heardMs: 400, waiting: 1 };
 
   it("jobs tells which ones run, and which nobody can tell of any more", () => {

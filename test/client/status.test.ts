@@ -236,6 +236,14 @@ describe("status", () => {
     const child = { ...told(35), parent, commitIndex: 1_000_000_003 };
     expect(joiningFact(4, child)).toEqual({ ...fact, of: 60 });
     expect(merge(child).rows.find(({ id }) => id === 4)?.lag).toBe(25);
+    // The backup of a second restore began after the gap of the first one, so that gap is unknown.
+    const trimmed = {
+      ...child,
+      parent: { ...parent, index: 1_000_000_009 },
+      firstIndex: 1_000_000_005,
+      commitIndex: 2_000_000_003,
+    };
+    expect(merge(trimmed).rows.find(({ id }) => id === 4)?.lag).toBe(8);
   });
 
   it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {
