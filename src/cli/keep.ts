@@ -72,7 +72,7 @@ type Kept = Omit<KeptLog, "bytes"> & { readonly bytes: number | null };
 
 /** A person has seen what goes, from `oldest` on, and wants it. */
 async function isConfirmed(
-  client: Pick<RaftClient, "log">,
+  client: Pick<RaftClient, "log" | "names">,
   oldest: Dated,
   first: LogIndex,
   context: CommandContext,
@@ -81,7 +81,28 @@ async function isConfirmed(
   const days = new Set([oldest, newest].map(dayText));
   const span = `entries ${oldest.index} to ${newest.index}`;
   context.terminal.say(`${span} would go (${[...days].join(" to ")})`);
+  for (const warning of await consumerWarnings(client, newest.index)) context.terminal.say(warning);
   return agrees("go on?", "nothing was changed", context);
+}
+
+/** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */
+async function consumerWarnings(
+  client: Pick<RaftClient, "names">,
+  lastDeleted: LogIndex,
+): Promise<readonly string[]> {
+  try {
+    const consumers = await client.names("reader");
+    return consumers
+      .filter(({ position }) => (position ?? 0) < lastDeleted)
+      .map(
+        ({ name, position }) =>
+          `warning: consumer ${name} would lose entries that it has not processed; its position is ${position ?? 0}`,
+      );
+  } catch (error) {
+    // Trimming is the remedy for a full disk and for corruption, so it must remain possible.
+    if (!(error instanceof RaftError)) throw error;
+    return [`warning: cannot check whether consumers have processed them: ${error.message}`];
+  }
 }
 
 /** `timeMs` null: the entry is damaged. */
