@@ -1,0 +1,179 @@
+/** What the commands report and advise after a restore or a recovery, and for corrupt backups. */
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { cluster, equalLogs, parseLog, refused, type World } from "./harness.ts";
+
+const HOLDER = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
+
+/** Starts a cluster whose commands have a timeout that a busy machine can meet. */
+async function patientCluster(size: number): Promise<World> {
+  const made = await cluster(size);
+  made.env["RAFT_TIMEOUT"] = "20s";
+  return made;
+}
+
+function fileName(number: number): string {
+  return `${String(number).padStart(10, "0")}.log`;
+}
+
+/** Flips one bit in a file, at an offset or at the first occurrence of a text. */
+function corrupt(file: string, where: number | string): void {
+  const bytes = readFileSync(file);
+  const offset = typeof where === "number" ? where : bytes.indexOf(where);
+  expect(offset).toBeGreaterThanOrEqual(0);
+  bytes[offset] = (bytes[offset] ?? 0) ^ 4;
+  writeFileSync(file, bytes, { flag: "r+" });
+}
+
+describe("a node whose cluster was recovered from a corrupt log", () => {
+  it("advises saving its log before the wipe, which preserves the lost entry", async () => {
+    const made = await patientCluster(3);
+    const client = await made.client({ timeoutMs: 30_000 });
+    await client.send("precious");
+    // Enough to close the first segment.
+    for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
+    await equalLogs(made, (await client.send("last")).index);
+    await Promise.all(made.nodes.map((node) => node.kill()));
+    corrupt(join(made.dataOf(3), fileName(1)), "precious");
+    // It waits for the whole timeout, because no node responds.
+    await made.must([
+      "recover",
+      "--yes",
+      "--damaged",
+      "--timeout",
+      "1s",
+      "--data-dir",
+      made.dataOf(3),
+    ]);
+    await made.again(3).ready();
+
+    await made.again(1).waitForLine(/may have the only intact copy of older entries/);
+    const status = await made.runUntil(["status"], /node 1 says: .* only intact copy/);
+    const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n.* wipe 1/.exec(status) ?? [];
+    await made.node(1).stop();
+    expect(parseLog(await made.must(save.split(" ")))[0]?.entry).toBe("precious");
+  });
+});
+
+describe("a restored cluster", () => {
+  it("is degraded until it can lose a voter, if the old cluster could", async () => {
+    const made = await patientCluster(3);
+    const backup = join(made.directory, "backup");
+    await made.must(["backup", backup]);
+    await Promise.all(made.nodes.map((node) => node.kill()));
+    await made.must(["restore", backup, "--id", "4"]);
+    await made.up(4).ready();
+    for (const id of [5, 6]) {
+      const stdout = expect.stringContaining(`has ${id - 4} of 3 voters`);
+      expect(await made.run(["status", "--check"])).toMatchObject({ code: 6, stdout });
+      await made.up(id).waitForLine(/members add/);
+      await made.must(["members", "add", `${id}`]);
+    }
+    await made.runUntil(["status", "--check"], 0);
+  });
+
+  it("does not count the index gap of an earlier restore as entries", async () => {
+    const made = await patientCluster(1);
+    const [first, second] = [join(made.directory, "first"), join(made.directory, "second")];
+    const client = await made.client({ timeoutMs: 20_000 });
+    await client.release("slow", (await client.claim("slow", "reader", HOLDER)).row.token);
+    await made.must(["send", "before the gap"]);
+    await made.must(["backup", first]);
+    await made.node(1).stop();
+    await made.must(["restore", first, "--id", "2"]);
+    await made.up(2).ready();
+    await made.must(["backup", second]);
+    await made.must(["send", "one", "two"]);
+    await made.must(["backup", second]);
+    await made.node(2).stop();
+
+    // The record that spans the gap is corrupt.
+    await made.must(["restore", second, "--id", "3"]);
+    await made.up(3).ready();
+    await made.node(3).stop();
+    const inherited = join(made.dataOf(3), fileName(1));
+    const gapRecordEnd = readFileSync(inherited).indexOf("before the gap") + 60;
+    corrupt(inherited, gapRecordEnd);
+    const [, count] = await made.again(3).waitForLine(/rot on this disk: (\d+) entr/);
+    expect(Number(count)).toBeLessThan(20);
+    await made.node(3).stop();
+
+    // The file that contains the gap is deleted, and the consumer's position is before it.
+    rmSync(join(second, fileName(1)));
+    await made.must(["restore", second, "--id", "4"]);
+    await made.up(4).ready();
+    expect(await made.must(["each"])).toMatch(/^slow .* 2$/m);
+  });
+});
+
+describe("raft restore of a corrupt backup", () => {
+  it("names the files that can be restored and the entries that can be read", async () => {
+    const made = await patientCluster(1);
+    const backup = join(made.directory, "backup");
+    for (const entry of ["alpha", "beta", "gamma"]) {
+      await made.must(["send", entry]);
+      await made.must(["backup", backup]);
+    }
+    await made.node(1).stop();
+    let directories = 0;
+    const newDirectory = (): string => join(made.directory, `copy-${(directories += 1)}`);
+    const restore = (from: string) => ["restore", from, "--id", "2", "--data-dir", newDirectory()];
+    const read = async (words: string[]) => (await made.must([...words, "--raw"])).trim();
+
+    /** Damages a copy of the backup, and returns the entries that each piece of advice yields. */
+    async function followAdvice(damage: (file: (number: number) => string) => void) {
+      const copy = newDirectory();
+      cpSync(backup, copy, { recursive: true });
+      damage((number) => join(copy, fileName(number)));
+      const advice = await refused(made, restore(copy), 7, /another copy/);
+      const groups = [...advice.matchAll(/^ +(\d+\.log)(?: to (\d+\.log))? \(entries/gm)];
+      const restored = groups.map(async ([, from = "", to = from]) => {
+        const part = newDirectory();
+        mkdirSync(part);
+        for (const name of readdirSync(copy))
+          if (from <= name && name <= to) cpSync(join(copy, name), join(part, name));
+        const command = restore(part);
+        await made.must(command);
+        return read(["log", "--offline", command.at(-1)!]);
+      });
+      const commands = [...advice.matchAll(/^ +\S*raft (log --offline .*)$/gm)];
+      const readable = commands.map(([, words = ""]) => read(words.split(" ")));
+      return { restored: await Promise.all(restored), read: await Promise.all(readable) };
+    }
+
+    expect(await followAdvice((file) => corrupt(file(1), "alpha"))).toEqual({
+      restored: ["beta\ngamma"],
+      read: expect.arrayContaining(["beta\ngamma"]),
+    });
+    expect(await followAdvice((file) => corrupt(file(2), "beta"))).toEqual({
+      restored: ["alpha", "gamma"],
+      read: ["alpha", "gamma"],
+    });
+    expect(await followAdvice((file) => corrupt(file(3), "gamma"))).toEqual({
+      restored: ["alpha\nbeta"],
+      read: ["alpha\nbeta"],
+    });
+    const withoutMiddle = { restored: ["alpha", "gamma"], read: [] };
+    expect(await followAdvice((file) => rmSync(file(2)))).toEqual(withoutMiddle);
+    expect(await followAdvice((file) => corrupt(file(2), 40))).toEqual(withoutMiddle);
+    const onlyFile = await followAdvice((file) => {
+      for (const number of [2, 3]) rmSync(file(number));
+      corrupt(file(1), "alpha");
+    });
+    expect(onlyFile.restored).toEqual([]);
+  });
+});
+
+describe("raft keep", () => {
+  it("names the consumers that have not processed the entries it would delete", async () => {
+    const made = await patientCluster(1);
+    const client = await made.client({ timeoutMs: 20_000 });
+    await client.claim("slow", "reader", HOLDER);
+    const { token } = (await client.claim("fast", "reader", HOLDER)).row;
+    await client.setPosition("fast", token, (await client.send("deleted")).index);
+    const { index } = await client.send("kept");
+    const question = await refused(made, ["keep", "--from", `${index}`], 2, /consumer slow /);
+    expect(question).not.toContain("fast");
+  });
+});
