@@ -117,6 +117,11 @@ async function sendEntries(
       throw new CommandError("interrupted: this command added nothing", error.exitCode);
     const { requestId } = error;
     if (error.exitCode !== 5 || requestId === null) throw error;
+    if (error.isClusterReplaced) {
+      const advice = "Check whether the new cluster has the entry before you send it again:";
+      const message = `${error.what}\n${advice}\n    ${hints.command("log -n 20")}`;
+      throw new CommandError(message, 5, { requestId, clusterReplaced: true });
+    }
     const file = args.text("file");
     const again = file === null ? ["--", ...args.words] : ["--file", file];
     const typed = ["--request-id", requestId, ...again].map(shellQuote).join(" ");

@@ -1,7 +1,8 @@
 /** Long-running clients fail when their cluster is replaced, and readers cross the index gap. */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, executable, world } from "./harness.ts";
+import { cluster, executable, until, world } from "./harness.ts";
 
 const REPLACED = /has been replaced: this client belongs to cluster ID \w{8}, but only node \d/;
 
@@ -36,6 +37,25 @@ it("ends every long-running command when a restored cluster takes the place of i
   expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
   expect(follower.stdoutLines).toEqual(["kept", "lost"]);
   expect(await made.must(["log", "--raw"])).toBe("kept\nnew\n");
+});
+
+it("does not advise a blind retry of a write that was pending in the old cluster", async () => {
+  const made = await cluster(2, "--election", "3s");
+  const backup = join(made.directory, "backup");
+  await made.must(["backup", backup]);
+  const [leader, follower = 0] = await made.roles();
+  await made.node(follower).kill();
+  const sender = made.start(["send", "pending", "--json", "--timeout", "60s"]);
+  const segment = join(made.dataOf(leader), "0000000001.log");
+  await until("the leader has the entry", () => readFileSync(segment).includes("pending"));
+  await made.node(leader).kill();
+  await made.must(["wipe", "all", "--yes"]);
+  await made.must(["restore", backup, "--id", "1"]);
+  await made.up(1).ready();
+
+  expect((await sender.exited).code).toBe(5);
+  expect(JSON.parse(sender.stdoutLines.join(""))).toMatchObject({ clusterReplaced: true });
+  expect(sender.lines.join("\n")).toContain("Check whether the new cluster has the entry");
 });
 
 it("keeps a raft command inside lock and once out of a restored cluster", async () => {
