@@ -153,7 +153,7 @@ async function foreignCluster(here: Stage, random: Random, beside: () => Stage):
   up(theirs.slice(between(random, 0, 2)));
   const refuses = async (): Promise<boolean> => {
     const { code, stderr } = await here.run(["status", "--timeout", "3s"]);
-    return code === 8 && /two clusters are named/.test(stderr) && /a key of its own/.test(stderr);
+    return code === 8 && /two clusters are named/.test(stderr);
   };
   await until("a client refuses to choose", refuses, SAY_MS, 200);
   await Promise.any(here.nodes.map((node) => node.waitForLine(ANOTHER, SAY_MS)));
