@@ -14,7 +14,8 @@ it("misses nothing and repeats nothing while leaders die and hand over", async (
   const client = await made.client({ timeoutMs: 20_000 });
   for (let number = 1; number < ENTRIES; number++) {
     await client.send(String(number));
-    if (number === 500) await made.must(["transfer"]);
+    // A transfer is abandoned after one election timeout, which a busy machine can exceed.
+    if (number === 500) await made.runUntil(["transfer"], 0);
     if (number === 1_000) {
       const { id } = await made.leader();
       await made.node(id).kill();

@@ -9,7 +9,8 @@ const MEBIBYTE = 1_048_576;
 
 describe("raft send -", () => {
   it("takes 100,000 lines in order and says where they are", async () => {
-    const made = await cluster(3);
+    // An election would put a no-op entry between the lines, so a busy machine must not cause one.
+    const made = await cluster(3, "--election", "2s");
     const lines = Array.from({ length: 100_000 }, (_, number) => `line ${number}`);
     const stdin = lines.map((line) => `${line}\n`).join("");
     const patient = { stdin, timeoutMs: 60_000 };
