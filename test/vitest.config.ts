@@ -21,7 +21,7 @@ const simulations = [
 /** The longest of the tests that start no process. */
 const longSimulations = [
   "test/sim/{costs,determinism}.test.ts",
-  "test/storage/crash-points.test.ts",
+  "test/storage/{crash-points,intact,rot}.test.ts",
 ];
 
 /** All tests that start the compiled executable. */
@@ -30,7 +30,7 @@ const endToEnd = ["test/e2e/**/*.test.ts", "test/prove/**/*.test.ts", "test/read
 /** The end-to-end tests of the main paths. */
 const mainPaths = [
   "test/readme.test.ts",
-  "test/e2e/{golden-sessions,formation,election,status}.test.ts",
+  "test/e2e/{golden-sessions,election,status}.test.ts",
   "test/e2e/{send-stdin,follow,library,http,lock}.test.ts",
   "test/e2e/{backup,keep,key-change}.test.ts",
 ];
