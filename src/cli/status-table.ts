@@ -153,7 +153,9 @@ function verdictLine(status: ClusterStatus): string {
     const rest =
       status.lost.length > 0
         ? `the old data of ${nodesText(status.lost)} is missing`
-        : NOTHING_LOST;
+        : status.rows.some(({ corrupt }) => corrupt)
+          ? "nothing can be added"
+          : NOTHING_LOST;
     const head = status.leader === null ? "no leader:" : "no quorum:";
     return `${styleText("red", head)} ${cluster}, ${voters}, ${why}; ${rest}`;
   }

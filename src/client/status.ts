@@ -498,7 +498,8 @@ function storageFacts(
   );
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
   const facts: Fact[] = [];
-  if (row.corrupt && own?.corrupt === true) facts.push({ type: "corrupt log", id, intactFrom });
+  if (row.corrupt && own?.corrupt === true)
+    facts.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
   if (row.corrupt && own?.corruptHeader === true) {
     const isReplaceable = leader !== null && rows.filter(isDependable).length >= majorityOf(voters);
     facts.push({ type: "corrupt header", peer, isReplaceable });

@@ -118,7 +118,7 @@ export type Fact = Readonly<
     }
   /** A member's log has corruption that is not repaired yet. `intactFrom` is the first index after
    *  it, or null if deleting the entries before that index is not advisable. */
-  | { type: "corrupt log"; id: NodeId; intactFrom: LogIndex | null }
+  | { type: "corrupt log"; id: NodeId; intactFrom: LogIndex | null; hasLeader: boolean }
   /** A segment header and its copy are both corrupt. `isReplaceable`: the other voters form a
    *  quorum without this member. */
   | { type: "corrupt header"; peer: PeerName; isReplaceable: boolean }
@@ -389,11 +389,16 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     );
   },
 
-  "corrupt log": ({ id, intactFrom }, { hints }) =>
-    `the log of node ${id} is corrupt. The node repairs it as soon as a member with an intact copy is running.` +
-    (intactFrom === null
-      ? ""
-      : `\nIf no member has a copy, delete all entries before index ${intactFrom}, including the intact ones:\n    ${hints.command(`keep --from ${intactFrom}`)}`),
+  "corrupt log": ({ id, intactFrom, hasLeader }, { hints }) => {
+    const heading = `the log of node ${id} is corrupt. The node repairs it as soon as a member with an intact copy is running.`;
+    if (intactFrom === null) return heading;
+    if (hasLeader)
+      return `${heading}\nIf no member has a copy, delete all entries before index ${intactFrom}, including the intact ones:\n    ${hints.command(`keep --from ${intactFrom}`)}`;
+    return (
+      `${heading}\nIf no member has a copy, stop the node and restore a backup (raft restore --help). ` +
+      `To read the intact entries in its data directory, with --from INDEX for those after the corruption:\n    ${hints.command("log --offline DIR")}`
+    );
+  },
 
   "corrupt header": ({ peer, isReplaceable }, { hints }) => {
     const heading = `node ${peer.id} has a corrupt segment header that it cannot repair, and may not be able to start again.`;

@@ -352,7 +352,8 @@ export class Member {
       0,
     );
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
-    const keepFrom = isAlone ? this.log.soundFrom : null;
+    // Only a leader can trim the log.
+    const keepFrom = isAlone && this.core.role === "leader" ? this.log.soundFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
     const headers = this.log.headers.repaired;
     if (headers > 0) facts.push({ type: "headers repaired", count: headers });

@@ -50,6 +50,27 @@ describe("a corrupt segment header", () => {
   });
 });
 
+describe("a single voter with a corrupt entry in its newest segment", () => {
+  it("is given advice that works without a leader, and no claim that nothing is lost", async () => {
+    const made = await cluster(1);
+    for (const entry of ["first", "second", "third"]) await made.must(["send", entry]);
+    await made.node(1).stop();
+    const path = join(made.dataOf(1), "0000000001.log");
+    const bytes = readFileSync(path);
+    bytes.write("S", bytes.indexOf("second"));
+    writeFileSync(path, bytes, { flag: "r+" });
+    await made.again(1).waitForLine(/cannot be read/);
+
+    const status = await made.runUntil(["status"], /the log of node 1 is corrupt/);
+    expect(status).not.toMatch(/ keep |nothing acknowledged is lost/);
+    const [, advised = ""] = /after the corruption:\n +\S+ (.*)/.exec(status) ?? [];
+    await made.node(1).stop();
+    const command = advised.split(" ").map((word) => (word === "DIR" ? made.dataOf(1) : word));
+    expect((await made.run(command)).stdout).toContain("first");
+    expect(await made.must([...command, "--from", "4"])).toContain("third");
+  });
+});
+
 describe("raft keep", () => {
   it("deletes what it reports from a quiet log, for every kind of reader", async () => {
     const made = await cluster(1);
