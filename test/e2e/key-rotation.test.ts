@@ -42,7 +42,10 @@ describe("key rotation", () => {
     const withClientKey = { env: { XDG_CONFIG_HOME: join(machine.directory, "clients") } };
     const [port, nodePort] = await freePorts(2);
     await machine.founded(1, "--http", String(nodePort));
-    const consumer = machine.start(["each", "consumer", "--", "cat"]);
+    // An entry from `send -` has no newline, and the test sees only complete lines.
+    const consumer = machine.start(["each", "consumer", "--", "sh", "-c", "cat; echo"]);
+    // A new consumer starts at the end of the log, so it must exist before the first entry.
+    await consumer.waitForLine(/consumer is yours/);
     const follower = machine.start(["log", "-f", "--raw"], withClientKey);
     const sender = machine.start(["send", "--timeout", "30s", "-"], withClientKey);
     machine.start(["http", String(port)], withClientKey);
