@@ -5,7 +5,7 @@ import { version } from "../package.json";
 import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
-import { systemEntropy } from "./transport/clock.ts";
+import { systemEntropy } from "./os/clock.ts";
 import { newKey as makeKey } from "./transport/key.ts";
 import type { ClusterKey } from "./transport/types.ts";
 

@@ -9,7 +9,7 @@
  *  is used again once its receipt is there, and two readings of the clock. */
 import { createHistogram } from "node:perf_hooks";
 import type { LogIndex, MonotonicMs, Term } from "../base/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import { type EntryForm, Written } from "./entries.ts";
 
 /** What of a receipt counts here; not every cluster tells a term. */

@@ -6,7 +6,7 @@ import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../ben
 import { Load, type LoadFigures } from "../bench/load.ts";
 import { capitalized, countText, entriesText, sizeText, waitedText } from "../explain/wording.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import { systemEntropy } from "../transport/clock.ts";
+import { systemEntropy } from "../os/clock.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {

@@ -2,13 +2,13 @@
  *  which there are. */
 
 import { advice, shellQuote } from "../explain/wording.ts";
-import { DiskFailure } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
+import { DiskFailure } from "../os/disk.ts";
+import type { EndingSignal } from "../os/signals.ts";
 import type { WordsExpected } from "./arguments.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { type Machine, SERVICE_USER } from "./places.ts";
 import type { FlagDefinition, SettingsReader } from "./settings.ts";
-import type { EndingSignal } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Everything of the outside world that a command may touch. */

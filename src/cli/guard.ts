@@ -12,8 +12,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { labeled } from "../explain/wording.ts";
-import { isSuspended } from "../storage/real-disk.ts";
-import { sleep } from "../transport/clock.ts";
+import { sleep } from "../os/clock.ts";
+import { isSuspended } from "../os/file-system.ts";
 import { type CommandContext, GUARD } from "./command.ts";
 import {
   adoptOrphans,

@@ -10,7 +10,7 @@ import {
   MEMORY_BYTES_MAX,
   openGateway,
 } from "../http/gateway.ts";
-import { ownHosts } from "../transport/machine.ts";
+import { ownHosts } from "../os/host.ts";
 import type { RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { connectToParent } from "./gateway-process.ts";

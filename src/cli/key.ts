@@ -2,15 +2,15 @@
 
 import { groupBy, listOf, nodesText } from "../base/lists.ts";
 import { advice, labeled, shellQuote } from "../explain/wording.ts";
-import { DiskFailure } from "../storage/types.ts";
+import { systemEntropy } from "../os/clock.ts";
+import { DiskFailure } from "../os/disk.ts";
 import {
   fileBytes,
   fileIdentity,
   rewriteKeyFile,
   strangerAt,
   writeNewFile,
-} from "../storage/real-disk.ts";
-import { systemEntropy } from "../transport/clock.ts";
+} from "../os/file-system.ts";
 import {
   clientKey,
   keyTagOf,

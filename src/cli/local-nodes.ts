@@ -11,9 +11,8 @@ import {
   suspendedText,
 } from "../explain/refusals.ts";
 import { advice } from "../explain/wording.ts";
-import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
-import { inspect, type Inspection } from "../storage/inspect.ts";
-import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
+import { type Clock, hourAndMinute } from "../os/clock.ts";
+import { orNull, toDiskError } from "../os/disk.ts";
 import {
   checkAccess,
   isReadable,
@@ -21,10 +20,12 @@ import {
   listDirectories,
   machineBootId,
   openRealDisk,
-} from "../storage/real-disk.ts";
-import { type Identity, orNull, toDiskError } from "../storage/types.ts";
-import { type Clock, hourAndMinute } from "../transport/clock.ts";
-import { userAtHost } from "../transport/machine.ts";
+} from "../os/file-system.ts";
+import { userAtHost } from "../os/host.ts";
+import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
+import { inspect, type Inspection } from "../storage/inspect.ts";
+import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
+import type { Identity } from "../storage/types.ts";
 import { CommandError } from "./exit-codes.ts";
 import {
   maybeStateDirectory,

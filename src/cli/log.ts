@@ -4,13 +4,13 @@ import { printableJson } from "../base/text.ts";
 import { entryJson } from "../client/json.ts";
 import type { FollowOptions, LogEntry, LogPage, RaftError } from "../client/types.ts";
 import { labeled } from "../explain/wording.ts";
+import { timeOfDay } from "../os/clock.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import type { ExitCode } from "./exit-codes.ts";
-import { entryLine } from "./receipts.ts";
 import { type LogSelection, readOffline } from "./offline.ts";
+import { entryLine } from "./receipts.ts";
 import { flagFor, flagsOf, parseIndex, parseNodeId, type SettingsReader } from "./settings.ts";
 import { sayByDay } from "./terminal.ts";
-import { timeOfDay } from "../transport/clock.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
 /** Lines are gathered into writes of about this size. */

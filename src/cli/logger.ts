@@ -15,7 +15,7 @@ import { listOf } from "../base/lists.ts";
 import { type Parsed, wrong } from "../base/text.ts";
 import type { NodeId, WallMs } from "../base/types.ts";
 import { labeled } from "../explain/wording.ts";
-import { timeOfDay } from "../transport/clock.ts";
+import { timeOfDay } from "../os/clock.ts";
 import type { CommandContext } from "./command.ts";
 import {
   EVENT_LEVELS,

@@ -7,9 +7,10 @@ import { dirname } from "node:path";
 import { version } from "../../package.json";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../explain/wording.ts";
-import { DiskFailure, isFull } from "../storage/types.ts";
-import { systemClock } from "../transport/clock.ts";
-import { homeOf } from "../transport/machine.ts";
+import { systemClock } from "../os/clock.ts";
+import { DiskFailure, isFull } from "../os/disk.ts";
+import { homeOf } from "../os/host.ts";
+import { dieBy, type EndingSignal, onEndingSignal } from "../os/signals.ts";
 import { inspectOptions, runStrictly } from "./arguments.ts";
 import {
   allCommands,
@@ -25,7 +26,6 @@ import { formatGuide, GUIDE_NAMES, GUIDES } from "./guides.ts";
 import { renderCommandHelp, renderMainHelp } from "./help.ts";
 import { type Machine, typedExecutable } from "./places.ts";
 import { SettingsReader } from "./settings.ts";
-import { dieBy, type EndingSignal, onEndingSignal } from "./signals.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./suggestions.ts";
 import { openTerminal, type ResultsLost } from "./terminal.ts";
 

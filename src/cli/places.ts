@@ -4,7 +4,7 @@
 import { shellQuote } from "../base/text.ts";
 import { posix, win32 } from "node:path";
 import type { NodeId } from "../base/types.ts";
-import { orNull } from "../storage/types.ts";
+import { orNull } from "../os/disk.ts";
 import { CommandError } from "./exit-codes.ts";
 
 /** What the rules ask of the machine. */

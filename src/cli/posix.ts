@@ -15,9 +15,9 @@ import { dlopen, ptr } from "bun:ffi";
 import { accessSync, constants as fsConstants, readdirSync, readFileSync } from "node:fs";
 import { readlinkSync, statSync, writeFile } from "node:fs";
 import { constants } from "node:os";
-import { processStat } from "../storage/real-disk.ts";
+import { processStat } from "../os/file-system.ts";
+import { LIBC, wasIgnoredAtStartup } from "../os/signals.ts";
 import { CommandError } from "./exit-codes.ts";
-import { LIBC, wasIgnoredAtStartup } from "./signals.ts";
 
 /** Whether orphans can be adopted and descendants listed. */
 export const IS_LINUX = process.platform === "linux";

@@ -3,22 +3,22 @@
 
 import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
-import { statusFacts } from "../client/status.ts";
 import type { NodeId } from "../base/types.ts";
+import { statusFacts } from "../client/status.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import { corruptionText, isElsewhere } from "../explain/refusals.ts";
 import { advice, dayAndTime, labeled, onHost, shellQuote, shortId } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
+import { randomId, systemEntropy } from "../os/clock.ts";
+import { openRealDisk } from "../os/file-system.ts";
+import { connectedInterfaces, ipv4Interfaces } from "../os/host.ts";
 import { majorityOf } from "../raft/membership.ts";
+import { recover } from "../storage/backup.ts";
 import { childStart } from "../storage/child.ts";
 import { clusterIdOf, logIdOf } from "../storage/identity.ts";
 import { type Inspection, verifyDirectory } from "../storage/inspect.ts";
-import { openRealDisk } from "../storage/real-disk.ts";
-import { recover } from "../storage/backup.ts";
 import type { Identity } from "../storage/types.ts";
 import type { NodeReport } from "../transport/requests.ts";
-import { randomId, systemEntropy } from "../transport/clock.ts";
-import { connectedInterfaces, ipv4Interfaces } from "../transport/machine.ts";
 import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {

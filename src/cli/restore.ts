@@ -12,15 +12,16 @@ import {
   shellQuote,
   shortId,
 } from "../explain/wording.ts";
+import { randomId, systemEntropy } from "../os/clock.ts";
+import { type Disk, orNull } from "../os/disk.ts";
+import { openOfflineDisk, openRealDisk } from "../os/file-system.ts";
+import { connectedInterfaces } from "../os/host.ts";
+import { readClusterName } from "../storage/backup-name.ts";
+import { restore } from "../storage/backup.ts";
 import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
 import { type FileReport, verifyDirectory } from "../storage/inspect.ts";
 import { creationOf } from "../storage/segment-head.ts";
-import { openOfflineDisk, openRealDisk } from "../storage/real-disk.ts";
-import { restore } from "../storage/backup.ts";
-import { readClusterName } from "../storage/backup-name.ts";
-import { type Disk, type Identity, orNull } from "../storage/types.ts";
-import { randomId, systemEntropy } from "../transport/clock.ts";
-import { connectedInterfaces } from "../transport/machine.ts";
+import type { Identity } from "../storage/types.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { dataOf, defaultDirectory, identityOf, lockOn } from "./local-nodes.ts";

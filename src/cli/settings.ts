@@ -26,8 +26,8 @@ import {
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { ENTRY_BYTES_LEAST } from "../bench/entries.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
+import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../os/host.ts";
 import { clusterNameProblem } from "../transport/key.ts";
-import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../transport/machine.ts";
 import { UsageError } from "./exit-codes.ts";
 
 export { type Parsed, parseDuration, parseTimeout, parseWhole };

@@ -4,8 +4,9 @@ import { isLoopback } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import { statusJson } from "../client/json.ts";
 import { type ClusterStatus, RaftError, type StatusRow } from "../client/types.ts";
+import { brokenAtWords, labeled } from "../explain/wording.ts";
+import { connectedInterfaces, userAtHost } from "../os/host.ts";
 import { clusterIdOf } from "../storage/identity.ts";
-import { connectedInterfaces, userAtHost } from "../transport/machine.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { identityOf, type NodeHere, nodesNear, suspendedHere } from "./local-nodes.ts";
@@ -13,7 +14,6 @@ import { formatNameConflict, summarizeClusters } from "./name-conflict.ts";
 import { flagFor, FLAGS } from "./settings.ts";
 import { checkExitCode, renderStatus } from "./status-table.ts";
 import { pause, terminalColumns } from "./terminal.ts";
-import { brokenAtWords, labeled } from "../explain/wording.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "./with-client.ts";
 
 const WATCH_EVERY_MS = 1_000;

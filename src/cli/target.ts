@@ -5,6 +5,7 @@ import { dirname } from "node:path";
 import { listOf } from "../base/lists.ts";
 import { Hints } from "../explain/hints.ts";
 import { advice, shellQuote } from "../explain/wording.ts";
+import { orNull } from "../os/disk.ts";
 import {
   canChangeMode,
   checkAccess,
@@ -13,8 +14,7 @@ import {
   listDirectories,
   readSmallFile,
   strangerAt,
-} from "../storage/real-disk.ts";
-import { orNull } from "../storage/types.ts";
+} from "../os/file-system.ts";
 import { openKey, parseKeyFile } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { CommandContext } from "./command.ts";

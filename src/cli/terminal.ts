@@ -5,7 +5,7 @@ import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { Worker } from "node:worker_threads";
 import { brokenAtWords, countText, cutText, dayOf, labeled } from "../explain/wording.ts";
-import { type Clock, systemClock } from "../transport/clock.ts";
+import { type Clock, systemClock } from "../os/clock.ts";
 
 export interface Terminal {
   /** A result. Resolves when it has left this process, or never will: await it where much is

@@ -6,7 +6,7 @@ import { createInterface } from "node:readline";
 import { nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { advice } from "../explain/wording.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { GatewayProcess } from "./gateway-process.ts";

@@ -1,16 +1,16 @@
 /** Everything that was typed after `raft up`, checked as a whole. */
 
-import { shellQuote } from "../base/text.ts";
 import { type Address, addressText, isLoopback } from "../base/hosts.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";
+import { shellQuote } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
+import type { Hints } from "../explain/hints.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../node/types.ts";
+import { isSameFile } from "../os/file-system.ts";
 import type { RaftTimings } from "../raft/types.ts";
-import { isSameFile } from "../storage/real-disk.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
-import type { Hints } from "../explain/hints.ts";
 import { readTokenFile } from "./http-token.ts";
 import type { LogLevel } from "./log-events.ts";
 import type { LogSettings } from "./logger.ts";

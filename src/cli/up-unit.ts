@@ -3,7 +3,7 @@
 
 import { dirname, join } from "node:path/posix";
 import { printable, shellQuote } from "../base/text.ts";
-import { othersFile } from "../storage/identity.ts";
+import { orNull } from "../os/disk.ts";
 import {
   closedParentOf,
   fileIdentity,
@@ -11,8 +11,8 @@ import {
   isSameFile,
   openRealDisk,
   realPath,
-} from "../storage/real-disk.ts";
-import { orNull } from "../storage/types.ts";
+} from "../os/file-system.ts";
+import { othersFile } from "../storage/identity.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { heldBy, identityOf } from "./local-nodes.ts";

@@ -18,7 +18,8 @@ import {
   makeDirectory,
   openAppend,
   readEnd,
-} from "../storage/real-disk.ts";
+} from "../os/file-system.ts";
+import { DETACHED_VARIABLE } from "../os/signals.ts";
 import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { GatewayProcess } from "./gateway-process.ts";
@@ -41,7 +42,6 @@ import {
 import { createNarrator } from "./narrate.ts";
 import { isUsualDirectory, pathRules, placeWithoutSudo } from "./places.ts";
 import { LOCAL_CLUSTER, parseNodeId } from "./settings.ts";
-import { DETACHED_VARIABLE } from "./signals.ts";
 import { pause } from "./terminal.ts";
 import { runLocal, withoutDuplicates } from "./up-local.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "./up-settings.ts";

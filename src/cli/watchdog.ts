@@ -8,7 +8,7 @@
  */
 
 import { constants } from "node:os";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import type { CommandContext } from "./command.ts";
 import { type ExitCode, UsageError } from "./exit-codes.ts";
 import {

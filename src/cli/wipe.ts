@@ -4,9 +4,10 @@
 import { listOf, nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { clusterFlag } from "../explain/hints.ts";
+import { advice, dayAndTime, entriesText } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
+import { checkAccess } from "../os/file-system.ts";
 import { wipeDirectory } from "../storage/identity.ts";
-import { checkAccess } from "../storage/real-disk.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import {
@@ -21,7 +22,6 @@ import {
 import { absolutePath } from "./places.ts";
 import { DEFAULT_CLUSTER, flagFor, FLAGS, parseIdOr } from "./settings.ts";
 import { onlyCluster, readNamedCluster, TARGET_FLAGS } from "./target.ts";
-import { advice, dayAndTime, entriesText } from "../explain/wording.ts";
 
 export const wipeCommand: RaftCommand = {
   name: "wipe",

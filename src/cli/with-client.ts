@@ -6,7 +6,6 @@ import { RaftClient } from "../client/client.ts";
 import { HASTY_MS } from "../client/failures.ts";
 import { failureJson } from "../client/json.ts";
 import { statusFacts } from "../client/status.ts";
-import { pause } from "./terminal.ts";
 import { type HeardCluster, type NobodyAnswers, RaftError } from "../client/types.ts";
 import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
 import type { Hints } from "../explain/hints.ts";
@@ -19,7 +18,7 @@ import {
   shellQuote,
 } from "../explain/wording.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
-import { userAtHost } from "../transport/machine.ts";
+import { userAtHost } from "../os/host.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
@@ -43,6 +42,7 @@ import {
 } from "./settings.ts";
 import { factLines, togetherHints } from "./status-table.ts";
 import { readTarget, type Target } from "./target.ts";
+import { pause } from "./terminal.ts";
 
 /** What may be amiss besides is told by `raft status`. */
 const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([

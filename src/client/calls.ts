@@ -11,8 +11,8 @@
 
 import { type Random, seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
+import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../storage/bytes.ts";
-import type { Clock } from "../transport/clock.ts";
 import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
 import { UNASKED_BYTES } from "../transport/flow-control.ts";
 import {

@@ -2,8 +2,8 @@
  *  a file of its own: what sends and reads is here. */
 
 import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
+import { sleep } from "../os/clock.ts";
 import type { RaftTimings } from "../raft/types.ts";
-import { sleep } from "../transport/clock.ts";
 import { openKey } from "../transport/key.ts";
 import type { ReadRequest } from "../transport/requests.ts";
 import { Calls } from "./calls.ts";

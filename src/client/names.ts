@@ -16,7 +16,7 @@ import {
   UNKNOWN_OUTCOME,
 } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import { hourAndMinute, sleep } from "../transport/clock.ts";
+import { hourAndMinute, sleep } from "../os/clock.ts";
 import type { AskOptions, Calls } from "./calls.ts";
 import { RaftError, type TimeOptions } from "./types.ts";
 

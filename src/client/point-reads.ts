@@ -1,7 +1,7 @@
 /** Reads single entries. The reads of one event-loop iteration share a request, as appends do. */
 
 import type { LogIndex } from "../base/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import { POINT_READS_PER_REQUEST_MAX } from "../transport/requests.ts";
 import { RaftError } from "./types.ts";
 

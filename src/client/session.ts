@@ -11,7 +11,7 @@
 import { createHash } from "node:crypto";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { entriesText } from "../explain/wording.ts";
-import type { Entropy } from "../transport/clock.ts";
+import type { Entropy } from "../os/clock.ts";
 import { hexOf } from "../transport/key.ts";
 import { type AppendRequest, encodeRequest } from "../transport/requests.ts";
 import { freeMemory } from "../transport/wire-memory.ts";

@@ -7,7 +7,7 @@
  */
 
 import type { ClusterId } from "../base/types.ts";
-import { type Clock, sleep } from "../transport/clock.ts";
+import { type Clock, sleep } from "../os/clock.ts";
 import {
   callerFrame,
   decodeResponse,

@@ -11,9 +11,9 @@ import {
   type Hint,
   systemDiscovery,
 } from "../discovery/discovery.ts";
-import { afterArrivals, type Clock, type Entropy, systemClock } from "../transport/clock.ts";
+import { afterArrivals, type Clock, type Entropy, systemClock } from "../os/clock.ts";
+import { datagramSizes } from "../os/host.ts";
 import { Endpoint } from "../transport/endpoint.ts";
-import { datagramSizes } from "../transport/machine.ts";
 import type { ClusterKey, Connection, Frame, NodeConnection } from "../transport/types.ts";
 import {
   type OpenUdpResult,

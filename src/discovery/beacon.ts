@@ -31,7 +31,7 @@ import {
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import { type Entropy, systemEntropy } from "../transport/clock.ts";
+import { type Entropy, systemEntropy } from "../os/clock.ts";
 
 /** What a node tells everybody, sealed under a published key (against damage only): readable by
  *  strangers, so that whoever does not find its cluster can say what is there.

@@ -16,7 +16,7 @@ import {
   usualPort,
 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Entropy, randomId, systemEntropy } from "../transport/clock.ts";
+import { type Entropy, randomId, systemEntropy } from "../os/clock.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import {
   type Beacon,

@@ -14,7 +14,7 @@
 import type { Socket } from "node:dgram";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { ipv4Interfaces } from "../transport/machine.ts";
+import { ipv4Interfaces } from "../os/host.ts";
 import { codeOf, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
 export const GROUP = "239.255.82.70";

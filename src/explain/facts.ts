@@ -4,8 +4,8 @@
 import { listOf, nodesText } from "../base/lists.ts";
 import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/types.ts";
 import type { RelativeVersion } from "../discovery/discovery.ts";
+import { hourAndMinute } from "../os/clock.ts";
 import { majorityOf } from "../raft/membership.ts";
-import { hourAndMinute } from "../transport/clock.ts";
 import { foundersFlag, Hints } from "./hints.ts";
 import { formatOtherCluster, type OtherCluster } from "./other-cluster.ts";
 import {

@@ -1,10 +1,11 @@
 /** Why a data directory cannot be used, in the words that a person reads. */
 
 import type { NodeId } from "../base/types.ts";
-import { DiskFailure, type IdentityProblem } from "../storage/types.ts";
+import { hourAndMinute } from "../os/clock.ts";
+import { DiskFailure } from "../os/disk.ts";
+import { isSuspended, machineBootId } from "../os/file-system.ts";
 import type { LockHolder } from "../storage/lock.ts";
-import { isSuspended, machineBootId } from "../storage/real-disk.ts";
-import { hourAndMinute } from "../transport/clock.ts";
+import type { IdentityProblem } from "../storage/types.ts";
 import { clusterFlag, Hints } from "./hints.ts";
 import { advice, shellQuote } from "./wording.ts";
 

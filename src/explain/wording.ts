@@ -4,7 +4,7 @@
 import { type Address, userAndHost } from "../base/hosts.ts";
 import { shellQuote as quoteFor } from "../base/text.ts";
 import type { KeepRule, NodeId, WallMs } from "../base/types.ts";
-import { hourAndMinute, timeOfDay } from "../transport/clock.ts";
+import { hourAndMinute, timeOfDay } from "../os/clock.ts";
 
 /** Another node as a person knows it: "node 2 (ana@lab-08, 10.0.0.8)". */
 export interface PeerName {

@@ -1,6 +1,6 @@
 /** The response body of `GET /log?follow=1`. */
 
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import { type Exchange, IDLE_TIMEOUT_S, type TransferBudget } from "./limits.ts";
 import { FOLLOWED, type Following, type Part } from "./parts.ts";
 import { Problem, problemOf } from "./problem.ts";

@@ -4,7 +4,7 @@
 import { hostname } from "node:os";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
-import { sleep } from "../transport/clock.ts";
+import { sleep } from "../os/clock.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce, type Exchange, IDLE_TIMEOUT_S, TransferBudget } from "./limits.ts";
 import { Problem, problemOf } from "./problem.ts";

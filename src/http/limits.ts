@@ -1,7 +1,7 @@
 /** Limits on the memory that HTTP clients can occupy and on the work that they can cause. */
 
 import { RaftError } from "../client/types.ts";
-import { type Clock, sleep } from "../transport/clock.ts";
+import { type Clock, sleep } from "../os/clock.ts";
 import { Problem } from "./problem.ts";
 
 /** The total size of the request and response bodies that may be in transit. */

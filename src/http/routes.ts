@@ -8,7 +8,7 @@ import { type Parsed, parseTimeout, parseWhole, printableJson, wrong } from "../
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 import { readEntries } from "./body.ts";
 import { followStream } from "./follow-stream.ts";
 import {

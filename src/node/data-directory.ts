@@ -5,15 +5,26 @@ import { type Address, addressText, parseAddress, userAndHost } from "../base/ho
 import { MEMBERS_MAX, reserveOf } from "../base/limits.ts";
 import type { ClusterId, FoundingRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
+  corruptionText,
+  goneSentence,
+  heldSentence,
+  identitySentence,
+  noRoomSentence,
+  type Refused,
+  rejoinAdvice,
+  UNSUPPORTED_FORMAT_ADVICE,
+  unusableSentence,
+} from "../explain/refusals.ts";
+import { advice } from "../explain/wording.ts";
+import { type Clock, type Entropy, randomId } from "../os/clock.ts";
+import {
   type Disk,
   type DiskError,
   DiskFailure,
   type DiskSpace,
-  type Identity,
   isFull,
-  type LogLimits,
   toDiskError,
-} from "../storage/types.ts";
+} from "../os/disk.ts";
 import {
   clusterIdOf,
   IDENTITY_FILE,
@@ -37,19 +48,7 @@ import {
   type StoreProblem,
 } from "../storage/recovery.ts";
 import { segmentNames } from "../storage/segment-file.ts";
-import { type Clock, type Entropy, randomId } from "../transport/clock.ts";
-import {
-  corruptionText,
-  goneSentence,
-  heldSentence,
-  identitySentence,
-  noRoomSentence,
-  type Refused,
-  rejoinAdvice,
-  UNSUPPORTED_FORMAT_ADVICE,
-  unusableSentence,
-} from "../explain/refusals.ts";
-import { advice } from "../explain/wording.ts";
+import type { Identity, LogLimits } from "../storage/types.ts";
 import { StartError } from "./types.ts";
 
 /** Where data directories are. */

@@ -6,6 +6,7 @@ import { buggify } from "../base/buggify.ts";
 import type { NameAsk } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
+import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import { Core } from "../raft/core.ts";
 import { votersOf } from "../raft/membership.ts";
 import type {
@@ -29,12 +30,11 @@ import {
 } from "../storage/record.ts";
 import type { OpenStore } from "../storage/recovery.ts";
 import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import { MAINTENANCE_SLACK_MS } from "../transport/clock.ts";
 import type { KeepRequest, NodeHealth } from "../transport/requests.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AppendQueue } from "./append-queue.ts";
-import { Keeping, type Pending } from "./keeping.ts";
 import { heirOf } from "./formation-record.ts";
+import { Keeping, type Pending } from "./keeping.ts";
 import { Machines } from "./machines.ts";
 import type { NodeMetrics } from "./metrics.ts";
 import { Names } from "./names.ts";

@@ -4,8 +4,8 @@
  */
 
 import type { LogIndex, NodeId } from "../base/types.ts";
+import { sleep } from "../os/clock.ts";
 import { votersOf } from "../raft/membership.ts";
-import { sleep } from "../transport/clock.ts";
 import type { RefusalCode } from "../transport/requests.ts";
 import type { NodeParts } from "./types.ts";
 

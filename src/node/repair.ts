@@ -2,9 +2,9 @@
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
+import type { Clock } from "../os/clock.ts";
 import type { Core } from "../raft/types.ts";
 import type { LogStore } from "../storage/types.ts";
-import type { Clock } from "../transport/clock.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { assertTermHeld } from "./replication.ts";
 

@@ -17,20 +17,19 @@ import {
   systemDiscovery,
 } from "../discovery/discovery.ts";
 import { advice } from "../explain/wording.ts";
-import { FactWatch, type NodeEvent } from "./events.ts";
-import { acquireLock } from "../storage/lock.ts";
+import { type Clock, randomId, systemClock } from "../os/clock.ts";
 import {
   hasFullSync,
   isNetworkDisk,
   lookForSpace,
   machineBootId,
   openRealDisk,
-} from "../storage/real-disk.ts";
+} from "../os/file-system.ts";
+import { datagramSizes, ownHosts, processorMs, userAtHost } from "../os/host.ts";
+import { acquireLock } from "../storage/lock.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
-import { type Clock, randomId, systemClock } from "../transport/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { keyTagOf } from "../transport/key.ts";
-import { datagramSizes, ownHosts, processorMs, userAtHost } from "../transport/machine.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import {
   type OpenUdpResult,
@@ -39,11 +38,12 @@ import {
 } from "../transport/udp-socket.ts";
 import { type DataDirectory, type DataGround, openDataDirectory } from "./data-directory.ts";
 import { Ending } from "./ending.ts";
+import { FactWatch, type NodeEvent } from "./events.ts";
 import { Formation } from "./formation.ts";
 import { Founding } from "./founding.ts";
 import { NodeLoop, Pauses, Turns } from "./loop.ts";
-import { Peers } from "./peers.ts";
 import { Outgoing } from "./outgoing.ts";
+import { Peers } from "./peers.ts";
 import { SelfDescription } from "./self-description.ts";
 import { Service } from "./service.ts";
 import {

@@ -3,14 +3,14 @@
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
-import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
 import { clusterFlag, Hints } from "../explain/hints.ts";
+import type { Clock, Entropy } from "../os/clock.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
-import type { Clock, Entropy } from "../transport/clock.ts";
 import type { NodeReport, RefusalCode, Response } from "../transport/requests.ts";
 import type { ClusterKey, Endpoint, UdpSocket } from "../transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Ending } from "./ending.ts";
+import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
 import type { Formation } from "./formation.ts";
 import type { Founding } from "./founding.ts";
 import type { Turns } from "./loop.ts";

@@ -12,8 +12,8 @@ import {
   DiskFailure,
   type DiskFile,
   type DiskSpace,
-  type LogLimits,
-} from "../storage/types.ts";
+} from "../os/disk.ts";
+import type { LogLimits } from "../storage/types.ts";
 import { entropyOf } from "./chance.ts";
 import type { Network } from "./network.ts";
 import { Life, type Schedule } from "./schedule.ts";

@@ -6,7 +6,7 @@ import { type Address, addressText } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
-import type { Entropy } from "../transport/clock.ts";
+import type { Entropy } from "../os/clock.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { Life, Schedule } from "./schedule.ts";

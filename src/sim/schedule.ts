@@ -2,7 +2,7 @@
  *  Time passes only between events. */
 
 import type { Enter, MonotonicMs, WallMs } from "../base/types.ts";
-import type { Clock } from "../transport/clock.ts";
+import type { Clock } from "../os/clock.ts";
 
 interface ScheduledEvent {
   readonly atMs: MonotonicMs;

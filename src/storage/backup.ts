@@ -13,21 +13,17 @@ import type {
   Term,
   WallMs,
 } from "../base/types.ts";
-import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
-import { CLUSTER_NAME_FILE } from "./backup-name.ts";
-import { Derived, sessionsBefore } from "./derived.ts";
 import {
   type Disk,
   type DiskError,
   DiskFailure,
   type DiskFile,
-  type Identity,
-  LOG_LIMITS,
-  type LogLimits,
-  type LogRead,
   orNull,
   StorageDamage,
-} from "./types.ts";
+} from "../os/disk.ts";
+import { CLUSTER_NAME_FILE } from "./backup-name.ts";
+import { Derived, sessionsBefore } from "./derived.ts";
+import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
 import {
   beginWipe,
   endWipe,
@@ -62,6 +58,7 @@ import {
   segmentName,
 } from "./segment-head.ts";
 import { finish, gapText } from "./segment-scan.ts";
+import { type Identity, LOG_LIMITS, type LogLimits, type LogRead } from "./types.ts";
 
 // ---------------------------------------------------------------------------------------------
 // The log of a directory that no node writes to: a stopped node's, or a backup. Nothing in it is

@@ -9,9 +9,10 @@
  *  its log ends there. */
 
 import type { FoundingRecord, LogIndex, Term, WallMs } from "../base/types.ts";
-import { type LogStore, RECORD_KIND, StorageDamage } from "./types.ts";
+import { StorageDamage } from "../os/disk.ts";
 import { foundingHead, logIdOf } from "./identity.ts";
 import { encodeMembers, encodePayloads, encodeRecord, NO_CLIENT } from "./record.ts";
+import { type LogStore, RECORD_KIND } from "./types.ts";
 
 /** The child's first term is so far above the parent's last. */
 const TERMS = 1_000;

@@ -10,6 +10,7 @@
 import { assert } from "../base/assert.ts";
 import { idAt, writeId } from "../base/ids.ts";
 import type { LogIndex } from "../base/types.ts";
+import { type Disk, type DiskError, type DiskFile, toDiskError } from "../os/disk.ts";
 import type { HardState } from "../raft/types.ts";
 import {
   checksum,
@@ -21,7 +22,6 @@ import {
   writeU32,
   writeU64,
 } from "./bytes.ts";
-import { type Disk, type DiskError, type DiskFile, toDiskError } from "./types.ts";
 
 export const HARD_STATE_FILE = "hardstate";
 

@@ -16,6 +16,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
+import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "../os/disk.ts";
 import { crc32, endOfBytes, readU32, writeU32 } from "./bytes.ts";
 import { isNeed } from "./format.ts";
 import type { LogOptions, LogWriter } from "./log-writer.ts";
@@ -29,7 +30,6 @@ import {
   segmentHeadBytes,
   segmentName,
 } from "./segment-head.ts";
-import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "./types.ts";
 
 const CHECKSUM_BYTES = 4;
 /** The pause after a check if some headers have not been checked since the start. */

@@ -29,15 +29,16 @@ import {
   type ValueOf,
 } from "../base/schema.ts";
 import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../base/types.ts";
+import type { Disk, DiskError } from "../os/disk.ts";
+import { openRealDisk } from "../os/file-system.ts";
 import type { Member } from "../raft/types.ts";
 import { checksum } from "./bytes.ts";
-import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
-import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
-import { removeLock } from "./lock.ts";
 import { KEEPS_ALL, NO_NAMES } from "./derived.ts";
-import { openRealDisk } from "./real-disk.ts";
+import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
+import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
+import { removeLock } from "./lock.ts";
 import { creationOf, creationOfHeaderCopy, type DerivedHead } from "./segment-head.ts";
-import type { Disk, DiskError, IdentityProblem } from "./types.ts";
+import type { IdentityProblem } from "./types.ts";
 
 export const IDENTITY_FILE = "identity";
 /** While this file is there a wipe has begun and not ended. */

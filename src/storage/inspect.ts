@@ -1,20 +1,9 @@
 /** Looking at a data directory without opening it: for `raft status`, `raft wipe` and `raft
  *  verify`. Nothing is written. */
 
-import { entriesBetween } from "./child.ts";
-import {
-  type Disk,
-  DiskFailure,
-  type Identity,
-  type IdentityProblem,
-  LOG_LIMITS,
-  StorageDamage,
-  toDiskError,
-} from "./types.ts";
-import { isNeed } from "./format.ts";
-import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "./hard-state.ts";
-import { isHeaderRepairable } from "./header-copies.ts";
-import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
+import type { FoundingRecord, WallMs } from "../base/types.ts";
+import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../os/disk.ts";
+import { isDirectory, openOfflineDisk } from "../os/file-system.ts";
 import {
   isBackupDirectory,
   type LogOwner,
@@ -22,12 +11,16 @@ import {
   ownerlessReason,
   ownerOf,
 } from "./backup.ts";
-import { isDirectory, openOfflineDisk } from "./real-disk.ts";
-import { creationOf, segmentName } from "./segment-head.ts";
-import { SegmentFile, segmentNames } from "./segment-file.ts";
-import { gapText, type Scan } from "./segment-scan.ts";
+import { entriesBetween } from "./child.ts";
+import { isNeed } from "./format.ts";
+import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "./hard-state.ts";
+import { isHeaderRepairable } from "./header-copies.ts";
+import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
 import { findLog, lookAt, NOT_WHOLE, scanDirectory, type ScanOptions, ZEROS } from "./recovery.ts";
-import type { FoundingRecord, WallMs } from "../base/types.ts";
+import { SegmentFile, segmentNames } from "./segment-file.ts";
+import { creationOf, segmentName } from "./segment-head.ts";
+import { gapText, type Scan } from "./segment-scan.ts";
+import { type Identity, type IdentityProblem, LOG_LIMITS } from "./types.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */
 const LOOKS_MAX = 10;

@@ -4,11 +4,13 @@
 import { buggify } from "../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { ClusterId, Incarnation, LogIndex, MonotonicMs } from "../base/types.ts";
+import { type Disk, type DiskError, type DiskFile, toDiskError } from "../os/disk.ts";
 import type { WriteId } from "../raft/types.ts";
-import { type Disk, type DiskError, type DiskFile, type LogLimits, toDiskError } from "./types.ts";
 import { removeHeaderCopy } from "./header-copies.ts";
+import type { CachedRun } from "./log-cache.ts";
 import type { LogStore } from "./log-store.ts";
 import { type PreparedSegment, Preallocator } from "./preallocation.ts";
+import { SegmentFile, type SegmentList, toldFrom } from "./segment-file.ts";
 import {
   BATCH_HEAD_BYTES,
   batchSeed,
@@ -16,8 +18,7 @@ import {
   encodeSegmentHead,
   type SegmentHead,
 } from "./segment-head.ts";
-import { SegmentFile, type SegmentList, toldFrom } from "./segment-file.ts";
-import type { CachedRun } from "./log-cache.ts";
+import type { LogLimits } from "./types.ts";
 
 /** A batch without records follows the last one after this time. */
 const SEAL_AFTER_MS = 100;

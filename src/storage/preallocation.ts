@@ -3,7 +3,7 @@
  *  risk, and one that would leave too little for others counts as full. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "./types.ts";
+import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "../os/disk.ts";
 import { segmentName } from "./segment-head.ts";
 
 const CHUNK_BYTES = 262_144;

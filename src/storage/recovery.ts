@@ -6,8 +6,12 @@
 
 import { assert } from "../base/assert.ts";
 import type { FoundingRecord, LogIndex, Term } from "../base/types.ts";
+import { type Disk, DiskFailure, StorageDamage } from "../os/disk.ts";
 import type { HardState } from "../raft/types.ts";
+import { endOfBytes } from "./bytes.ts";
 import { beginChild } from "./child.ts";
+import { Derived, termInRuns } from "./derived.ts";
+import { isNeed } from "./format.ts";
 import {
   createHardState,
   DamageNote,
@@ -18,10 +22,6 @@ import {
   openHardState,
   slotsOf,
 } from "./hard-state.ts";
-import { Derived, termInRuns } from "./derived.ts";
-import { type Disk, DiskFailure, RECORD_KIND, StorageDamage } from "./types.ts";
-import { endOfBytes } from "./bytes.ts";
-import { isNeed } from "./format.ts";
 import { maybeRestoreHeader, restoreUnreadableHeaders } from "./header-copies.ts";
 import { foundingHead } from "./identity.ts";
 import { LogStore } from "./log-store.ts";
@@ -42,6 +42,7 @@ import {
   segmentName,
 } from "./segment-head.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
+import { RECORD_KIND } from "./types.ts";
 
 export interface StoreOptions extends LogOptions {
   readonly founding: FoundingRecord;

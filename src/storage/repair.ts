@@ -6,6 +6,7 @@
  *  instead, and then this log begins there, too. */
 
 import type { LogIndex } from "../base/types.ts";
+import { type Disk, type DiskFile, isFull, toDiskError } from "../os/disk.ts";
 import type { LogStore } from "./log-store.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { readHead, verifyRecords } from "./record.ts";
@@ -18,7 +19,7 @@ import {
   type SegmentHead,
 } from "./segment-head.ts";
 import { type Gap, STEP_BYTES, type Steps } from "./segment-scan.ts";
-import { type DamagedRange, type Disk, type DiskFile, isFull, toDiskError } from "./types.ts";
+import type { DamagedRange } from "./types.ts";
 
 /** What others have sent for a gap. */
 interface Filling {

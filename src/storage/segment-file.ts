@@ -5,14 +5,7 @@ import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import { placeIn } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
-import {
-  type Disk,
-  type DiskFile,
-  type LogRead,
-  type RecordHead,
-  StorageDamage,
-  toDiskError,
-} from "./types.ts";
+import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../os/disk.ts";
 import { chainOf, readHead, RECORD_BYTES_MAX, recordBytesAt } from "./record.ts";
 import {
   BATCH_HEAD_BYTES,
@@ -35,6 +28,7 @@ import {
   STEP_BYTES,
   type Steps,
 } from "./segment-scan.ts";
+import type { LogRead, RecordHead } from "./types.ts";
 
 /** About this many bytes lie between two places that the index knows. */
 const INDEX_EVERY_BYTES = 32_768;

@@ -3,6 +3,10 @@
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex } from "../base/types.ts";
+import { StorageDamage } from "../os/disk.ts";
+import { endOfBytes, readU32 } from "./bytes.ts";
+import { strangeText } from "./format.ts";
+import { chainOf, decisionAt, readHead, recordBytesAt } from "./record.ts";
 import {
   BATCH_HEAD_BYTES,
   type BatchHead,
@@ -10,10 +14,7 @@ import {
   findBatchHead,
   readBatchHead,
 } from "./segment-head.ts";
-import { endOfBytes, readU32 } from "./bytes.ts";
-import { RECORD_KIND, type RecordHead, StorageDamage } from "./types.ts";
-import { strangeText } from "./format.ts";
-import { chainOf, decisionAt, readHead, recordBytesAt } from "./record.ts";
+import { RECORD_KIND, type RecordHead } from "./types.ts";
 
 /** What the head and the segment behind say about this one. */
 interface ScanInput extends BriefHead {

@@ -7,7 +7,7 @@
 import { type Address, sameAddress } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
-import { MAINTENANCE_SLACK_MS, randomId } from "./clock.ts";
+import { MAINTENANCE_SLACK_MS, randomId } from "../os/clock.ts";
 import {
   decodeBody,
   decodeLargeFrame,
@@ -16,8 +16,8 @@ import {
   type SentFrame,
   type WireFrame,
 } from "./codec.ts";
-import { Handshake, type Outlet, type Session } from "./handshake.ts";
 import { FlowControl } from "./flow-control.ts";
+import { Handshake, type Outlet, type Session } from "./handshake.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
 import {
   type ClusterKey,

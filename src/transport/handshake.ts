@@ -5,7 +5,7 @@ import { type KeyObject, timingSafeEqual } from "node:crypto";
 import { type Address, addressText, sameAddress } from "../base/hosts.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Entropy } from "./clock.ts";
+import type { Entropy } from "../os/clock.ts";
 import { type Introduction, introduction } from "./codec.ts";
 import {
   type Header,

@@ -10,7 +10,7 @@ import {
 } from "node:crypto";
 import { isClusterName } from "../base/limits.ts";
 import { printableJson } from "../base/text.ts";
-import type { Entropy } from "./clock.ts";
+import type { Entropy } from "../os/clock.ts";
 import type { ClusterKey } from "./types.ts";
 
 /** Bytes of every secret and of every derived key. */

@@ -2,7 +2,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import type { Entropy } from "./clock.ts";
+import type { Entropy } from "../os/clock.ts";
 import type { Frame, NodeHello } from "./codec.ts";
 import type { Pair } from "./key.ts";
 

@@ -1,9 +1,9 @@
 /** A load from this process on whatever takes entries and shows them again: our library, or the
  *  clients of others in `against/`. */
-import type { LogIndex } from "../../src/index.ts";
 import { EntryForm, runName } from "../../src/bench/entries.ts";
 import { Load, type LoadFigures, type LoadPhase, type LoadTarget } from "../../src/bench/load.ts";
-import { systemClock, systemEntropy } from "../../src/transport/clock.ts";
+import type { LogIndex } from "../../src/index.ts";
+import { systemClock, systemEntropy } from "../../src/os/clock.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** What `start` begins is ended by whoever began it, or after a day. */

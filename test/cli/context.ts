@@ -4,18 +4,18 @@
 import { inspectOptions, runStrictly, type Syntax } from "../../src/cli/arguments.ts";
 import type { CommandContext, RaftCommand } from "../../src/cli/command.ts";
 import { UsageError } from "../../src/cli/exit-codes.ts";
-import { Hints } from "../../src/explain/hints.ts";
 import { createNarrator } from "../../src/cli/narrate.ts";
 import type { Machine } from "../../src/cli/places.ts";
 import { SettingsReader, type Typed } from "../../src/cli/settings.ts";
 import { emptyRow } from "../../src/client/status.ts";
 import type { ClusterStatus, Receipt, StatusRow } from "../../src/client/types.ts";
+import { Hints } from "../../src/explain/hints.ts";
 import type { PeerName } from "../../src/explain/wording.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
+import { systemClock } from "../../src/os/clock.ts";
+import { openRealDisk } from "../../src/os/file-system.ts";
 import { writeIdentity } from "../../src/storage/identity.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
 import type { Identity } from "../../src/storage/types.ts";
-import { systemClock } from "../../src/transport/clock.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";
 
 /** A moment of 14 November in local time, so that texts are the same in every time zone. */

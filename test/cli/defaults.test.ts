@@ -8,7 +8,7 @@ import { SettingsReader } from "../../src/cli/settings.ts";
 import { readWish as readSimulateOptions } from "../../src/cli/simulate.ts";
 import { readUpSettings } from "../../src/cli/up-settings.ts";
 import { RaftClient } from "../../src/client/client.ts";
-import { datagramSizes } from "../../src/transport/machine.ts";
+import { datagramSizes } from "../../src/os/host.ts";
 import { commandContext, endOf, linuxMachine, parseLine } from "./context.ts";
 
 /** The arguments without which a command does not get as far as connecting. */

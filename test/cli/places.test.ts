@@ -18,10 +18,10 @@ import { SettingsReader } from "../../src/cli/settings.ts";
 import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
 import { upCommand } from "../../src/cli/up.ts";
 import { Hints } from "../../src/explain/hints.ts";
-import { openAppend } from "../../src/storage/real-disk.ts";
+import { openAppend } from "../../src/os/file-system.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
-import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
+import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 
 const noHome = (): string => {
   throw new Error("no passwd entry");

@@ -6,15 +6,15 @@ import { lockOn } from "../../src/cli/local-nodes.ts";
 import { recoverHere } from "../../src/cli/recover.ts";
 import type { ClientSession } from "../../src/cli/with-client.ts";
 import { RaftError } from "../../src/client/types.ts";
+import { systemClock } from "../../src/os/clock.ts";
+import { openRealDisk } from "../../src/os/file-system.ts";
 import { clusterIdOf, identityIn } from "../../src/storage/identity.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
 import { type Identity, LOG_LIMITS } from "../../src/storage/types.ts";
-import { systemClock } from "../../src/transport/clock.ts";
 import type { NodeReport } from "../../src/transport/requests.ts";
+import { temporaryFolder } from "../folder.ts";
 import { REPORT } from "../fuzz/frames.ts";
 import { appendText, create, FOUNDING, MEMBER, open, written } from "../storage/fixture.ts";
 import { commandContext, endOf, hints, linuxMachine, makeNode } from "./context.ts";
-import { temporaryFolder } from "../folder.ts";
 
 interface Around {
   readonly isSure?: boolean;

@@ -9,9 +9,9 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { Results, type ResultsLost, sayByDay } from "../../src/cli/terminal.ts";
 import { brokenAtWords } from "../../src/explain/wording.ts";
-import { systemClock } from "../../src/transport/clock.ts";
-import { at, commandContext, linuxMachine } from "./context.ts";
+import { systemClock } from "../../src/os/clock.ts";
 import { temporaryFolder } from "../folder.ts";
+import { at, commandContext, linuxMachine } from "./context.ts";
 
 it("results end at the first that is refused, which is told once with its reason", async () => {
   const taken: string[] = [];

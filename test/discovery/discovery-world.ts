@@ -3,7 +3,7 @@
 
 import { createCipheriv, createHash } from "node:crypto";
 import { pack, type Wire } from "../../src/base/schema.ts";
-import { systemClock } from "../../src/transport/clock.ts";
+import type { Beacon } from "../../src/discovery/beacon.ts";
 import {
   Discovery,
   type DiscoveryOptions,
@@ -11,7 +11,7 @@ import {
   type Hint,
   systemDiscovery,
 } from "../../src/discovery/discovery.ts";
-import type { Beacon } from "../../src/discovery/beacon.ts";
+import { systemClock } from "../../src/os/clock.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 
 export function bootId(of: number): string {

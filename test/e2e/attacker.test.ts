@@ -3,8 +3,8 @@
 import { afterEach, expect, it } from "vitest";
 import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
+import { randomId, systemEntropy } from "../../src/os/clock.ts";
 import { kinds } from "../../src/transport/datagram.ts";
-import { randomId, systemEntropy } from "../../src/transport/clock.ts";
 import { median } from "../quantile.ts";
 import { cluster, Flow, sleep, until, type World } from "./harness.ts";
 import { beaconAt, Ear, flood, Relay } from "./stranger.ts";

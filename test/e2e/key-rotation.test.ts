@@ -3,7 +3,7 @@ import { execSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { lockOwnerPid, openRealDisk } from "../../src/storage/real-disk.ts";
+import { lockOwnerPid, openRealDisk } from "../../src/os/file-system.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { refused, until, world } from "./harness.ts";
 

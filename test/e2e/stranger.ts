@@ -7,7 +7,7 @@ import {
   encodeQuery,
 } from "../../src/discovery/beacon.ts";
 import { GROUP } from "../../src/discovery/multicast-socket.ts";
-import { randomId, systemEntropy } from "../../src/transport/clock.ts";
+import { randomId, systemEntropy } from "../../src/os/clock.ts";
 import { kinds } from "../../src/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./world.ts";

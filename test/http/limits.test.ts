@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../src/client/types.ts";
 import { coalesce, Semaphore, TransferBudget } from "../../src/http/limits.ts";
-import { systemClock } from "../../src/transport/clock.ts";
+import { systemClock } from "../../src/os/clock.ts";
 
 function exchange() {
   const state = {

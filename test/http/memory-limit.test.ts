@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from "vitest";
 import { MEMORY_BYTES_MAX, openGateway } from "../../src/http/gateway.ts";
-import { systemClock } from "../../src/transport/clock.ts";
+import { systemClock } from "../../src/os/clock.ts";
 import { FakeLog } from "./fake-log.ts";
 
 it("the gateway reports when its process has exceeded the memory limit", async () => {

@@ -5,7 +5,7 @@ import { RaftError } from "../../src/client/types.ts";
 import { createHandler } from "../../src/http/gateway.ts";
 import { TransferBudget } from "../../src/http/limits.ts";
 import { problemOf } from "../../src/http/problem.ts";
-import { systemClock } from "../../src/transport/clock.ts";
+import { systemClock } from "../../src/os/clock.ts";
 import { FakeLog } from "./fake-log.ts";
 
 function gateway(clock = systemClock) {

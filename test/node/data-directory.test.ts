@@ -8,10 +8,13 @@ import { Hints } from "../../src/explain/hints.ts";
 import { openKey, startNode } from "../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../src/node/data-directory.ts";
 import { endOf } from "../../src/node/ending.ts";
+import { systemClock, systemEntropy } from "../../src/os/clock.ts";
+import type { Disk, DiskSpace } from "../../src/os/disk.ts";
+import { openRealDisk } from "../../src/os/file-system.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
-import { type Disk, type DiskSpace, LOG_LIMITS } from "../../src/storage/types.ts";
-import { systemClock, systemEntropy } from "../../src/transport/clock.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
+import { temporaryFolder } from "../folder.ts";
+import { boundSocket } from "../sockets.ts";
 import {
   appendText,
   flushed,
@@ -21,8 +24,6 @@ import {
   SMALL,
 } from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
-import { temporaryFolder } from "../folder.ts";
-import { boundSocket } from "../sockets.ts";
 
 function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
   return openDataDirectory({

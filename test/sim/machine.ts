@@ -2,9 +2,9 @@
  *  turn. */
 
 import type { Random } from "../../src/base/random.ts";
+import type { Disk, DiskSpace } from "../../src/os/disk.ts";
 import { Machine as CalmMachine, type MachineOptions } from "../../src/sim/machine.ts";
 import type { Life } from "../../src/sim/schedule.ts";
-import type { Disk, DiskSpace } from "../../src/storage/types.ts";
 import { MemoryDisk, processDisk } from "../storage/memory-disk.ts";
 
 /** How a machine's disk behaves. Times are of the world. */

@@ -6,12 +6,12 @@
 import type { Random } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/member.ts";
+import { randomId } from "../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../src/sim/chance.ts";
 import { CALM } from "../../src/sim/network.ts";
 import { Properties } from "../../src/sim/properties.ts";
-import { identityIn } from "../../src/storage/identity.ts";
 import { recover } from "../../src/storage/backup.ts";
-import { randomId } from "../../src/transport/clock.ts";
+import { identityIn } from "../../src/storage/identity.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 import { commandAt } from "./nemesis/operator.ts";

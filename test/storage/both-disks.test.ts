@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { setTimeout as passed } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
+import type { Disk, DiskError, DiskFile } from "../../src/os/disk.ts";
+import { openRealDisk } from "../../src/os/file-system.ts";
 import { SimulatedDisk } from "../../src/sim/machine.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
-import type { Disk, DiskError, DiskFile } from "../../src/storage/types.ts";
 import { settled } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 

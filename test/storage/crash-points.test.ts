@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import type { Disk } from "../../src/storage/types.ts";
+import type { Disk } from "../../src/os/disk.ts";
 import { naming } from "../naming.ts";
 import { open, SMALL } from "./fixture.ts";
 import { type MemoryDisk, stoppedDisk } from "./memory-disk.ts";

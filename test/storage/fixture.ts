@@ -1,6 +1,7 @@
 /** What the storage tests share: small segments, one cluster, and short words for appending and
  *  reading. */
 
+import type { Disk, DiskFile } from "../../src/os/disk.ts";
 import { readU64 } from "../../src/storage/bytes.ts";
 import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
 import { clusterIdOf, writeIdentity } from "../../src/storage/identity.ts";
@@ -11,8 +12,6 @@ import {
   payloadsOf,
   readHead,
 } from "../../src/storage/record.ts";
-import { MemoryDisk } from "./memory-disk.ts";
-import { creationOf } from "../../src/storage/segment-head.ts";
 import {
   createStore,
   type OpenStore,
@@ -20,9 +19,8 @@ import {
   type StoreOptions,
   type StoreProblem,
 } from "../../src/storage/recovery.ts";
+import { creationOf } from "../../src/storage/segment-head.ts";
 import {
-  type Disk,
-  type DiskFile,
   type LogLimits,
   type LogRead,
   type LogStore,
@@ -30,6 +28,7 @@ import {
   type RecordHead,
   type RecordKind,
 } from "../../src/storage/types.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 
 export const INCARNATION = "11111111111111111111111111111111";
 export const CLIENT = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";

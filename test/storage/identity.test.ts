@@ -5,7 +5,8 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { type Disk, type Identity, toDiskError } from "../../src/storage/types.ts";
+import { type Identity } from "../../src/storage/types.ts";
+import { type Disk, toDiskError } from "../../src/os/disk.ts";
 import {
   openIdentity,
   readIdentity,
@@ -19,7 +20,7 @@ import { inspectDisk, verifyDisk } from "../../src/storage/inspect.ts";
 import { acquireLock, type DirectoryLock, lockHolder } from "../../src/storage/lock.ts";
 import type { LockHolder } from "../../src/storage/lock.ts";
 import { MemoryDisk } from "./memory-disk.ts";
-import { openRealDisk } from "../../src/storage/real-disk.ts";
+import { openRealDisk } from "../../src/os/file-system.ts";
 import { create, FOUNDING, INCARNATION, open, SMALL, tryOpen, written } from "./fixture.ts";
 import { temporaryFolder } from "../folder.ts";
 

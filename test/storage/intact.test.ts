@@ -1,6 +1,7 @@
 /** `verify`, `restore`, `recover` and `log --offline` agree on whether a directory is intact. */
 
 import { describe, expect, it } from "vitest";
+import { StorageDamage } from "../../src/os/disk.ts";
 import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/backup.ts";
 import { endOfBytes } from "../../src/storage/bytes.ts";
 import { DAMAGE_FILE, DamageNote } from "../../src/storage/hard-state.ts";
@@ -8,7 +9,6 @@ import { openIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { verifyDisk } from "../../src/storage/inspect.ts";
 import { segmentNames } from "../../src/storage/segment-file.ts";
 import { finish } from "../../src/storage/segment-scan.ts";
-import { StorageDamage } from "../../src/storage/types.ts";
 import {
   begun,
   contentsOf,

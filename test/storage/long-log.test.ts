@@ -2,9 +2,9 @@
  *  start reads, but for a page of each segment. */
 
 import { expect, it } from "vitest";
-import { MemoryDisk } from "./memory-disk.ts";
+import type { Disk } from "../../src/os/disk.ts";
 import { segmentNames } from "../../src/storage/segment-file.ts";
-import { type Disk, LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
+import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
 import {
   altered,
   appendText,
@@ -16,6 +16,7 @@ import {
   SMALL,
   written,
 } from "./fixture.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 
 const SESSIONS = 1_000;
 const LIMITS = { ...SMALL, segmentBytesMin: 65_536, sessionsMax: SESSIONS };

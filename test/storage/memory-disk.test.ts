@@ -1,9 +1,9 @@
 /** What the in-memory disk owes those who look at it from outside. */
 
 import { describe, expect, it } from "vitest";
-import { MemoryDisk } from "./memory-disk.ts";
-import type { DiskError, DiskFile } from "../../src/storage/types.ts";
+import type { DiskError, DiskFile } from "../../src/os/disk.ts";
 import { settled } from "./fixture.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 
 describe("a cut", () => {
   it("takes what was written behind it and not yet synced", async () => {

@@ -10,7 +10,7 @@ import {
   DiskFailure,
   type DiskFile,
   type DiskSpace,
-} from "../../src/storage/types.ts";
+} from "../../src/os/disk.ts";
 
 const SECTOR_BYTES = 512;
 /** How often a sector that a power cut keeps is torn. */

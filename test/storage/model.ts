@@ -5,10 +5,10 @@ import { expect } from "vitest";
 import { type NameChange, nameChange, type NameRow } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { LogIndex } from "../../src/base/types.ts";
+import type { Disk } from "../../src/os/disk.ts";
 import type { Configuration, TermRun } from "../../src/raft/types.ts";
 import { Derived, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
 import { foundingHead } from "../../src/storage/identity.ts";
-import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 import {
   type Decision,
   decisionAt,
@@ -17,14 +17,13 @@ import {
   encodeTrim,
   readHead,
 } from "../../src/storage/record.ts";
+import type { OpenStore } from "../../src/storage/recovery.ts";
 import {
   decodeSegmentHead,
   encodeSegmentHead,
   type Summary,
 } from "../../src/storage/segment-head.ts";
-import type { OpenStore } from "../../src/storage/recovery.ts";
 import {
-  type Disk,
   type LogLimits,
   type LogStore,
   RECORD_KIND,
@@ -43,6 +42,7 @@ import {
   recordsIn,
   SMALL,
 } from "./fixture.ts";
+import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 
 /** One record as the model remembers it. */
 export interface Kept {

@@ -2,10 +2,10 @@
  *  disk behind every chunk of zeros. */
 
 import { expect, it } from "vitest";
-import { MemoryDisk } from "./memory-disk.ts";
+import type { DiskError } from "../../src/os/disk.ts";
 import { Preallocator, preparingName } from "../../src/storage/preallocation.ts";
-import type { DiskError } from "../../src/storage/types.ts";
 import { settled } from "./fixture.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 
 const MIB = 1_048_576;
 const CHUNK = MIB / 4;

@@ -1,7 +1,7 @@
 /** What the real disk does where the system refuses. */
 
 import { expect, it } from "vitest";
-import { whenFree } from "../../src/storage/real-disk.ts";
+import { whenFree } from "../../src/os/file-system.ts";
 
 /** Refuses so often, then does it. */
 function heldFor(refusals: number, code: string) {

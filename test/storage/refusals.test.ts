@@ -2,9 +2,10 @@
  *  goes on by itself once there is room. */
 
 import { expect, it } from "vitest";
-import { MemoryDisk } from "./memory-disk.ts";
-import type { DiskError, LogStore } from "../../src/storage/types.ts";
+import type { DiskError } from "../../src/os/disk.ts";
+import type { LogStore } from "../../src/storage/types.ts";
 import { appendText, create, flipInside, flush, found, open, overfull, texts } from "./fixture.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 
 const ENTRIES = 40;
 /** Longer than a full disk is left alone. */

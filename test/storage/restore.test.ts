@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
+import { type Disk, StorageDamage } from "../../src/os/disk.ts";
 import {
   BackupWriter,
   OfflineLog,
@@ -12,19 +13,13 @@ import {
   restore,
 } from "../../src/storage/backup.ts";
 import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
-import {
-  type Disk,
-  type Identity,
-  type LogStore,
-  RECORD_KIND,
-  StorageDamage,
-} from "../../src/storage/types.ts";
 import { DamageNote } from "../../src/storage/hard-state.ts";
 import { logIdOf, openIdentity, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { inspectDisk } from "../../src/storage/inspect.ts";
 import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
 import { createStore, openStore, type StoreOptions } from "../../src/storage/recovery.ts";
 import { finish } from "../../src/storage/segment-scan.ts";
+import { type Identity, type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
 import {
   appendText,
   begunAsMember,

@@ -1,10 +1,10 @@
 /** `raft verify` of a node that runs: all but the newest segment, and what goes away meanwhile. */
 
 import { describe, expect, it } from "vitest";
+import type { Disk } from "../../src/os/disk.ts";
 import { IDENTITY_FILE, writeIdentity } from "../../src/storage/identity.ts";
 import { type DirectoryReport, verifyDisk } from "../../src/storage/inspect.ts";
-import type { MemoryDisk } from "./memory-disk.ts";
-import type { Disk, LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/types.ts";
 import {
   altered,
   appendText,
@@ -16,6 +16,7 @@ import {
   SMALL,
   written,
 } from "./fixture.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 
 const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL, true);
 

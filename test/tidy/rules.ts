@@ -16,18 +16,19 @@ export interface Rule {
 const mayImport: Record<string, string[]> = {
   base: [],
   raft: ["base"],
-  transport: ["raft", "base"],
-  discovery: ["raft", "base"],
-  storage: ["raft", "base"],
-  explain: ["transport", "discovery", "storage", "raft", "base"],
-  node: ["explain", "transport", "discovery", "storage", "raft", "base"],
-  client: ["explain", "transport", "discovery", "storage", "raft", "base"],
-  sim: ["transport", "discovery", "storage", "raft", "base"],
-  bench: ["transport", "discovery", "storage", "raft", "base"],
-  http: ["node", "client", "explain", "transport", "base"],
+  os: ["base"],
+  transport: ["raft", "os", "base"],
+  discovery: ["raft", "os", "base"],
+  storage: ["raft", "os", "base"],
+  explain: ["transport", "discovery", "storage", "raft", "os", "base"],
+  node: ["explain", "transport", "discovery", "storage", "raft", "os", "base"],
+  client: ["explain", "transport", "discovery", "storage", "raft", "os", "base"],
+  sim: ["transport", "discovery", "storage", "raft", "os", "base"],
+  bench: ["transport", "discovery", "storage", "raft", "os", "base"],
+  http: ["node", "client", "explain", "transport", "os", "base"],
   cli: [
     ...["http", "node", "client", "sim", "bench", "explain", "docs"],
-    ...["transport", "discovery", "storage", "raft", "base"],
+    ...["transport", "discovery", "storage", "raft", "os", "base"],
   ],
 };
 
@@ -55,21 +56,21 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "touches files",
     pattern: /from "(node:)?fs(\/promises)?"|\bBun\.(file|write)\b/,
     // The others ask the kernel: about network interfaces, and which processes there are.
-    files: ["src/storage/real-disk.ts", "src/transport/machine.ts", "src/cli/posix.ts"],
+    files: ["src/os/file-system.ts", "src/os/host.ts", "src/cli/posix.ts"],
   },
   {
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
-      ...["src/storage/lock.ts", "src/storage/real-disk.ts"],
-      ...["src/cli/signals.ts", "src/cli/posix.ts"],
+      ...["src/storage/lock.ts", "src/os/file-system.ts"],
+      ...["src/os/signals.ts", "src/cli/posix.ts"],
     ],
   },
   {
     what: "reads a clock",
     pattern:
       /\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b|\bprocess\.hrtime\b|\bBun\.nanoseconds\b/,
-    files: ["src/transport/clock.ts"],
+    files: ["src/os/clock.ts"],
   },
   {
     what: "ends the process",
@@ -79,7 +80,7 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
   {
     what: "draws random numbers",
     pattern: /\bMath\.random\b|\brandom(Bytes|UUID|Int|Fill)|\bgetRandomValues\b/,
-    files: ["src/transport/clock.ts"],
+    files: ["src/os/clock.ts"],
   },
 ];
 

@@ -5,7 +5,11 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
+import { type NameChange, nameChange } from "../../src/base/names.ts";
+import { encode, pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
+import type { Disk } from "../../src/os/disk.ts";
+import { FIRST_FORMAT } from "../../src/storage/format.ts";
 import {
   createHardState,
   DAMAGE_FILE,
@@ -13,7 +17,6 @@ import {
   HARD_STATE_FILE,
   readSlots,
 } from "../../src/storage/hard-state.ts";
-import { FIRST_FORMAT } from "../../src/storage/format.ts";
 import { IDENTITY_FILE, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import {
   decisionOf,
@@ -34,11 +37,8 @@ import {
   readBatchHead,
   type SegmentHead,
 } from "../../src/storage/segment-head.ts";
-import { MemoryDisk } from "../storage/memory-disk.ts";
-import { type Disk, type Identity, RECORD_KIND } from "../../src/storage/types.ts";
+import { type Identity, RECORD_KIND } from "../../src/storage/types.ts";
 import { decodeBody, encodeFrame, type WireFrame } from "../../src/transport/codec.ts";
-import { encode, pack } from "../../src/base/schema.ts";
-import { type NameChange, nameChange } from "../../src/base/names.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -59,6 +59,7 @@ import {
   requests,
   responses,
 } from "../fuzz/frames.ts";
+import { MemoryDisk } from "../storage/memory-disk.ts";
 import { hex16 } from "./harness.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;

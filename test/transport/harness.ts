@@ -1,12 +1,12 @@
 /** Endpoints over an in-memory network with virtual time, for the tests of this folder. */
 
-import { seededRandom } from "../../src/base/random.ts";
 import { type Address, addressText } from "../../src/base/hosts.ts";
+import { seededRandom } from "../../src/base/random.ts";
 import type { ClusterId, NodeIdentity } from "../../src/base/types.ts";
-import type { Entropy } from "../../src/transport/clock.ts";
+import type { Entropy } from "../../src/os/clock.ts";
+import type { Introduction } from "../../src/transport/codec.ts";
 import { Endpoint } from "../../src/transport/endpoint.ts";
 import { Handshake, type HandshakeOptions, type Session } from "../../src/transport/handshake.ts";
-import type { Introduction } from "../../src/transport/codec.ts";
 import { openKey } from "../../src/transport/key.ts";
 import type {
   ClusterKey,

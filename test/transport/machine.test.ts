@@ -8,7 +8,7 @@ import {
   homeOf,
   ipv4Interfaces,
   ownHosts,
-} from "../../src/transport/machine.ts";
+} from "../../src/os/host.ts";
 
 it("a machine's former address is another machine's by now, and gets datagrams that pass a network", () => {
   let own = ["192.168.1.5"];

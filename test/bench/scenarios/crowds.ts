@@ -5,7 +5,7 @@ import { environmentOn, systemGround } from "../../../src/client/wire.ts";
 import { systemDiscovery } from "../../../src/discovery/discovery.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
-import { systemClock } from "../../../src/transport/clock.ts";
+import { systemClock } from "../../../src/os/clock.ts";
 import { openKey } from "../../../src/transport/key.ts";
 import { Ear, flood } from "../../e2e/stranger.ts";
 import { sleep, until } from "../../e2e/world.ts";

@@ -6,12 +6,12 @@ import { type Address, addressText, sameAddress } from "../../../src/base/hosts.
 import type { Random } from "../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../src/discovery/beacon.ts";
 import type { NodeLoop } from "../../../src/node/loop.ts";
-import { HEADER_BYTES, kinds } from "../../../src/transport/datagram.ts";
-import { randomId } from "../../../src/transport/clock.ts";
+import { randomId } from "../../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
+import { HEADER_BYTES, kinds } from "../../../src/transport/datagram.ts";
+import type { Said } from "../../transport/harness.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
-import type { Said } from "../../transport/harness.ts";
 import { later, type Nemesis } from "./nemesis.ts";
 
 /** In one strike. */

@@ -14,7 +14,7 @@ import {
   type DiskSpace,
   orNull,
   toDiskError,
-} from "./types.ts";
+} from "./disk.ts";
 
 const F_FULLFSYNC = 51;
 const F_GETLK = 5;
