@@ -35,7 +35,7 @@ export type { Address } from "./base/hosts.ts";
 export type { HeldLock, NameChange, NameKind, NameRow } from "./base/names.ts";
 export type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
-export type { NodeReport, PeerReport } from "./transport/requests.ts";
+export type { NodeReport, PeerReport } from "./protocol/requests.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";
 export type { Fact } from "./explain/facts.ts";
 export type { PeerName } from "./explain/wording.ts";

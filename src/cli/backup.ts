@@ -9,10 +9,10 @@ import { advice, shellQuote, shortId, sizeText, spanText } from "../explain/word
 import { randomId, systemEntropy } from "../os/clock.ts";
 import { DiskFailure, isFull, StorageDamage } from "../os/disk.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../os/file-system.ts";
+import { isNeed } from "../protocol/format.ts";
 import { maybeWriteClusterName } from "../storage/backup-name.ts";
 import { BackupWriter, ConcurrentBackup, OTHER_CLUSTER, PREDECESSOR } from "../storage/backup.ts";
 import { entriesBetween } from "../storage/child.ts";
-import { isNeed } from "../storage/format.ts";
 import { clusterIdOf } from "../storage/identity.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";

@@ -19,8 +19,8 @@ import {
   waitedText,
 } from "../explain/wording.ts";
 import type { Caller, NodeEvent, NoteTopic } from "../node/events.ts";
+import type { AdminRequest } from "../protocol/requests.ts";
 import { childStart } from "../storage/child.ts";
-import type { AdminRequest } from "../transport/requests.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogRecord } from "./logger.ts";
 

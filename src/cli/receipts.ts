@@ -6,7 +6,7 @@ import { printable } from "../base/text.ts";
 import { textOf } from "../client/json.ts";
 import type { LogEntry, Receipt } from "../client/types.ts";
 import { cutText, entriesText, retentionText, tookText, waitedText } from "../explain/wording.ts";
-import { releaseText } from "../storage/format.ts";
+import { releaseText } from "../protocol/format.ts";
 
 /** How much of an entry a receipt repeats. */
 const ECHO_COLUMNS_MAX = 40;

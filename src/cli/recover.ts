@@ -12,13 +12,13 @@ import { heirOf } from "../node/formation-record.ts";
 import { randomId, systemEntropy } from "../os/clock.ts";
 import { openRealDisk } from "../os/file-system.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../os/host.ts";
+import type { NodeReport } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { recover } from "../storage/backup.ts";
 import { childStart } from "../storage/child.ts";
 import { clusterIdOf, logIdOf } from "../storage/identity.ts";
 import { type Inspection, verifyDirectory } from "../storage/inspect.ts";
 import type { Identity } from "../storage/types.ts";
-import type { NodeReport } from "../transport/requests.ts";
 import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import {

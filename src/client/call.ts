@@ -11,7 +11,7 @@ import {
   type RefusalCode,
   type Request,
   type Response,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
 
 /** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
 export type Verdict = "safe" | "unknown";

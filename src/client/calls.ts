@@ -12,9 +12,7 @@
 import { type Random, seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import { readU32 } from "../storage/bytes.ts";
-import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
-import { UNASKED_BYTES } from "../transport/flow-control.ts";
+import { readU32 } from "../protocol/bytes.ts";
 import {
   callerFrame,
   decodeResponse,
@@ -22,7 +20,9 @@ import {
   encodeRequest,
   type ReadRequest,
   type Request,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
+import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
+import { UNASKED_BYTES } from "../transport/flow-control.ts";
 import {
   type Connection,
   type Frame,

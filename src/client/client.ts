@@ -3,9 +3,9 @@
 
 import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
+import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { openKey } from "../transport/key.ts";
-import type { ReadRequest } from "../transport/requests.ts";
 import { Calls } from "./calls.ts";
 import { RefusedError, whomItMisses } from "./failures.ts";
 import { heardClusters } from "./finder.ts";

@@ -14,8 +14,8 @@ import {
   type Hint,
   relativeVersion,
 } from "../discovery/discovery.ts";
+import type { LeaderHint, Response } from "../protocol/requests.ts";
 import { hasKeyTag } from "../transport/key.ts";
-import type { LeaderHint, Response } from "../transport/requests.ts";
 import type { ClusterKey, Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { Heard } from "./status.ts";

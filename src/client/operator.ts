@@ -6,10 +6,10 @@
 import type { KeepRule, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../explain/facts.ts";
 import { sleep } from "../os/clock.ts";
+import type { LeaderHint, NodeReport, RefusalCode } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/child.ts";
-import type { LeaderHint, NodeReport, RefusalCode } from "../transport/requests.ts";
 import type { Calls } from "./calls.ts";
 import { HASTY_MS, nobodyAnswers, notDone, progressUnknown, RefusedError } from "./failures.ts";
 import { LockClient } from "./names.ts";

@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import { POINT_READS_PER_REQUEST_MAX } from "../transport/requests.ts";
+import { POINT_READS_PER_REQUEST_MAX } from "../protocol/requests.ts";
 import { RaftError } from "./types.ts";
 
 /** An entry's bytes, or null if there is no user entry at the index. */

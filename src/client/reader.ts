@@ -8,9 +8,10 @@ import {
   isChildsFirst,
   NO_DECISION,
   verifyRecords,
-} from "../storage/record.ts";
-import { RECORD_KIND, type RecordHead } from "../storage/types.ts";
-import type { ReadRequest, Response } from "../transport/requests.ts";
+  RECORD_KIND,
+  type RecordHead,
+} from "../protocol/record.ts";
+import type { ReadRequest, Response } from "../protocol/requests.ts";
 import { giveBackWireMemory } from "../transport/wire-memory.ts";
 import { RaftError, type LogEntry, type LogOptions, type LogPage } from "./types.ts";
 

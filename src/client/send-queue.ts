@@ -5,7 +5,7 @@ import { ENTRIES_PER_RECORD_MAX, ENTRY_BYTES_MAX, PAYLOADS_BYTES_MAX } from "../
 import type { HeldLock } from "../base/names.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import { payloadBytes } from "../storage/record.ts";
+import { payloadBytes } from "../protocol/record.ts";
 import { RaftError, type Receipt } from "./types.ts";
 
 /** What one merged request holds at most; a larger call goes alone. */

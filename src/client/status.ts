@@ -7,13 +7,13 @@
 import { userAndHost } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import { fillingDisk, foundersSaid, fullDisks } from "../explain/findings.ts";
 import type { Fact, JoiningFact } from "../explain/facts.ts";
+import { fillingDisk, foundersSaid, fullDisks } from "../explain/findings.ts";
 import type { PeerName } from "../explain/wording.ts";
+import type { NodeReport, PeerReport } from "../protocol/requests.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { entriesBetween } from "../storage/child.ts";
-import type { NodeReport, PeerReport } from "../transport/requests.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { ClusterStatus, StatusRow } from "./types.ts";
 

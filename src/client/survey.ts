@@ -16,7 +16,7 @@ import {
   type NodeReport,
   type Request,
   type Response,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
 import type { NodeConnection, NodeHello } from "../transport/types.ts";
 import type { ClientOptions } from "./types.ts";
 import type { ClientEnvironment, ClientWire } from "./wire.ts";

@@ -10,8 +10,8 @@
 
 import type { HeldLock } from "../base/names.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { encodePayloads } from "../storage/record.ts";
-import type { AppendRequest } from "../transport/requests.ts";
+import { encodePayloads } from "../protocol/record.ts";
+import type { AppendRequest } from "../protocol/requests.ts";
 import type { Calls } from "./calls.ts";
 import { batchLength, type Submission } from "./send-queue.ts";
 

@@ -4,7 +4,7 @@ import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom
 import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status.ts";
 import type { NodeMetrics } from "../node/metrics.ts";
-import type { NodeReport, RefusalCode } from "../transport/requests.ts";
+import type { NodeReport, RefusalCode } from "../protocol/requests.ts";
 import type { NodeSnapshot } from "./own-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */

@@ -14,7 +14,7 @@ import {
   type RefusalCode,
   type Request,
   type Response,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Answer } from "./types.ts";

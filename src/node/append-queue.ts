@@ -30,9 +30,10 @@ import {
   headsOf,
   PAYLOADS_OFFSET,
   payloadsOf,
-} from "../storage/record.ts";
-import { RECORD_KIND, type RecordHead } from "../storage/types.ts";
-import type { AppendRequest, Response } from "../transport/requests.ts";
+  RECORD_KIND,
+  type RecordHead,
+} from "../protocol/record.ts";
+import type { AppendRequest, Response } from "../protocol/requests.ts";
 import type { MemberParts } from "./member.ts";
 import { type Answer, refused } from "./types.ts";
 

@@ -14,8 +14,8 @@ import type {
 } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
 import type { PeerName } from "../explain/wording.ts";
+import type { AdminRequest } from "../protocol/requests.ts";
 import type { Configuration, CoreEvent, Member } from "../raft/types.ts";
-import type { AdminRequest } from "../transport/requests.ts";
 import type { Past } from "./data-directory.ts";
 
 export type NodeEvent =

@@ -8,10 +8,10 @@
 
 import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
+import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../protocol/record.ts";
+import type { KeepRequest, Response } from "../protocol/requests.ts";
 import type { Core } from "../raft/types.ts";
-import { encodeKeep, encodeTrim } from "../storage/record.ts";
-import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type { KeepRequest, Response } from "../transport/requests.ts";
+import type { LogStore } from "../storage/types.ts";
 import { ExpirySearches } from "./expiry.ts";
 import type { MemberParts } from "./member.ts";
 import { refused } from "./types.ts";

@@ -7,6 +7,18 @@ import type { NameAsk } from "../base/names.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { Fact } from "../explain/facts.ts";
 import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
+import { FORMAT, formatOf } from "../protocol/format.ts";
+import {
+  encodeFormat,
+  encodeMembers,
+  encodePayloads,
+  encodeRecord,
+  NO_CLIENT,
+  PAYLOADS_OFFSET,
+  RECORD_KIND,
+  type RecordKind,
+} from "../protocol/record.ts";
+import type { KeepRequest, NodeHealth } from "../protocol/requests.ts";
 import { Core } from "../raft/core.ts";
 import { votersOf } from "../raft/membership.ts";
 import type {
@@ -19,18 +31,8 @@ import type {
   SendOrder,
 } from "../raft/types.ts";
 import { entriesBetween } from "../storage/child.ts";
-import { FORMAT, formatOf } from "../storage/format.ts";
-import {
-  encodeFormat,
-  encodeMembers,
-  encodePayloads,
-  encodeRecord,
-  NO_CLIENT,
-  PAYLOADS_OFFSET,
-} from "../storage/record.ts";
 import type { OpenStore } from "../storage/recovery.ts";
-import { type LogStore, RECORD_KIND, type RecordKind } from "../storage/types.ts";
-import type { KeepRequest, NodeHealth } from "../transport/requests.ts";
+import type { LogStore } from "../storage/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { heirOf } from "./formation-record.ts";

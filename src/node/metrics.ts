@@ -5,8 +5,8 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
+import type { RefusalCode } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
-import type { RefusalCode } from "../transport/requests.ts";
 import type { NodeParts } from "./types.ts";
 
 /** How often one kind of corruption has occurred since the node started. */

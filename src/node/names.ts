@@ -9,6 +9,7 @@
  *  has ended what it runs by 9T/10. This leader counts from that question's arrival, or a later
  *  one, so the next holder begins when the one before has ended, though no clock is compared. */
 
+import { groupBy } from "../base/lists.ts";
 import {
   isHeldBy,
   type NameAsk,
@@ -18,11 +19,10 @@ import {
   PERIOD_MS_MAX,
   UNKNOWN_OUTCOME,
 } from "../base/names.ts";
-import { groupBy } from "../base/lists.ts";
 import { encode } from "../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { RECORD_KIND } from "../storage/types.ts";
-import type { Response } from "../transport/requests.ts";
+import { RECORD_KIND } from "../protocol/record.ts";
+import type { Response } from "../protocol/requests.ts";
 import { type Pending, refusal } from "./keeping.ts";
 import type { MemberParts } from "./member.ts";
 import type { Answer } from "./types.ts";

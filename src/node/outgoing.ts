@@ -2,8 +2,13 @@
  *  passed on. Each is sent once; the asker's own retries cover loss. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { callerFrame, decodeResponse, encodeRequest } from "../transport/requests.ts";
-import type { Request, Response } from "../transport/requests.ts";
+import {
+  callerFrame,
+  decodeResponse,
+  encodeRequest,
+  type Request,
+  type Response,
+} from "../protocol/requests.ts";
 import type { Connection, Endpoint } from "../transport/types.ts";
 import type { Caller } from "./events.ts";
 

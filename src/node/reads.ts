@@ -10,9 +10,9 @@
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { eachPayload, readHead } from "../storage/record.ts";
-import { type LogRead, RECORD_KIND } from "../storage/types.ts";
-import type { ReadRequest, Response } from "../transport/requests.ts";
+import { eachPayload, readHead, RECORD_KIND } from "../protocol/record.ts";
+import type { ReadRequest, Response } from "../protocol/requests.ts";
+import type { LogRead } from "../storage/types.ts";
 import type { MemberParts } from "./member.ts";
 import type { Asker } from "./outgoing.ts";
 import { type Answer, refused } from "./types.ts";

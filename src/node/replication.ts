@@ -13,10 +13,10 @@ import type {
   NodeIdentity,
   Term,
 } from "../base/types.ts";
+import { decisionAt, termOf, verifyRecords, type RecordHead } from "../protocol/record.ts";
 import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../raft/types.ts";
-import { decisionAt, termOf, verifyRecords } from "../storage/record.ts";
 import { decodeSegmentHead } from "../storage/segment-head.ts";
-import type { LogStore, RecordHead } from "../storage/types.ts";
+import type { LogStore } from "../storage/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import type { MemberParts } from "./member.ts";
 import { DEFAULT_LIMITS } from "./types.ts";

@@ -4,21 +4,21 @@
 import { outerAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import { type DiskUse, fullDisks, fullInMs } from "../explain/findings.ts";
 import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../explain/facts.ts";
+import { type DiskUse, fullDisks, fullInMs } from "../explain/findings.ts";
 import { hostText } from "../explain/wording.ts";
-import type { CoreStatus } from "../raft/core.ts";
-import { votersOf } from "../raft/membership.ts";
-import type { Member } from "../raft/types.ts";
-import { WIRE_VERSION } from "../transport/datagram.ts";
-import { keyTagOf } from "../transport/key.ts";
 import {
   KEEPS_ALL,
   type NodeReport,
   type PeerReport,
   TEXT_CHARACTERS_MAX,
   TROUBLES_MAX,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
+import type { CoreStatus } from "../raft/core.ts";
+import { votersOf } from "../raft/membership.ts";
+import type { Member } from "../raft/types.ts";
+import { WIRE_VERSION } from "../transport/datagram.ts";
+import { keyTagOf } from "../transport/key.ts";
 import type { NodeConnection, NodeHello } from "../transport/types.ts";
 import { heirOf } from "./formation-record.ts";
 import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";

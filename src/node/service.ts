@@ -4,8 +4,6 @@
 import { userAndHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { shortId } from "../explain/wording.ts";
-import { memberOf } from "../raft/membership.ts";
-import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
 import {
   decodeRequest,
   encodeResponse,
@@ -14,7 +12,9 @@ import {
   type RefusalCode,
   type Request,
   type Response,
-} from "../transport/requests.ts";
+} from "../protocol/requests.ts";
+import { memberOf } from "../raft/membership.ts";
+import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
 import type { Caller } from "./events.ts";

@@ -6,8 +6,8 @@
  */
 
 import type { LogIndex, NodeId } from "../base/types.ts";
+import { readHead } from "../protocol/record.ts";
 import type { AppendReply, CoreEvent, RaftMessage } from "../raft/types.ts";
-import { readHead } from "../storage/record.ts";
 
 const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
   preVote: "PreVote",

@@ -6,7 +6,7 @@ import type { Random } from "../base/random.ts";
 import { RaftError } from "../client/types.ts";
 import type { NodeEvent } from "../node/events.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import { payloadsOf } from "../storage/record.ts";
+import { payloadsOf } from "../protocol/record.ts";
 import { pick } from "./chance.ts";
 import { Cluster, type Plan } from "./cluster.ts";
 import { DatagramContents } from "./datagram-contents.ts";

@@ -21,6 +21,7 @@ import {
   orNull,
   StorageDamage,
 } from "../os/disk.ts";
+import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "../protocol/record.ts";
 import { CLUSTER_NAME_FILE } from "./backup-name.ts";
 import { Derived, sessionsBefore } from "./derived.ts";
 import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
@@ -38,7 +39,6 @@ import {
 import { advance } from "./log-store.ts";
 import type { LogOptions } from "./log-writer.ts";
 import { preparingName } from "./preallocation.ts";
-import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "./record.ts";
 import { findLog, NOT_WHOLE, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
 import {
   ReadMemory,

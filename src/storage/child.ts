@@ -10,9 +10,15 @@
 
 import type { FoundingRecord, LogIndex, Term, WallMs } from "../base/types.ts";
 import { StorageDamage } from "../os/disk.ts";
+import {
+  encodeMembers,
+  encodePayloads,
+  encodeRecord,
+  NO_CLIENT,
+  RECORD_KIND,
+} from "../protocol/record.ts";
 import { foundingHead, logIdOf } from "./identity.ts";
-import { encodeMembers, encodePayloads, encodeRecord, NO_CLIENT } from "./record.ts";
-import { type LogStore, RECORD_KIND } from "./types.ts";
+import type { LogStore } from "./types.ts";
 
 /** The child's first term is so far above the parent's last. */
 const TERMS = 1_000;

@@ -13,11 +13,11 @@ import {
   REMEMBERED_JOBS_MAX,
 } from "../base/names.ts";
 import type { LogIndex, Term, WallMs } from "../base/types.ts";
+import { readU64, writeU64 } from "../protocol/bytes.ts";
+import { type Decision, isChildsFirst, RECORD_KIND, type RecordHead } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
-import { readU64, writeU64 } from "./bytes.ts";
-import { type Decision, isChildsFirst } from "./record.ts";
 import type { DerivedHead, Summary } from "./segment-head.ts";
-import { LOG_LIMITS, RECORD_KIND, type RecordHead, type SessionRow } from "./types.ts";
+import { LOG_LIMITS, type SessionRow } from "./types.ts";
 
 /** Undos that are kept though nothing needs them: to drop each at once costs more. */
 const SETTLED_MAX = 1_024;

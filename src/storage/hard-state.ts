@@ -11,7 +11,6 @@ import { assert } from "../base/assert.ts";
 import { idAt, writeId } from "../base/ids.ts";
 import type { LogIndex } from "../base/types.ts";
 import { type Disk, type DiskError, type DiskFile, toDiskError } from "../os/disk.ts";
-import type { HardState } from "../raft/types.ts";
 import {
   checksum,
   crc32,
@@ -21,7 +20,8 @@ import {
   writeU16,
   writeU32,
   writeU64,
-} from "./bytes.ts";
+} from "../protocol/bytes.ts";
+import type { HardState } from "../raft/types.ts";
 
 export const HARD_STATE_FILE = "hardstate";
 

@@ -17,8 +17,8 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "../os/disk.ts";
-import { crc32, endOfBytes, readU32, writeU32 } from "./bytes.ts";
-import { isNeed } from "./format.ts";
+import { crc32, endOfBytes, readU32, writeU32 } from "../protocol/bytes.ts";
+import { isNeed } from "../protocol/format.ts";
 import type { LogOptions, LogWriter } from "./log-writer.ts";
 import { readSegmentHead, type SegmentFile, type SegmentList } from "./segment-file.ts";
 import {

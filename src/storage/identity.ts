@@ -31,10 +31,10 @@ import {
 import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../base/types.ts";
 import type { Disk, DiskError } from "../os/disk.ts";
 import { openRealDisk } from "../os/file-system.ts";
+import { checksum } from "../protocol/bytes.ts";
+import { FIRST_FORMAT, isKnown, needText } from "../protocol/format.ts";
 import type { Member } from "../raft/types.ts";
-import { checksum } from "./bytes.ts";
 import { KEEPS_ALL, NO_NAMES } from "./derived.ts";
-import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
 import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
 import { removeLock } from "./lock.ts";
 import { creationOf, creationOfHeaderCopy, type DerivedHead } from "./segment-head.ts";

@@ -4,6 +4,7 @@
 import type { FoundingRecord, WallMs } from "../base/types.ts";
 import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../os/disk.ts";
 import { isDirectory, openOfflineDisk } from "../os/file-system.ts";
+import { isNeed } from "../protocol/format.ts";
 import {
   isBackupDirectory,
   type LogOwner,
@@ -12,7 +13,6 @@ import {
   ownerOf,
 } from "./backup.ts";
 import { entriesBetween } from "./child.ts";
-import { isNeed } from "./format.ts";
 import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "./hard-state.ts";
 import { isHeaderRepairable } from "./header-copies.ts";
 import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";

@@ -3,9 +3,14 @@
 
 import { placeIn } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
-import { readU32 } from "./bytes.ts";
-import { PAYLOADS_OFFSET, type RecordFields, writeRecord } from "./record.ts";
-import type { LogLimits, LogRead, RecordHead } from "./types.ts";
+import { readU32 } from "../protocol/bytes.ts";
+import {
+  PAYLOADS_OFFSET,
+  type RecordFields,
+  writeRecord,
+  type RecordHead,
+} from "../protocol/record.ts";
+import type { LogLimits, LogRead } from "./types.ts";
 
 /** Pages kept to be used again. */
 const FREE_PAGES_MAX = 8;

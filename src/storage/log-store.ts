@@ -6,12 +6,6 @@ import { buggify } from "../base/buggify.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../base/types.ts";
 import { toDiskError } from "../os/disk.ts";
-import type { WriteId } from "../raft/types.ts";
-import { Derived, type NameTable, termInRuns } from "./derived.ts";
-import type { DamageNote } from "./hard-state.ts";
-import { HeaderScrubber } from "./header-copies.ts";
-import { LogCache } from "./log-cache.ts";
-import { LogWriter, type WriterStart } from "./log-writer.ts";
 import {
   type Decision,
   decisionAt,
@@ -19,19 +13,19 @@ import {
   NO_DECISION,
   readHead,
   type RecordFields,
-} from "./record.ts";
+  type RecordHead,
+} from "../protocol/record.ts";
+import type { WriteId } from "../raft/types.ts";
+import { Derived, type NameTable, termInRuns } from "./derived.ts";
+import type { DamageNote } from "./hard-state.ts";
+import { HeaderScrubber } from "./header-copies.ts";
+import { LogCache } from "./log-cache.ts";
+import { LogWriter, type WriterStart } from "./log-writer.ts";
 import { Repair } from "./repair.ts";
 import { ReadMemory, type SegmentFile, SegmentList } from "./segment-file.ts";
 import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-head.ts";
 import { STEP_BYTES, type Steps } from "./segment-scan.ts";
-import type {
-  ClosedSegment,
-  DamagedRange,
-  LogLimits,
-  LogRead,
-  RecordHead,
-  SessionRow,
-} from "./types.ts";
+import type { ClosedSegment, DamagedRange, LogLimits, LogRead, SessionRow } from "./types.ts";
 
 const NO_DAMAGE: readonly DamagedRange[] = [];
 /** Between two steps of what takes several turns. */

@@ -7,11 +7,12 @@
 import { assert } from "../base/assert.ts";
 import type { FoundingRecord, LogIndex, Term } from "../base/types.ts";
 import { type Disk, DiskFailure, StorageDamage } from "../os/disk.ts";
+import { endOfBytes } from "../protocol/bytes.ts";
+import { isNeed } from "../protocol/format.ts";
+import { chainSeed, decisionAt, NO_DECISION, RECORD_KIND } from "../protocol/record.ts";
 import type { HardState } from "../raft/types.ts";
-import { endOfBytes } from "./bytes.ts";
 import { beginChild } from "./child.ts";
 import { Derived, termInRuns } from "./derived.ts";
-import { isNeed } from "./format.ts";
 import {
   createHardState,
   DamageNote,
@@ -27,7 +28,6 @@ import { foundingHead } from "./identity.ts";
 import { LogStore } from "./log-store.ts";
 import type { LogOptions } from "./log-writer.ts";
 import { fillNow, nameNow, type PreparedSegment } from "./preallocation.ts";
-import { chainSeed, decisionAt, NO_DECISION } from "./record.ts";
 import { readSegmentHead, SegmentFile, segmentNames, toldFrom } from "./segment-file.ts";
 import {
   BACKUP_INCARNATION,
@@ -42,7 +42,6 @@ import {
   segmentName,
 } from "./segment-head.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
-import { RECORD_KIND } from "./types.ts";
 
 export interface StoreOptions extends LogOptions {
   readonly founding: FoundingRecord;

@@ -7,9 +7,9 @@
 
 import type { LogIndex } from "../base/types.ts";
 import { type Disk, type DiskFile, isFull, toDiskError } from "../os/disk.ts";
+import { readHead, verifyRecords } from "../protocol/record.ts";
 import type { LogStore } from "./log-store.ts";
 import type { LogWriter } from "./log-writer.ts";
-import { readHead, verifyRecords } from "./record.ts";
 import type { SegmentFile, SegmentList } from "./segment-file.ts";
 import {
   decodeBriefHead,

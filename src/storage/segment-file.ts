@@ -6,7 +6,13 @@ import { buggify } from "../base/buggify.ts";
 import { placeIn } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
 import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../os/disk.ts";
-import { chainOf, readHead, RECORD_BYTES_MAX, recordBytesAt } from "./record.ts";
+import {
+  chainOf,
+  readHead,
+  RECORD_BYTES_MAX,
+  recordBytesAt,
+  type RecordHead,
+} from "../protocol/record.ts";
 import {
   BATCH_HEAD_BYTES,
   type BriefHead,
@@ -28,7 +34,7 @@ import {
   STEP_BYTES,
   type Steps,
 } from "./segment-scan.ts";
-import type { LogRead, RecordHead } from "./types.ts";
+import type { LogRead } from "./types.ts";
 
 /** About this many bytes lie between two places that the index knows. */
 const INDEX_EVERY_BYTES = 32_768;

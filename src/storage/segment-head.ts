@@ -33,11 +33,11 @@
 import { idAt, writeId } from "../base/ids.ts";
 import { decodeRows, encodeRows } from "../base/names.ts";
 import type { ClusterId, Incarnation, KeepRule, LogIndex, Term, WallMs } from "../base/types.ts";
+import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../protocol/bytes.ts";
+import { FIRST_FORMAT, isKnown, needText } from "../protocol/format.ts";
+import { decodeMembers, encodeMembers } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
-import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "./bytes.ts";
 import { type NamesHead, SESSION_ROW_BYTES } from "./derived.ts";
-import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
-import { decodeMembers, encodeMembers } from "./record.ts";
 import { LOG_LIMITS } from "./types.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");

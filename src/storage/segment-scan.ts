@@ -4,9 +4,16 @@
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex } from "../base/types.ts";
 import { StorageDamage } from "../os/disk.ts";
-import { endOfBytes, readU32 } from "./bytes.ts";
-import { strangeText } from "./format.ts";
-import { chainOf, decisionAt, readHead, recordBytesAt } from "./record.ts";
+import { endOfBytes, readU32 } from "../protocol/bytes.ts";
+import { strangeText } from "../protocol/format.ts";
+import {
+  chainOf,
+  decisionAt,
+  readHead,
+  recordBytesAt,
+  RECORD_KIND,
+  type RecordHead,
+} from "../protocol/record.ts";
 import {
   BATCH_HEAD_BYTES,
   type BatchHead,
@@ -14,7 +21,6 @@ import {
   findBatchHead,
   readBatchHead,
 } from "./segment-head.ts";
-import { RECORD_KIND, type RecordHead } from "./types.ts";
 
 /** What the head and the segment behind say about this one. */
 interface ScanInput extends BriefHead {

@@ -1,49 +1,10 @@
 /** The disk as the node sees it: one log, one hard state, one identity; and the files beneath. */
 
-import type { LogIndex, Term, WallMs } from "../base/types.ts";
+import type { LogIndex, WallMs } from "../base/types.ts";
 import type { Identity } from "./identity.ts";
 import type { LogStore } from "./log-store.ts";
 
 export type { Identity, LogStore };
-
-// ---------------------------------------------------------------------------------------------
-// Records (record.ts makes and reads them).
-
-/** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
- *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
- *  (base/names.ts); format: which release the log needs from there on. A node does not go on behind
- *  a kind that it does not know. */
-export const RECORD_KIND = {
-  user: 0,
-  noop: 1,
-  configuration: 2,
-  trim: 3,
-  keep: 4,
-  claim: 5,
-  release: 6,
-  done: 7,
-  position: 8,
-  format: 9,
-} as const;
-export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
-
-/** What stands in front of a record's payloads. */
-export interface RecordHead {
-  readonly firstIndex: LogIndex;
-  /** firstIndex + count - 1. */
-  readonly lastIndex: LogIndex;
-  readonly count: number;
-  readonly term: Term;
-  readonly kind: RecordKind;
-  readonly timeMs: WallMs;
-  /** 32 hex digits; all zeros for records that no client sent. */
-  readonly clientId: string;
-  readonly firstSequence: number;
-  /** CRC of this record seeded with the chain before it. */
-  readonly chain: number;
-  /** Bytes of the whole record, chain and length fields included. */
-  readonly bytes: number;
-}
 
 // ---------------------------------------------------------------------------------------------
 // The log.

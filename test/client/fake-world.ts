@@ -4,17 +4,19 @@
 
 import type { Address } from "../../src/base/hosts.ts";
 import { seededRandom } from "../../src/base/random.ts";
+import type { Refusal } from "../../src/client/call.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/types.ts";
 import type { ClientWire, ClientEnvironment, WireListener } from "../../src/client/wire.ts";
-import type { Refusal } from "../../src/client/call.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
 import { AppendQueue } from "../../src/node/append-queue.ts";
-import type { Member } from "../../src/raft/types.ts";
-import { encodePayloads, encodeRecord, payloadsOf } from "../../src/storage/record.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
-import { keyTagOf, openKey } from "../../src/transport/key.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  payloadsOf,
+  RECORD_KIND,
+} from "../../src/protocol/record.ts";
 import {
   type AppendRequest,
   decodeRequest,
@@ -26,7 +28,9 @@ import {
   type RefusalCode,
   type Request,
   type Response,
-} from "../../src/transport/requests.ts";
+} from "../../src/protocol/requests.ts";
+import type { Member } from "../../src/raft/types.ts";
+import { keyTagOf, openKey } from "../../src/transport/key.ts";
 import { type Connection, type Frame, isNode, type NodeHello } from "../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
 import { REPORT } from "../fuzz/frames.ts";

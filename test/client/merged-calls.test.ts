@@ -6,7 +6,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { RaftError, type Receipt } from "../../src/client/types.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
 import {
   connect,
   connected,

@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { RaftError } from "../../src/client/types.ts";
 import type { JoiningFact } from "../../src/explain/facts.ts";
+import type { NodeReport, Request, Response } from "../../src/protocol/requests.ts";
 import type { Member } from "../../src/raft/types.ts";
-import type { NodeReport, Request, Response } from "../../src/transport/requests.ts";
 import { connected, failure, type FakeCluster, memberOf, refusal } from "./fake-world.ts";
 
 const TAKES_OVER: Response = { type: "done", text: "node 2 takes over", configuration: null };

@@ -11,9 +11,9 @@ import type { ClientWire } from "../../src/client/wire.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
 import { systemEntropy } from "../../src/os/clock.ts";
+import type { AppendRequest } from "../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { keyTagOf, newKey, openKey } from "../../src/transport/key.ts";
-import type { AppendRequest } from "../../src/transport/requests.ts";
 import { SIMILAR_NAMES } from "../similar-names.ts";
 import { hintOf, refusal } from "./fake-world.ts";
 

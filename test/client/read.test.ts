@@ -3,8 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { Cursor, type Records } from "../../src/client/reader.ts";
 import type { FollowOptions, LogEntry, LogOptions } from "../../src/client/types.ts";
-import { encodePayloads, encodeRecord } from "../../src/storage/record.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../src/protocol/record.ts";
 import { connect, connectedWithMany, FakeCluster, refusal } from "./fake-world.ts";
 
 const text = ({ index, bytes }: LogEntry): string => `${index} ${new TextDecoder().decode(bytes)}`;

@@ -5,7 +5,7 @@ import { seededRandom } from "../../src/base/random.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { LogEntry, LogOptions } from "../../src/client/types.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
 import { connect, FakeCluster } from "./fake-world.ts";
 
 /** Pages of the scripted nodes hold five records. */

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { Receipt } from "../../src/client/types.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
 import { connect, connected, connectedWith, failure, FakeCluster, refusal } from "./fake-world.ts";
 
 /** Node `id` leads, and there is no way between it and the client. */

@@ -9,7 +9,7 @@ import {
   statusFacts,
 } from "../../src/client/status.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
-import type { NodeReport, PeerReport } from "../../src/transport/requests.ts";
+import type { NodeReport, PeerReport } from "../../src/protocol/requests.ts";
 import { incarnationOf, KEY, memberOf, peerOf as peer, reportOf as report } from "./fake-world.ts";
 
 const MEMBERS = [1, 2, 3].map((id) => memberOf(id));

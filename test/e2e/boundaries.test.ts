@@ -6,7 +6,7 @@ import {
   ENTRY_BYTES_MAX,
   PAYLOADS_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import { encodePayloads } from "../../src/storage/record.ts";
+import { encodePayloads } from "../../src/protocol/record.ts";
 import { SIMILAR_NAMES } from "../similar-names.ts";
 import { cluster, refused, until } from "./harness.ts";
 

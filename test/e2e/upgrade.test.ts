@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { FORMAT, releaseText } from "../../src/storage/format.ts";
+import { FORMAT, releaseText } from "../../src/protocol/format.ts";
 import { changedBuild, cluster, Flow, refused, until, type World, world } from "./harness.ts";
 
 const NEXT = FORMAT + 100;
@@ -11,7 +11,7 @@ const NEXT = FORMAT + 100;
 /** The same machine and cluster, for the next release. */
 function nextOf(now: World): World {
   const executable = changedBuild(
-    ["src/storage/format.ts", /const FORMAT = [\d_]+/, `const FORMAT = ${NEXT}`],
+    ["src/protocol/format.ts", /const FORMAT = [\d_]+/, `const FORMAT = ${NEXT}`],
     ["package.json", /"version": "[^"]+"/, `"version": "${releaseText(NEXT)}"`],
   );
   return world({ executable, cluster: now.cluster, env: now.env });

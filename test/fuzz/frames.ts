@@ -3,10 +3,15 @@
 
 import type { FoundingRecord } from "../../src/base/types.ts";
 import type { Beacon, Query } from "../../src/discovery/beacon.ts";
+import {
+  encodeRequest,
+  encodeResponse,
+  type NodeReport,
+  type Request,
+  type Response,
+} from "../../src/protocol/requests.ts";
 import type { Configuration, RaftMessage } from "../../src/raft/types.ts";
 import type { WireFrame } from "../../src/transport/codec.ts";
-import { encodeRequest, encodeResponse } from "../../src/transport/requests.ts";
-import type { NodeReport, Request, Response } from "../../src/transport/requests.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { helloOf, hex16, introductionOf } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";

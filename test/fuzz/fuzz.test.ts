@@ -4,10 +4,10 @@
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
 import { decodeDiscovery } from "../../src/discovery/beacon.ts";
+import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/identity.ts";
-import { decodeBody, decodeLargeFrame, introduction } from "../../src/transport/codec.ts";
 import { encodeBatchHead, readBatchHead } from "../../src/storage/segment-head.ts";
-import { decodeRequest, decodeResponse } from "../../src/transport/requests.ts";
+import { decodeBody, decodeLargeFrame, introduction } from "../../src/transport/codec.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { Rolls } from "./bytes.ts";
 import { hostileValue, packHostile } from "./hostile-pack.ts";

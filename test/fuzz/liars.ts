@@ -9,7 +9,7 @@ import type { Wire } from "../../src/base/schema.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/types.ts";
 import type { ClientEnvironment } from "../../src/client/wire.ts";
-import { encodeResponse } from "../../src/transport/requests.ts";
+import { encodeResponse } from "../../src/protocol/requests.ts";
 import type { Frame } from "../../src/transport/types.ts";
 import { FakeCluster, KEY } from "../client/fake-world.ts";
 import { mutate, Rolls } from "./bytes.ts";

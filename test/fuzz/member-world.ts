@@ -1,20 +1,20 @@
 /** Three production members (loop, core, log, codec) in one process, whose frames the test hands
  *  on, late, in any order, or not at all. */
 
+import { pack } from "../../src/base/schema.ts";
 import type { NodeIdentity } from "../../src/base/types.ts";
 import type { Discovery } from "../../src/discovery/discovery.ts";
 import { NodeLoop } from "../../src/node/loop.ts";
 import type { Member } from "../../src/node/member.ts";
-import type { RaftTimings } from "../../src/raft/types.ts";
-import { DEFAULT_TIMINGS, type NodeParts } from "../../src/node/types.ts";
-import { encodePayloads } from "../../src/storage/record.ts";
-import { MemoryDisk } from "../storage/memory-disk.ts";
 import type { Asker } from "../../src/node/outgoing.ts";
+import { DEFAULT_TIMINGS, type NodeParts } from "../../src/node/types.ts";
+import { encodePayloads } from "../../src/protocol/record.ts";
+import type { Request, Response } from "../../src/protocol/requests.ts";
+import type { RaftTimings } from "../../src/raft/types.ts";
 import { decodeLargeFrame, encodeFrame } from "../../src/transport/codec.ts";
-import type { Request, Response } from "../../src/transport/requests.ts";
-import { pack } from "../../src/base/schema.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
 import { FOUNDING, create, open } from "../storage/fixture.ts";
+import { MemoryDisk } from "../storage/memory-disk.ts";
 import { helloOf } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 

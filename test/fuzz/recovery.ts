@@ -3,12 +3,11 @@
 
 import * as fc from "fast-check";
 import { expect } from "vitest";
-import { endOfBytes } from "../../src/storage/bytes.ts";
+import { endOfBytes } from "../../src/protocol/bytes.ts";
+import { encodeMembers, RECORD_KIND } from "../../src/protocol/record.ts";
 import { readIdentity } from "../../src/storage/identity.ts";
 import { inspectDisk, verifyDisk } from "../../src/storage/inspect.ts";
-import { encodeMembers } from "../../src/storage/record.ts";
 import { BATCH_HEAD_BYTES } from "../../src/storage/segment-head.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
 import {
   begunAsMember,
   contentsOf,

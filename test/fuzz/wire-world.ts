@@ -2,7 +2,7 @@
  *  while, and an enemy who holds the key, meets both, and seals what he likes. */
 
 import type { Address } from "../../src/base/hosts.ts";
-import { decodeRequest, decodeResponse } from "../../src/transport/requests.ts";
+import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import type { Session } from "../../src/transport/handshake.ts";
 import type { Connection, Frame, NodeHello } from "../../src/transport/types.ts";
 import { Network, type Party, type Said, type Stranger, STRANGERS } from "../transport/harness.ts";

@@ -1,10 +1,10 @@
 /** Whatever a member is asked has one answer, wherever the leadership goes meanwhile. */
 
 import { expect, it } from "vitest";
-import type { MembershipChange } from "../../src/raft/types.ts";
 import type { Answer } from "../../src/node/types.ts";
-import { encodePayloads } from "../../src/storage/record.ts";
-import type { Response } from "../../src/transport/requests.ts";
+import { encodePayloads } from "../../src/protocol/record.ts";
+import type { Response } from "../../src/protocol/requests.ts";
+import type { MembershipChange } from "../../src/raft/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld } from "../fuzz/member-world.ts";
 

@@ -3,10 +3,10 @@
 import { describe, expect, it, vi } from "vitest";
 import { AppendQueue } from "../../src/node/append-queue.ts";
 import { GroupCommit, type MemberParts } from "../../src/node/member.ts";
+import { encodePayloads, NO_CLIENT } from "../../src/protocol/record.ts";
+import type { Response } from "../../src/protocol/requests.ts";
 import type { Core, Role } from "../../src/raft/types.ts";
-import { encodePayloads, NO_CLIENT } from "../../src/storage/record.ts";
 import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
-import type { Response } from "../../src/transport/requests.ts";
 import { appendText, create, flushed, open, written } from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { payloadsOf } from "./fake-leader.ts";

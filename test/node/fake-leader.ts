@@ -2,17 +2,17 @@
 
 import type { MemberParts } from "../../src/node/member.ts";
 import { type Answer, refused } from "../../src/node/types.ts";
-import type { Role } from "../../src/raft/types.ts";
-import { readU32 } from "../../src/storage/bytes.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import { encodePayloads, encodeRecord } from "../../src/storage/record.ts";
+import { readU32 } from "../../src/protocol/bytes.ts";
 import {
-  type LogRead,
+  encodePayloads,
+  encodeRecord,
   RECORD_KIND,
   type RecordHead,
-  type SessionRow,
-} from "../../src/storage/types.ts";
-import type { RefusalCode } from "../../src/transport/requests.ts";
+} from "../../src/protocol/record.ts";
+import type { RefusalCode } from "../../src/protocol/requests.ts";
+import type { Role } from "../../src/raft/types.ts";
+import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
+import type { LogRead, SessionRow } from "../../src/storage/types.ts";
 
 /** So many entries that are all alike. */
 export function payloadsOf(count: number): Uint8Array {

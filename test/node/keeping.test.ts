@@ -5,8 +5,7 @@ import { describe, expect, it } from "vitest";
 import type { KeepRule } from "../../src/base/types.ts";
 import { firstKept, Keeping } from "../../src/node/keeping.ts";
 import type { MemberParts } from "../../src/node/member.ts";
-import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { encodeKeep, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };
 

@@ -2,10 +2,9 @@
  *  written what they do not know. */
 
 import { expect, it, vi } from "vitest";
-import type * as Format from "../../src/storage/format.ts";
-import { FORMAT } from "../../src/storage/format.ts";
-import { encodeFormat } from "../../src/storage/record.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import type * as Format from "../../src/protocol/format.ts";
+import { FORMAT } from "../../src/protocol/format.ts";
+import { encodeFormat, RECORD_KIND } from "../../src/protocol/record.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Part } from "../fuzz/member-world.ts";
 
@@ -17,7 +16,7 @@ const STEPS_MAX = 6_000;
 /** The newest format that the node at work knows. */
 const release = vi.hoisted(() => ({ knows: 0 }));
 
-vi.mock("../../src/storage/format.ts", async (load) => ({
+vi.mock("../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
   isKnown: (format: number) => format <= release.knows,
 }));

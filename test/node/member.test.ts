@@ -2,8 +2,8 @@
 
 import { expect, it } from "vitest";
 import { type Member, HandOver } from "../../src/node/member.ts";
+import type { KeepRequest, Response } from "../../src/protocol/requests.ts";
 import type { Core } from "../../src/raft/types.ts";
-import type { KeepRequest, Response } from "../../src/transport/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld } from "../fuzz/member-world.ts";
 

@@ -13,10 +13,9 @@ import { encode } from "../../src/base/schema.ts";
 import type { MemberParts } from "../../src/node/member.ts";
 import { Names } from "../../src/node/names.ts";
 import { type Answer, refused } from "../../src/node/types.ts";
-import { decisionOf } from "../../src/storage/record.ts";
+import { decisionOf, RECORD_KIND, type RecordKind } from "../../src/protocol/record.ts";
+import type { Response } from "../../src/protocol/requests.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import { RECORD_KIND, type RecordKind } from "../../src/storage/types.ts";
-import type { Response } from "../../src/transport/requests.ts";
 
 const T = 5_000;
 const HOUR_MS = 3_600_000;

@@ -2,7 +2,7 @@
 
 import type { HeldLock } from "../../src/base/names.ts";
 import { AppendQueue } from "../../src/node/append-queue.ts";
-import type { AppendRequest, Response } from "../../src/transport/requests.ts";
+import type { AppendRequest, Response } from "../../src/protocol/requests.ts";
 import { FakeLeader, payloadsOf } from "./fake-leader.ts";
 
 export const A = "a".repeat(32);

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Reads } from "../../src/node/reads.ts";
-import type { ReadRequest, Response } from "../../src/transport/requests.ts";
+import type { ReadRequest, Response } from "../../src/protocol/requests.ts";
 import { FakeLeader } from "./fake-leader.ts";
 
 /** Before records of so many entries each, all committed. */

@@ -1,19 +1,20 @@
 /** Where bytes meet outlines: a follower verifies, compares chains, keeps what the core says. */
 
 import { describe, expect, it } from "vitest";
-import { ChainCheck } from "../../src/node/repair.ts";
 import type { MemberParts } from "../../src/node/member.ts";
+import { ChainCheck } from "../../src/node/repair.ts";
 import { raftProblem, Replication } from "../../src/node/replication.ts";
-import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
 import {
   chainSeed,
   encodeMembers,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
-} from "../../src/storage/record.ts";
+  RECORD_KIND,
+} from "../../src/protocol/record.ts";
+import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/segment-head.ts";
-import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/types.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Sent } from "../fuzz/member-world.ts";

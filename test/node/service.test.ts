@@ -7,8 +7,13 @@ import type { Member } from "../../src/node/member.ts";
 import { Outgoing } from "../../src/node/outgoing.ts";
 import { Service } from "../../src/node/service.ts";
 import type { NodeParts } from "../../src/node/types.ts";
-import { decodeRequest, decodeResponse, encodeRequest } from "../../src/transport/requests.ts";
-import type { Request, Response } from "../../src/transport/requests.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  type Request,
+  type Response,
+} from "../../src/protocol/requests.ts";
 import type { Connection, Endpoint, Frame } from "../../src/transport/types.ts";
 
 const incarnationOf = (id: number): string => String(id).repeat(32);

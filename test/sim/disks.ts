@@ -7,10 +7,6 @@ import { assert } from "../../src/base/assert.ts";
 import type { NameChange } from "../../src/base/names.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/member.ts";
-import type { Configuration, Core, Vote } from "../../src/raft/types.ts";
-import { HARD_STATE_FILE, readSlots, type Slot } from "../../src/storage/hard-state.ts";
-import { IDENTITY_FILE } from "../../src/storage/identity.ts";
-import type { MemoryDisk } from "../storage/memory-disk.ts";
 import {
   chainOf,
   decisionAt,
@@ -18,7 +14,12 @@ import {
   NO_DECISION,
   payloadsOf,
   readHead,
-} from "../../src/storage/record.ts";
+  RECORD_KIND,
+  type RecordHead,
+} from "../../src/protocol/record.ts";
+import type { Configuration, Core, Vote } from "../../src/raft/types.ts";
+import { HARD_STATE_FILE, readSlots, type Slot } from "../../src/storage/hard-state.ts";
+import { IDENTITY_FILE } from "../../src/storage/identity.ts";
 import {
   BATCH_HEAD_BYTES,
   batchSeed,
@@ -27,7 +28,7 @@ import {
   readBatchHead,
   segmentName,
 } from "../../src/storage/segment-head.ts";
-import { RECORD_KIND, type RecordHead } from "../../src/storage/types.ts";
+import type { MemoryDisk } from "../storage/memory-disk.ts";
 import type { Machine } from "./machine.ts";
 
 /** One disk under one incarnation: another disk in the same machine, or a wiped one, is another. */

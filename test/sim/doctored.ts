@@ -2,8 +2,8 @@
 
 import type { LogIndex, NodeId, Term } from "../../src/base/types.ts";
 import type { Member as NodeMember, MemberSizes } from "../../src/node/member.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
 import type { Configuration, Member, Role, Vote } from "../../src/raft/types.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
 import type { Commit, DurableRecord } from "./disks.ts";
 import type { Machine } from "./machine.ts";
 import type { Check, Evidence, Invariant } from "./watch.ts";

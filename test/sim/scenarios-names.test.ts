@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { Claimed } from "../../src/client/names.ts";
-import type { Response } from "../../src/transport/requests.ts";
+import type { Response } from "../../src/protocol/requests.ts";
 import { Stage } from "./stage.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };

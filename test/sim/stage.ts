@@ -1,17 +1,17 @@
 /** A cluster for a scripted scenario: calm but for what the script does, watched by every
  *  invariant. */
 
-import type { RaftClient } from "../../src/client/client.ts";
 import type { LogIndex, NodeId } from "../../src/base/types.ts";
+import type { RaftClient } from "../../src/client/client.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import type { Member } from "../../src/node/member.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
+import type { ProcessEnd } from "../../src/sim/machine.ts";
+import { CALM } from "../../src/sim/network.ts";
 import { recordsIn, textsIn } from "../storage/fixture.ts";
 import { Cluster, leads } from "./cluster.ts";
 import { INVARIANTS } from "./invariants/index.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
-import type { ProcessEnd } from "../../src/sim/machine.ts";
-import { CALM } from "../../src/sim/network.ts";
 import { LIMITS, timingsOf, type Plan } from "./plan.ts";
 import { type Invariant, Watch } from "./watch.ts";
 

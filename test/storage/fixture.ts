@@ -2,16 +2,19 @@
  *  reading. */
 
 import type { Disk, DiskFile } from "../../src/os/disk.ts";
-import { readU64 } from "../../src/storage/bytes.ts";
-import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
-import { clusterIdOf, writeIdentity } from "../../src/storage/identity.ts";
+import { readU64 } from "../../src/protocol/bytes.ts";
 import {
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
   payloadsOf,
   readHead,
-} from "../../src/storage/record.ts";
+  RECORD_KIND,
+  type RecordHead,
+  type RecordKind,
+} from "../../src/protocol/record.ts";
+import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
+import { clusterIdOf, writeIdentity } from "../../src/storage/identity.ts";
 import {
   createStore,
   type OpenStore,
@@ -20,14 +23,7 @@ import {
   type StoreProblem,
 } from "../../src/storage/recovery.ts";
 import { creationOf } from "../../src/storage/segment-head.ts";
-import {
-  type LogLimits,
-  type LogRead,
-  type LogStore,
-  RECORD_KIND,
-  type RecordHead,
-  type RecordKind,
-} from "../../src/storage/types.ts";
+import type { LogLimits, LogRead, LogStore } from "../../src/storage/types.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
 export const INCARNATION = "11111111111111111111111111111111";

@@ -2,11 +2,12 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { version } from "../../package.json";
-import type * as Format from "../../src/storage/format.ts";
-import { FORMAT, formatOf, needText } from "../../src/storage/format.ts";
-import { encodeFormat } from "../../src/storage/record.ts";
+import type * as Format from "../../src/protocol/format.ts";
+import { FORMAT, formatOf, needText } from "../../src/protocol/format.ts";
+import { encodeFormat } from "../../src/protocol/record.ts";
 import { segmentHeadBytes } from "../../src/storage/segment-head.ts";
-import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
+import { type LogStore } from "../../src/storage/types.ts";
+import { RECORD_KIND } from "../../src/protocol/record.ts";
 import {
   appendText,
   begun,
@@ -26,7 +27,7 @@ const BIG = "x".repeat(6_000);
 /** The newest format that the executable at work knows. */
 const release = vi.hoisted(() => ({ knows: 0 }));
 
-vi.mock("../../src/storage/format.ts", async (load) => ({
+vi.mock("../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
   isKnown: (format: number) => format <= release.knows,
 }));

@@ -3,9 +3,9 @@
 import { expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
-import { encodeKeep } from "../../src/storage/record.ts";
+import { encodeKeep, RECORD_KIND } from "../../src/protocol/record.ts";
 import type { StoreOptions } from "../../src/storage/recovery.ts";
-import { LOG_LIMITS, RECORD_KIND } from "../../src/storage/types.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   appendText,
   begun,

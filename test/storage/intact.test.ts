@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { StorageDamage } from "../../src/os/disk.ts";
+import { endOfBytes } from "../../src/protocol/bytes.ts";
 import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/backup.ts";
-import { endOfBytes } from "../../src/storage/bytes.ts";
 import { DAMAGE_FILE, DamageNote } from "../../src/storage/hard-state.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { verifyDisk } from "../../src/storage/inspect.ts";

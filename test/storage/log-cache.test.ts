@@ -1,9 +1,14 @@
 /** The recent records: where they are made, and how long a view of them is good. */
 
 import { describe, expect, it } from "vitest";
-import { encodePayloads, encodeRecord, NO_CLIENT, readHead } from "../../src/storage/record.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  NO_CLIENT,
+  readHead,
+  RECORD_KIND,
+} from "../../src/protocol/record.ts";
 import { LogCache } from "../../src/storage/log-cache.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
 
 const LIMITS = { cacheBytesMax: 1_048_576, cachePageBytes: 4_096 };
 /** Two of them do not fit into one page. */

@@ -6,9 +6,6 @@ import { type NameChange, nameChange, type NameRow } from "../../src/base/names.
 import { encode } from "../../src/base/schema.ts";
 import type { LogIndex } from "../../src/base/types.ts";
 import type { Disk } from "../../src/os/disk.ts";
-import type { Configuration, TermRun } from "../../src/raft/types.ts";
-import { Derived, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import { foundingHead } from "../../src/storage/identity.ts";
 import {
   type Decision,
   decisionAt,
@@ -16,21 +13,20 @@ import {
   encodeMembers,
   encodeTrim,
   readHead,
-} from "../../src/storage/record.ts";
+  RECORD_KIND,
+  type RecordHead,
+  type RecordKind,
+} from "../../src/protocol/record.ts";
+import type { Configuration, TermRun } from "../../src/raft/types.ts";
+import { Derived, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
+import { foundingHead } from "../../src/storage/identity.ts";
 import type { OpenStore } from "../../src/storage/recovery.ts";
 import {
   decodeSegmentHead,
   encodeSegmentHead,
   type Summary,
 } from "../../src/storage/segment-head.ts";
-import {
-  type LogLimits,
-  type LogStore,
-  RECORD_KIND,
-  type RecordHead,
-  type RecordKind,
-  type SessionRow,
-} from "../../src/storage/types.ts";
+import type { LogLimits, LogStore, SessionRow } from "../../src/storage/types.ts";
 import {
   CLUSTER_ID,
   create,

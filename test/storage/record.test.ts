@@ -4,8 +4,7 @@ import { array, assert as check, constantFrom, nat, oneof, property, uint8Array 
 import { unpack } from "msgpackr/unpack";
 import { describe, expect, it } from "vitest";
 import { ENTRY_BYTES_MAX } from "../../src/base/limits.ts";
-import { endOfBytes } from "../../src/storage/bytes.ts";
-import { clusterIdOf, foundingText } from "../../src/storage/identity.ts";
+import { endOfBytes } from "../../src/protocol/bytes.ts";
 import {
   chainSeed,
   checkPayloads,
@@ -17,7 +16,8 @@ import {
   PAYLOADS_OFFSET,
   readHead,
   verifyRecords,
-} from "../../src/storage/record.ts";
+} from "../../src/protocol/record.ts";
+import { clusterIdOf, foundingText } from "../../src/storage/identity.ts";
 import { CLIENT, CLUSTER_ID, FOUNDING } from "./fixture.ts";
 
 const FIELDS = {

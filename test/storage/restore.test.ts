@@ -5,6 +5,7 @@ import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";
+import { encodeKeep, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
 import {
   BackupWriter,
   OfflineLog,
@@ -16,10 +17,9 @@ import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
 import { DamageNote } from "../../src/storage/hard-state.ts";
 import { logIdOf, openIdentity, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import { inspectDisk } from "../../src/storage/inspect.ts";
-import { encodeKeep, encodeTrim } from "../../src/storage/record.ts";
 import { createStore, openStore, type StoreOptions } from "../../src/storage/recovery.ts";
 import { finish } from "../../src/storage/segment-scan.ts";
-import { type Identity, type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
+import type { Identity, LogStore } from "../../src/storage/types.ts";
 import {
   appendText,
   begunAsMember,

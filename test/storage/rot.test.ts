@@ -5,7 +5,7 @@
 import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
-import { chainSeed, encodePayloads, encodeRecord } from "../../src/storage/record.ts";
+import { chainSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
 import { CLUSTER_ID, contentsOf, open } from "./fixture.ts";
 import { type Kept, Model } from "./model.ts";
 

@@ -2,10 +2,9 @@
  *  them back to a reader. */
 
 import { describe, expect, it } from "vitest";
-import type { MemoryDisk } from "./memory-disk.ts";
-import { encodeMembers, encodeTrim } from "../../src/storage/record.ts";
+import { encodeMembers, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
 import { segmentNames } from "../../src/storage/segment-file.ts";
-import { type LogStore, RECORD_KIND } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/types.ts";
 import {
   begun,
   appendText,
@@ -23,6 +22,7 @@ import {
   texts,
   written,
 } from "./fixture.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 
 const BIG = "x".repeat(6_000);
 

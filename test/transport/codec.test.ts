@@ -1,15 +1,7 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
 import { describe, expect, it } from "vitest";
-import { noteIfSlow } from "../speed.ts";
 import { decode, encode, pack, type Wire } from "../../src/base/schema.ts";
-import {
-  decodeAnyBody,
-  decodeBody,
-  decodeLargeFrame,
-  encodeFrame,
-  introduction,
-} from "../../src/transport/codec.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -17,10 +9,18 @@ import {
   encodeResponse,
   requests as requestKinds,
   responses as responseKinds,
-} from "../../src/transport/requests.ts";
+} from "../../src/protocol/requests.ts";
+import {
+  decodeAnyBody,
+  decodeBody,
+  decodeLargeFrame,
+  encodeFrame,
+  introduction,
+} from "../../src/transport/codec.ts";
 import type { Frame, NodeHello } from "../../src/transport/types.ts";
 import { mutate, Rolls } from "../fuzz/bytes.ts";
 import { exchanges, frames, requests, responses, strangersHello } from "../fuzz/frames.ts";
+import { noteIfSlow } from "../speed.ts";
 import { hex16, introductionOf } from "./harness.ts";
 
 /** What the introduction of a node says. */

@@ -3,6 +3,8 @@
 import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../src/protocol/record.ts";
+import { encodeRequest, encodeResponse } from "../../src/protocol/requests.ts";
 import {
   REPLAY_WINDOW,
   ReplayWindow,
@@ -13,9 +15,6 @@ import {
   writeOpening,
   writeShort,
 } from "../../src/transport/datagram.ts";
-import { encodePayloads, encodeRecord } from "../../src/storage/record.ts";
-import { RECORD_KIND } from "../../src/storage/types.ts";
-import { encodeRequest, encodeResponse } from "../../src/transport/requests.ts";
 import {
   connectionKeys,
   hexOf,

@@ -9,15 +9,7 @@ import { type NameChange, nameChange } from "../../src/base/names.ts";
 import { encode, pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import type { Disk } from "../../src/os/disk.ts";
-import { FIRST_FORMAT } from "../../src/storage/format.ts";
-import {
-  createHardState,
-  DAMAGE_FILE,
-  DamageNote,
-  HARD_STATE_FILE,
-  readSlots,
-} from "../../src/storage/hard-state.ts";
-import { IDENTITY_FILE, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { FIRST_FORMAT } from "../../src/protocol/format.ts";
 import {
   decisionOf,
   encodeFormat,
@@ -29,7 +21,22 @@ import {
   NO_CLIENT,
   payloadsOf,
   verifyRecords,
-} from "../../src/storage/record.ts";
+  RECORD_KIND,
+} from "../../src/protocol/record.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+} from "../../src/protocol/requests.ts";
+import {
+  createHardState,
+  DAMAGE_FILE,
+  DamageNote,
+  HARD_STATE_FILE,
+  readSlots,
+} from "../../src/storage/hard-state.ts";
+import { IDENTITY_FILE, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
 import {
   decodeSegmentHead,
   encodeBatchHead,
@@ -37,14 +44,8 @@ import {
   readBatchHead,
   type SegmentHead,
 } from "../../src/storage/segment-head.ts";
-import { type Identity, RECORD_KIND } from "../../src/storage/types.ts";
+import type { Identity } from "../../src/storage/types.ts";
 import { decodeBody, encodeFrame, type WireFrame } from "../../src/transport/codec.ts";
-import {
-  decodeRequest,
-  decodeResponse,
-  encodeRequest,
-  encodeResponse,
-} from "../../src/transport/requests.ts";
 import {
   beacon,
   beacons,

@@ -2,14 +2,14 @@
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../src/base/schema.ts";
-import { decodeLargeFrame, encodeFrame } from "../../src/transport/codec.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
   packedPage,
-} from "../../src/transport/requests.ts";
+} from "../../src/protocol/requests.ts";
+import { decodeLargeFrame, encodeFrame } from "../../src/transport/codec.ts";
 import { REPORT, requests, responses } from "../fuzz/frames.ts";
 
 /** What is read of an answer to `status` with that in the place of its report. */

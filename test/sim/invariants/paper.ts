@@ -2,9 +2,9 @@
  *  with `Prop` CCF's, else those that state the lemmas of Raft's proof. */
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/types.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { majorityOf, votersOf } from "../../../src/raft/membership.ts";
 import type { Core, Member } from "../../../src/raft/types.ts";
-import { RECORD_KIND } from "../../../src/storage/types.ts";
 import { Properties } from "../../../src/sim/properties.ts";
 import type { DurableDisk, DurableRecord } from "../disks.ts";
 import { type Evidence, hiddenText, type Invariant } from "../watch.ts";

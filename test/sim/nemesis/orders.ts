@@ -3,12 +3,11 @@
 
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Member } from "../../../src/node/member.ts";
+import { encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { between, pick } from "../../../src/sim/chance.ts";
-import { encodeTrim } from "../../../src/storage/record.ts";
-import { RECORD_KIND } from "../../../src/storage/types.ts";
 import { budgetOf } from "./budget.ts";
-import { bringBack, command, isFounded } from "./operator.ts";
 import type { Nemesis } from "./nemesis.ts";
+import { bringBack, command, isFounded } from "./operator.ts";
 
 /** One machine more: let in as a learner, promoted, removed again, as chance has it. */
 export const learner: Nemesis = {

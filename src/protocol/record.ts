@@ -19,11 +19,47 @@ import { idAt, writeId, idBytes } from "../base/ids.ts";
 import { ENTRIES_PER_RECORD_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
 import { type NameChange, nameChange } from "../base/names.ts";
 import { decode, encode, integer, keepRule, members, record, u32 } from "../base/schema.ts";
-import type { ClusterId, KeepRule, LogIndex, Term } from "../base/types.ts";
+import type { ClusterId, KeepRule, LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
-import { RECORD_KIND, type RecordHead, type RecordKind } from "./types.ts";
+
+/** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
+ *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
+ *  (base/names.ts); format: which release the log needs from there on. A node does not go on behind
+ *  a kind that it does not know. */
+export const RECORD_KIND = {
+  user: 0,
+  noop: 1,
+  configuration: 2,
+  trim: 3,
+  keep: 4,
+  claim: 5,
+  release: 6,
+  done: 7,
+  position: 8,
+  format: 9,
+} as const;
+
+export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
+
+/** What stands in front of a record's payloads. */
+export interface RecordHead {
+  readonly firstIndex: LogIndex;
+  /** firstIndex + count - 1. */
+  readonly lastIndex: LogIndex;
+  readonly count: number;
+  readonly term: Term;
+  readonly kind: RecordKind;
+  readonly timeMs: WallMs;
+  /** 32 hex digits; all zeros for records that no client sent. */
+  readonly clientId: string;
+  readonly firstSequence: number;
+  /** CRC of this record seeded with the chain before it. */
+  readonly chain: number;
+  /** Bytes of the whole record, chain and length fields included. */
+  readonly bytes: number;
+}
 
 /** Where the payloads' array begins in a record. */
 export const PAYLOADS_OFFSET = 65;
