@@ -11,9 +11,14 @@ import { DiskFailure, isFull, StorageDamage } from "../os/disk.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../os/file-system.ts";
 import { isNeed } from "../protocol/format.ts";
 import { maybeWriteClusterName } from "../storage/backup-name.ts";
-import { BackupWriter, ConcurrentBackup, OTHER_CLUSTER, PREDECESSOR } from "../storage/backup.ts";
-import { entriesBetween } from "../storage/child.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf } from "../storage/directory/identity.ts";
+import { entriesBetween } from "../storage/directory/successor.ts";
+import {
+  BackupWriter,
+  ConcurrentBackup,
+  OTHER_CLUSTER,
+  PREDECESSOR,
+} from "../storage/offline/backup.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
 import { absolutePath } from "./places.ts";

@@ -22,9 +22,14 @@ import {
   openRealDisk,
 } from "../os/file-system.ts";
 import { userAtHost } from "../os/host.ts";
-import { IDENTITY_FILE, identityIn, isVoid } from "../storage/identity.ts";
-import { inspect, type Inspection } from "../storage/inspect.ts";
-import { acquireLock, type DirectoryLock, lockHolder, type LockHolder } from "../storage/lock.ts";
+import { IDENTITY_FILE, identityIn, isVoid } from "../storage/directory/identity.ts";
+import {
+  acquireLock,
+  type DirectoryLock,
+  lockHolder,
+  type LockHolder,
+} from "../storage/directory/lock.ts";
+import { inspect, type Inspection } from "../storage/offline/inspect.ts";
 import type { Identity } from "../storage/types.ts";
 import { CommandError } from "./exit-codes.ts";
 import {

@@ -23,7 +23,7 @@ import {
   spanText,
 } from "../explain/wording.ts";
 import { userAtHost } from "../os/host.ts";
-import { entriesBetween } from "../storage/child.ts";
+import { entriesBetween } from "../storage/directory/successor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { Guard, type Program, type Run } from "./guard.ts";

@@ -10,8 +10,8 @@ import { clusterFlag, type Hints } from "../explain/hints.ts";
 import { hostText, type PeerName, shellQuote, shortId } from "../explain/wording.ts";
 import type { NodeReport } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
-import { isChildOf } from "../storage/child.ts";
-import { clusterIdOf, logIdOf } from "../storage/identity.ts";
+import { clusterIdOf, logIdOf } from "../storage/directory/identity.ts";
+import { isChildOf } from "../storage/directory/successor.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 
 /** What the running nodes of one cluster report about it. */

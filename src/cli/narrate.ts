@@ -20,7 +20,7 @@ import {
 } from "../explain/wording.ts";
 import type { Caller, NodeEvent, NoteTopic } from "../node/events.ts";
 import type { AdminRequest } from "../protocol/requests.ts";
-import { childStart } from "../storage/child.ts";
+import { childStart } from "../storage/directory/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogRecord } from "./logger.ts";
 

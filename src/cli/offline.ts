@@ -8,7 +8,7 @@ import { advice, shellQuote } from "../explain/wording.ts";
 import { StorageDamage } from "../os/disk.ts";
 import { openOfflineDisk } from "../os/file-system.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
-import { OfflineLog } from "../storage/backup.ts";
+import { OfflineLog } from "../storage/offline/backup.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import { runningError } from "./local-nodes.ts";

@@ -17,10 +17,16 @@ import { type Disk, orNull } from "../os/disk.ts";
 import { openOfflineDisk, openRealDisk } from "../os/file-system.ts";
 import { connectedInterfaces } from "../os/host.ts";
 import { readClusterName } from "../storage/backup-name.ts";
-import { restore } from "../storage/backup.ts";
-import { clusterIdOf, finishWipe, isVoid, othersFile, wipeDisk } from "../storage/identity.ts";
-import { type FileReport, verifyDirectory } from "../storage/inspect.ts";
-import { creationOf } from "../storage/segment-head.ts";
+import {
+  clusterIdOf,
+  finishWipe,
+  isVoid,
+  othersFile,
+  wipeDisk,
+} from "../storage/directory/identity.ts";
+import { creationOf } from "../storage/log/segment-header.ts";
+import { restore } from "../storage/offline/backup.ts";
+import { type FileReport, verifyDirectory } from "../storage/offline/inspect.ts";
 import type { Identity } from "../storage/types.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";

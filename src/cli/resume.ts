@@ -8,7 +8,7 @@ import { RaftError } from "../client/types.ts";
 import { advice, labeled, shellQuote, shortId } from "../explain/wording.ts";
 import { connectedInterfaces } from "../os/host.ts";
 import type { Response } from "../protocol/requests.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf } from "../storage/directory/identity.ts";
 import { askPerson, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { identityOf, nodesNear } from "./local-nodes.ts";

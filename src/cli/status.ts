@@ -6,7 +6,7 @@ import { statusJson } from "../client/json.ts";
 import { type ClusterStatus, RaftError, type StatusRow } from "../client/types.ts";
 import { brokenAtWords, labeled } from "../explain/wording.ts";
 import { connectedInterfaces, userAtHost } from "../os/host.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf } from "../storage/directory/identity.ts";
 import type { CommandContext, RaftCommand } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { identityOf, type NodeHere, nodesNear, suspendedHere } from "./local-nodes.ts";

@@ -12,7 +12,7 @@ import {
   openRealDisk,
   realPath,
 } from "../os/file-system.ts";
-import { othersFile } from "../storage/identity.ts";
+import { othersFile } from "../storage/directory/identity.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
 import { heldBy, identityOf } from "./local-nodes.ts";

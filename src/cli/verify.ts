@@ -8,8 +8,12 @@ import { clusterFlag, Hints } from "../explain/hints.ts";
 import { rejoinAdvice, UNSUPPORTED_FORMAT_ADVICE } from "../explain/refusals.ts";
 import { advice } from "../explain/wording.ts";
 import { isDirectory, listDirectories } from "../os/file-system.ts";
-import { DAMAGE_FILE } from "../storage/hard-state.ts";
-import { type DirectoryReport, type FileReport, verifyDirectory } from "../storage/inspect.ts";
+import { DAMAGE_FILE } from "../storage/directory/hard-state.ts";
+import {
+  type DirectoryReport,
+  type FileReport,
+  verifyDirectory,
+} from "../storage/offline/inspect.ts";
 import type { RaftCommand } from "./command.ts";
 import { CommandError } from "./exit-codes.ts";
 import { dataOf, nodeSeenIn, nodesHere, refuseHidden, type NodeHere } from "./local-nodes.ts";

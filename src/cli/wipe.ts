@@ -7,7 +7,7 @@ import { clusterFlag } from "../explain/hints.ts";
 import { advice, dayAndTime, entriesText } from "../explain/wording.ts";
 import { heirOf } from "../node/formation-record.ts";
 import { checkAccess } from "../os/file-system.ts";
-import { wipeDirectory } from "../storage/identity.ts";
+import { wipeDirectory } from "../storage/directory/identity.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import {

@@ -12,7 +12,7 @@ import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../explain/facts.ts";
 import { type PeerName, peerText, shortId } from "../explain/wording.ts";
 import type { Response } from "../protocol/requests.ts";
-import { newerOf } from "../storage/child.ts";
+import { newerOf } from "../storage/directory/successor.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import { RaftError } from "./types.ts";
 import type { ClientWire } from "./wire.ts";

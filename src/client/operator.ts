@@ -9,7 +9,7 @@ import { sleep } from "../os/clock.ts";
 import type { LeaderHint, NodeReport, RefusalCode } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
-import { indexGaps } from "../storage/child.ts";
+import { indexGaps } from "../storage/directory/successor.ts";
 import type { Calls } from "./calls.ts";
 import { HASTY_MS, nobodyAnswers, notDone, progressUnknown, RefusedError } from "./failures.ts";
 import { LockClient } from "./names.ts";

@@ -13,7 +13,7 @@ import type { PeerName } from "../explain/wording.ts";
 import type { NodeReport, PeerReport } from "../protocol/requests.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
-import { entriesBetween } from "../storage/child.ts";
+import { entriesBetween } from "../storage/directory/successor.ts";
 import type { ClusterKey } from "../transport/types.ts";
 import type { ClusterStatus, StatusRow } from "./types.ts";
 

@@ -4,7 +4,7 @@ import type { NodeId } from "../base/types.ts";
 import { hourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import { isSuspended, machineBootId } from "../os/file-system.ts";
-import type { LockHolder } from "../storage/lock.ts";
+import type { LockHolder } from "../storage/directory/lock.ts";
 import type { IdentityProblem } from "../storage/types.ts";
 import { clusterFlag, Hints } from "./hints.ts";
 import { advice, shellQuote } from "./wording.ts";

@@ -36,18 +36,18 @@ import {
   wipeDisk,
   writeIdentity,
   writeIdentitySoon,
-} from "../storage/identity.ts";
-import { inspectDisk } from "../storage/inspect.ts";
-import type { acquireLock, DirectoryLock, LockHolder } from "../storage/lock.ts";
-import type { Need } from "../storage/log-writer.ts";
+} from "../storage/directory/identity.ts";
+import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
 import {
   createStore,
   type OpenStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
-} from "../storage/recovery.ts";
-import { segmentNames } from "../storage/segment-file.ts";
+} from "../storage/log/recovery.ts";
+import { segmentNames } from "../storage/log/segment-file.ts";
+import type { Need } from "../storage/log/writer.ts";
+import { inspectDisk } from "../storage/offline/inspect.ts";
 import type { Identity, LogLimits } from "../storage/types.ts";
 import { StartError } from "./types.ts";
 

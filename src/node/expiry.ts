@@ -2,7 +2,7 @@
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import { headsOf, RECORD_KIND } from "../protocol/record.ts";
-import { STEP_BYTES, type Steps } from "../storage/segment-scan.ts";
+import { STEP_BYTES, type Steps } from "../storage/log/segment-scan.ts";
 import type { LogStore } from "../storage/types.ts";
 
 /** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.

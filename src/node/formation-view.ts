@@ -7,7 +7,7 @@ import type { Fact } from "../explain/facts.ts";
 import { foundersSaid, networkFacts } from "../explain/findings.ts";
 import type { PeerName } from "../explain/wording.ts";
 import type { Member, RaftTimings } from "../raft/types.ts";
-import { newerOf } from "../storage/child.ts";
+import { newerOf } from "../storage/directory/successor.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { ClusterKey, NodeHello } from "../transport/types.ts";
 import { type Founder, heirOf, namedIncarnation, sameIds, sameRecord } from "./formation-record.ts";

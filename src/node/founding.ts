@@ -17,7 +17,7 @@ import type { Fact } from "../explain/facts.ts";
 import { readHead } from "../protocol/record.ts";
 import { majorityOf, votersOf } from "../raft/membership.ts";
 import type { Configuration } from "../raft/types.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf } from "../storage/directory/identity.ts";
 import { LIVE_MS } from "../transport/endpoint.ts";
 import type { Connection, Frame, NodeHello } from "../transport/types.ts";
 import { type Child, childrenHeard, type Founder, heirOf } from "./formation-record.ts";

@@ -30,8 +30,8 @@ import type {
   Ready,
   SendOrder,
 } from "../raft/types.ts";
-import { entriesBetween } from "../storage/child.ts";
-import type { OpenStore } from "../storage/recovery.ts";
+import { entriesBetween } from "../storage/directory/successor.ts";
+import type { OpenStore } from "../storage/log/recovery.ts";
 import type { LogStore } from "../storage/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AppendQueue } from "./append-queue.ts";

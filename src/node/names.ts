@@ -1,6 +1,6 @@
 /** Locks, readers and jobs, as their leader looks after them. What a claim asks for is written only
  *  if the name is free at the end of the log, and everything else only with the token that has it
- *  (storage/derived.ts has the rules).
+ *  (storage/log/replicated-state.ts has the rules).
  *
  *      claim ──committed──> its index is the token ──nobody asks for the period T──> released
  *                                  └──"is it still mine?"──┘ counts from the question on

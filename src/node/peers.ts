@@ -12,8 +12,8 @@ import type {
 import type { Discovery } from "../discovery/discovery.ts";
 import type { PeerName } from "../explain/wording.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
-import { isChildOf } from "../storage/child.ts";
-import { clusterIdOf } from "../storage/identity.ts";
+import { clusterIdOf } from "../storage/directory/identity.ts";
+import { isChildOf } from "../storage/directory/successor.ts";
 import { LIVE_MS } from "../transport/endpoint.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection, NodeHello } from "../transport/types.ts";

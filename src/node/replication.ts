@@ -15,7 +15,7 @@ import type {
 } from "../base/types.ts";
 import { decisionAt, termOf, verifyRecords, type RecordHead } from "../protocol/record.ts";
 import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../raft/types.ts";
-import { decodeSegmentHead } from "../storage/segment-head.ts";
+import { decodeSegmentHead } from "../storage/log/segment-header.ts";
 import type { LogStore } from "../storage/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import type { MemberParts } from "./member.ts";

@@ -26,7 +26,7 @@ import {
   openRealDisk,
 } from "../os/file-system.ts";
 import { datagramSizes, ownHosts, processorMs, userAtHost } from "../os/host.ts";
-import { acquireLock } from "../storage/lock.ts";
+import { acquireLock } from "../storage/directory/lock.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { keyTagOf } from "../transport/key.ts";

@@ -8,7 +8,7 @@
  *     payloads = dd count4, then count times  c4 n1 bytes | c5 n2 bytes | c6 n4 bytes
  *
  *  In place of its first sequence a configuration may have the last index that it covers: with one
- *  a cluster begins that was founded on the log of another (child.ts). Else it has 0 there.
+ *  a cluster begins that was founded on the log of another (successor.ts). Else it has 0 there.
  *
  *  All integers are big-endian, as in MessagePack. `length` counts from offset 8; `chain` is the
  *  CRC-32 of length and body (offset 4 to the end) seeded with the chain of the record before. From
@@ -381,7 +381,7 @@ export interface Decision {
   /** Entries below are gone. */
   readonly firstEntry?: LogIndex;
   readonly keep?: KeepRule;
-  /** What becomes of a name, if it counts for anything (derived.ts). */
+  /** What becomes of a name, if it counts for anything (replicated-state.ts). */
   readonly change?: NameChange;
   /** What follows may be of that one (format.ts). */
   readonly format?: number;

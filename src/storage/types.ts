@@ -1,8 +1,8 @@
 /** The disk as the node sees it: one log, one hard state, one identity; and the files beneath. */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
-import type { Identity } from "./identity.ts";
-import type { LogStore } from "./log-store.ts";
+import type { Identity } from "./directory/identity.ts";
+import type { LogStore } from "./log/store.ts";
 
 export type { Identity, LogStore };
 

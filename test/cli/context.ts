@@ -14,7 +14,7 @@ import type { PeerName } from "../../src/explain/wording.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";
-import { writeIdentity } from "../../src/storage/identity.ts";
+import { writeIdentity } from "../../src/storage/directory/identity.ts";
 import type { Identity } from "../../src/storage/types.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";
 

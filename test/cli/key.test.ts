@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../src/cli/key.ts";
 import { findKey } from "../../src/cli/target.ts";
+import { acquireLock } from "../../src/storage/directory/lock.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
-import { acquireLock } from "../../src/storage/lock.ts";
-import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
+import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
 
 const HOLDER = { user: "ana", host: "lab-07", pid: 1, address: "", machineBootId: null };
 

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { nodesHere, nodesNear } from "../../src/cli/local-nodes.ts";
 import { localNodes } from "../../src/cli/with-client.ts";
-import { wipeDirectory } from "../../src/storage/identity.ts";
+import { wipeDirectory } from "../../src/storage/directory/identity.ts";
+import { temporaryFolder } from "../folder.ts";
 import { FOUNDING } from "../storage/fixture.ts";
 import { hints, linuxMachine, makeNode } from "./context.ts";
-import { temporaryFolder } from "../folder.ts";
 
 const folder = temporaryFolder("near", afterAll);
 

@@ -9,7 +9,7 @@ import { RaftError } from "../../src/client/types.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";
 import type { NodeReport } from "../../src/protocol/requests.ts";
-import { clusterIdOf, identityIn } from "../../src/storage/identity.ts";
+import { clusterIdOf, identityIn } from "../../src/storage/directory/identity.ts";
 import { type Identity, LOG_LIMITS } from "../../src/storage/types.ts";
 import { temporaryFolder } from "../folder.ts";
 import { REPORT } from "../fuzz/frames.ts";

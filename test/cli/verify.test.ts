@@ -3,10 +3,10 @@
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { nodesUnder, renderReport } from "../../src/cli/verify.ts";
-import type { FileReport } from "../../src/storage/inspect.ts";
+import type { FileReport } from "../../src/storage/offline/inspect.ts";
+import { temporaryFolder } from "../folder.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";
 import { makeNode } from "./context.ts";
-import { temporaryFolder } from "../folder.ts";
 
 const folder = temporaryFolder("verify", afterAll);
 

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { RaftClient } from "../../src/client/client.ts";
-import { clusterIdOf } from "../../src/storage/identity.ts";
+import { clusterIdOf } from "../../src/storage/directory/identity.ts";
 import { connect, connectedWith, failure, FakeCluster, KEY, refusal } from "./fake-world.ts";
 
 const OLD = "5f".repeat(16);

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { acquireLock, lockHolder } from "../../src/storage/lock.ts";
+import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
 import { mustRun, refused, runName, until, world } from "./harness.ts";
 
 const canMount = canMountTmpfs();

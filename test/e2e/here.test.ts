@@ -4,7 +4,7 @@ import { Database } from "bun:sqlite";
 import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { lockHolder } from "../../src/storage/lock.ts";
+import { lockHolder } from "../../src/storage/directory/lock.ts";
 import { boundSocket } from "../sockets.ts";
 import { cluster, refused, type Running, type RunOptions, type World, world } from "./harness.ts";
 

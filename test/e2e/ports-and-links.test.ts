@@ -1,7 +1,7 @@
 /** Which port a node takes, and what it says while its machine has no network. */
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/os/file-system.ts";
-import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import type { Running } from "./harness.ts";
 import { lan, noLanReason } from "./lan.ts";
 

@@ -5,9 +5,9 @@ import * as fc from "fast-check";
 import { expect } from "vitest";
 import { endOfBytes } from "../../src/protocol/bytes.ts";
 import { encodeMembers, RECORD_KIND } from "../../src/protocol/record.ts";
-import { readIdentity } from "../../src/storage/identity.ts";
-import { inspectDisk, verifyDisk } from "../../src/storage/inspect.ts";
-import { BATCH_HEAD_BYTES } from "../../src/storage/segment-head.ts";
+import { readIdentity } from "../../src/storage/directory/identity.ts";
+import { BATCH_HEAD_BYTES } from "../../src/storage/log/segment-header.ts";
+import { inspectDisk, verifyDisk } from "../../src/storage/offline/inspect.ts";
 import {
   begunAsMember,
   contentsOf,

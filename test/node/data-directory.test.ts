@@ -11,7 +11,7 @@ import { endOf } from "../../src/node/ending.ts";
 import { systemClock, systemEntropy } from "../../src/os/clock.ts";
 import type { Disk, DiskSpace } from "../../src/os/disk.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";
-import { readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { temporaryFolder } from "../folder.ts";
 import { boundSocket } from "../sockets.ts";

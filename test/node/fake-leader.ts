@@ -11,7 +11,7 @@ import {
 } from "../../src/protocol/record.ts";
 import type { RefusalCode } from "../../src/protocol/requests.ts";
 import type { Role } from "../../src/raft/types.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
+import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 import type { LogRead, SessionRow } from "../../src/storage/types.ts";
 
 /** So many entries that are all alike. */

@@ -6,7 +6,7 @@ import type { Fact } from "../../src/explain/facts.ts";
 import { claimOfId, foundingRecord } from "../../src/node/formation-record.ts";
 import { nameOf, obstaclesOf, type PresentCluster } from "../../src/node/formation-view.ts";
 import { Formation } from "../../src/node/formation.ts";
-import { clusterIdOf } from "../../src/storage/identity.ts";
+import { clusterIdOf } from "../../src/storage/directory/identity.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { CLUSTER, hear, helloOf } from "./formation-world.ts";
 

@@ -15,7 +15,7 @@ import { Names } from "../../src/node/names.ts";
 import { type Answer, refused } from "../../src/node/types.ts";
 import { decisionOf, RECORD_KIND, type RecordKind } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
+import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 
 const T = 5_000;
 const HOUR_MS = 3_600_000;

@@ -13,7 +13,7 @@ import {
   RECORD_KIND,
 } from "../../src/protocol/record.ts";
 import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
-import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/segment-head.ts";
+import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../src/storage/types.ts";
 import type { Connection, Frame } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";

@@ -138,7 +138,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "session-not-rolled-back",
     sentence: "The session of a truncated entry still says that the entry is there.",
-    file: "src/storage/derived.ts",
+    file: "src/storage/log/replicated-state.ts",
     find: "      if (last.session !== null) this.sessions.undo(last.session);\n",
     replace: "",
     foundBy: ["test/storage/rot.test.ts"],
@@ -177,7 +177,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "term-and-vote-not-kept",
     sentence: "A restart begins with the last entry's term and no vote.",
-    file: "src/storage/hard-state.ts",
+    file: "src/storage/directory/hard-state.ts",
     find: "const current = hardState.term >= termMin ? hardState : { term: termMin, votedFor: null };",
     replace: "const current: HardState = { term: termMin, votedFor: null };",
     foundBy: [SIMULATOR],
@@ -185,7 +185,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "ack-before-fsync",
     sentence: "Entries count as durable when they are in the page cache.",
-    file: "src/storage/log-writer.ts",
+    file: "src/storage/log/writer.ts",
     find: "      if (error === null) this.synced(inflight, startedMs);\n      else this.fail(error);\n    });\n",
     replace:
       "      if (error !== null) this.fail(error);\n    });\n    this.synced(inflight, startedMs);\n",
@@ -194,7 +194,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "failed-sync-tried-again",
     sentence: "A sync that failed is tried again and believed.",
-    file: "src/storage/log-writer.ts",
+    file: "src/storage/log/writer.ts",
     find: "      else this.fail(error);\n    });\n",
     replace:
       "      else\n        file.sync((again) => {\n          if (again === null) this.synced(inflight, startedMs);\n" +
@@ -205,7 +205,7 @@ export const BUGS: readonly Bug[] = [
     name: "damage-forgotten-by-commit-index",
     sentence:
       "The note of damage goes when what is missing here is known committed, before it is durable.",
-    file: "src/storage/log-store.ts",
+    file: "src/storage/log/store.ts",
     find: "this.syncedIndex < this.damagedTo) return;",
     replace: "Math.max(this.syncedIndex, this.committedIndex) < this.damagedTo) return;",
     foundBy: ["test/sim/scenarios-damage.test.ts"],

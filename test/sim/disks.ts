@@ -18,8 +18,8 @@ import {
   type RecordHead,
 } from "../../src/protocol/record.ts";
 import type { Configuration, Core, Vote } from "../../src/raft/types.ts";
-import { HARD_STATE_FILE, readSlots, type Slot } from "../../src/storage/hard-state.ts";
-import { IDENTITY_FILE } from "../../src/storage/identity.ts";
+import { HARD_STATE_FILE, readSlots, type Slot } from "../../src/storage/directory/hard-state.ts";
+import { IDENTITY_FILE } from "../../src/storage/directory/identity.ts";
 import {
   BATCH_HEAD_BYTES,
   batchSeed,
@@ -27,7 +27,7 @@ import {
   decodeSegmentHead,
   readBatchHead,
   segmentName,
-} from "../../src/storage/segment-head.ts";
+} from "../../src/storage/log/segment-header.ts";
 import type { MemoryDisk } from "../storage/memory-disk.ts";
 import type { Machine } from "./machine.ts";
 

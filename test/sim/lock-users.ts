@@ -13,7 +13,7 @@ import type { Claimed, ClaimOptions } from "../../src/client/names.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { PERIOD_ELECTIONS } from "../../src/node/names.ts";
 import { between, pick } from "../../src/sim/chance.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/derived.ts";
+import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./disks.ts";
 import type { Operation } from "./history.ts";

@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
-import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../src/storage/backup.ts";
-import { verifyDisk } from "../../src/storage/inspect.ts";
-import { readSegmentHead, segmentNames } from "../../src/storage/segment-file.ts";
+import { readSegmentHead, segmentNames } from "../../src/storage/log/segment-file.ts";
+import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../src/storage/offline/backup.ts";
+import { verifyDisk } from "../../src/storage/offline/inspect.ts";
 import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
 import {
   appendText,

@@ -13,16 +13,16 @@ import {
   type RecordHead,
   type RecordKind,
 } from "../../src/protocol/record.ts";
-import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
-import { clusterIdOf, writeIdentity } from "../../src/storage/identity.ts";
+import { HARD_STATE_FILE } from "../../src/storage/directory/hard-state.ts";
+import { clusterIdOf, writeIdentity } from "../../src/storage/directory/identity.ts";
 import {
   createStore,
   type OpenStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
-} from "../../src/storage/recovery.ts";
-import { creationOf } from "../../src/storage/segment-head.ts";
+} from "../../src/storage/log/recovery.ts";
+import { creationOf } from "../../src/storage/log/segment-header.ts";
 import type { LogLimits, LogRead, LogStore } from "../../src/storage/types.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 

@@ -5,7 +5,7 @@ import { version } from "../../package.json";
 import type * as Format from "../../src/protocol/format.ts";
 import { FORMAT, formatOf, needText } from "../../src/protocol/format.ts";
 import { encodeFormat } from "../../src/protocol/record.ts";
-import { segmentHeadBytes } from "../../src/storage/segment-head.ts";
+import { segmentHeadBytes } from "../../src/storage/log/segment-header.ts";
 import { type LogStore } from "../../src/storage/types.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import {

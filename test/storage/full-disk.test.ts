@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { nameChange } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
 import { encodeKeep, RECORD_KIND } from "../../src/protocol/record.ts";
-import type { StoreOptions } from "../../src/storage/recovery.ts";
+import type { StoreOptions } from "../../src/storage/log/recovery.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   appendText,

@@ -8,8 +8,8 @@ import {
   DamageNote,
   openHardState,
   slotsOf,
-} from "../../src/storage/hard-state.ts";
-import { wipeDisk } from "../../src/storage/identity.ts";
+} from "../../src/storage/directory/hard-state.ts";
+import { wipeDisk } from "../../src/storage/directory/identity.ts";
 import { begun, create, open, tryOpen, written } from "./fixture.ts";
 import { MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 

@@ -2,10 +2,14 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { HARD_STATE_FILE, slotsOf } from "../../src/storage/hard-state.ts";
-import { wipeDisk } from "../../src/storage/identity.ts";
-import { segmentNames } from "../../src/storage/segment-file.ts";
-import { creationOf, headerCopyName, segmentHeadBytes } from "../../src/storage/segment-head.ts";
+import { HARD_STATE_FILE, slotsOf } from "../../src/storage/directory/hard-state.ts";
+import { wipeDisk } from "../../src/storage/directory/identity.ts";
+import { segmentNames } from "../../src/storage/log/segment-file.ts";
+import {
+  creationOf,
+  headerCopyName,
+  segmentHeadBytes,
+} from "../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../src/storage/types.ts";
 import { begun, contentsOf, open, settled, texts, tryOpen, written } from "./fixture.ts";
 import { type MemoryDisk, stoppedDisk } from "./memory-disk.ts";

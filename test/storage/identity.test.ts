@@ -14,11 +14,11 @@ import {
   wipeDisk,
   writeIdentity,
   writeIdentitySoon,
-} from "../../src/storage/identity.ts";
-import { slotsOf } from "../../src/storage/hard-state.ts";
-import { inspectDisk, verifyDisk } from "../../src/storage/inspect.ts";
-import { acquireLock, type DirectoryLock, lockHolder } from "../../src/storage/lock.ts";
-import type { LockHolder } from "../../src/storage/lock.ts";
+} from "../../src/storage/directory/identity.ts";
+import { slotsOf } from "../../src/storage/directory/hard-state.ts";
+import { inspectDisk, verifyDisk } from "../../src/storage/offline/inspect.ts";
+import { acquireLock, type DirectoryLock, lockHolder } from "../../src/storage/directory/lock.ts";
+import type { LockHolder } from "../../src/storage/directory/lock.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";
 import { create, FOUNDING, INCARNATION, open, SMALL, tryOpen, written } from "./fixture.ts";
@@ -211,7 +211,7 @@ function held(directory: string, holder = HOLDER): DirectoryLock {
   return taken.lock;
 }
 
-const LOCK = new URL("../../src/storage/lock.ts", import.meta.url).pathname;
+const LOCK = new URL("../../src/storage/directory/lock.ts", import.meta.url).pathname;
 
 /** Runs `script` in a process of its own, with `directory` and all of lock.ts in it; gives what it
  *  has said until now. */

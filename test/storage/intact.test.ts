@@ -3,12 +3,12 @@
 import { describe, expect, it } from "vitest";
 import { StorageDamage } from "../../src/os/disk.ts";
 import { endOfBytes } from "../../src/protocol/bytes.ts";
-import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/backup.ts";
-import { DAMAGE_FILE, DamageNote } from "../../src/storage/hard-state.ts";
-import { openIdentity, writeIdentity } from "../../src/storage/identity.ts";
-import { verifyDisk } from "../../src/storage/inspect.ts";
-import { segmentNames } from "../../src/storage/segment-file.ts";
-import { finish } from "../../src/storage/segment-scan.ts";
+import { DAMAGE_FILE, DamageNote } from "../../src/storage/directory/hard-state.ts";
+import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
+import { segmentNames } from "../../src/storage/log/segment-file.ts";
+import { finish } from "../../src/storage/log/segment-scan.ts";
+import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/offline/backup.ts";
+import { verifyDisk } from "../../src/storage/offline/inspect.ts";
 import {
   begun,
   contentsOf,

@@ -8,7 +8,7 @@ import {
   readHead,
   RECORD_KIND,
 } from "../../src/protocol/record.ts";
-import { LogCache } from "../../src/storage/log-cache.ts";
+import { LogCache } from "../../src/storage/log/cache.ts";
 
 const LIMITS = { cacheBytesMax: 1_048_576, cachePageBytes: 4_096 };
 /** Two of them do not fit into one page. */

@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { Disk } from "../../src/os/disk.ts";
-import { segmentNames } from "../../src/storage/segment-file.ts";
+import { segmentNames } from "../../src/storage/log/segment-file.ts";
 import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
 import {
   altered,

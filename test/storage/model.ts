@@ -18,14 +18,14 @@ import {
   type RecordKind,
 } from "../../src/protocol/record.ts";
 import type { Configuration, TermRun } from "../../src/raft/types.ts";
-import { Derived, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import { foundingHead } from "../../src/storage/identity.ts";
-import type { OpenStore } from "../../src/storage/recovery.ts";
+import { foundingHead } from "../../src/storage/directory/identity.ts";
+import type { OpenStore } from "../../src/storage/log/recovery.ts";
+import { Derived, NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 import {
   decodeSegmentHead,
   encodeSegmentHead,
   type Summary,
-} from "../../src/storage/segment-head.ts";
+} from "../../src/storage/log/segment-header.ts";
 import type { LogLimits, LogStore, SessionRow } from "../../src/storage/types.ts";
 import {
   CLUSTER_ID,

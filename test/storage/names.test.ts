@@ -3,11 +3,11 @@
  *  mistakes. */
 
 import { describe, expect, it } from "vitest";
-import { packedBytes } from "../../src/base/schema.ts";
 import type { NameChange, NameKind } from "../../src/base/names.ts";
-import { foundingHead } from "../../src/storage/identity.ts";
-import { type NamesHead, NameTable, NO_NAMES } from "../../src/storage/derived.ts";
-import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/segment-head.ts";
+import { packedBytes } from "../../src/base/schema.ts";
+import { foundingHead } from "../../src/storage/directory/identity.ts";
+import { type NamesHead, NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
+import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { encodeFrame, FRAME_BYTES_MAX } from "../../src/transport/codec.ts";
 import { Rolls } from "../fuzz/bytes.ts";

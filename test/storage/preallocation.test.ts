@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { DiskError } from "../../src/os/disk.ts";
-import { Preallocator, preparingName } from "../../src/storage/preallocation.ts";
+import { Preallocator, preparingName } from "../../src/storage/log/preallocation.ts";
 import { settled } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 

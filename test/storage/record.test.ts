@@ -17,7 +17,7 @@ import {
   readHead,
   verifyRecords,
 } from "../../src/protocol/record.ts";
-import { clusterIdOf, foundingText } from "../../src/storage/identity.ts";
+import { clusterIdOf, foundingText } from "../../src/storage/directory/identity.ts";
 import { CLIENT, CLUSTER_ID, FOUNDING } from "./fixture.ts";
 
 const FIELDS = {

@@ -6,19 +6,24 @@ import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";
 import { encodeKeep, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
+import { DamageNote } from "../../src/storage/directory/hard-state.ts";
+import {
+  logIdOf,
+  openIdentity,
+  readIdentity,
+  writeIdentity,
+} from "../../src/storage/directory/identity.ts";
+import { entriesBetween, isChildOf, newerOf } from "../../src/storage/directory/successor.ts";
+import { createStore, openStore, type StoreOptions } from "../../src/storage/log/recovery.ts";
+import { finish } from "../../src/storage/log/segment-scan.ts";
 import {
   BackupWriter,
   OfflineLog,
   PREDECESSOR,
   recover,
   restore,
-} from "../../src/storage/backup.ts";
-import { entriesBetween, isChildOf, newerOf } from "../../src/storage/child.ts";
-import { DamageNote } from "../../src/storage/hard-state.ts";
-import { logIdOf, openIdentity, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
-import { inspectDisk } from "../../src/storage/inspect.ts";
-import { createStore, openStore, type StoreOptions } from "../../src/storage/recovery.ts";
-import { finish } from "../../src/storage/segment-scan.ts";
+} from "../../src/storage/offline/backup.ts";
+import { inspectDisk } from "../../src/storage/offline/inspect.ts";
 import type { Identity, LogStore } from "../../src/storage/types.ts";
 import {
   appendText,

@@ -1,15 +1,15 @@
 /** What a start makes of the files that a bad end has left. */
 
 import { expect, it, test } from "vitest";
-import { HARD_STATE_FILE } from "../../src/storage/hard-state.ts";
-import { createStore, ZEROS } from "../../src/storage/recovery.ts";
+import { HARD_STATE_FILE } from "../../src/storage/directory/hard-state.ts";
+import { createStore, ZEROS } from "../../src/storage/log/recovery.ts";
 import {
   BATCH_HEAD_BYTES,
   creationOf,
   decodeSegmentHead,
   encodeSegmentHead,
   segmentHeadBytes,
-} from "../../src/storage/segment-head.ts";
+} from "../../src/storage/log/segment-header.ts";
 import {
   appendText,
   begun,

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { encodeMembers, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
-import { segmentNames } from "../../src/storage/segment-file.ts";
+import { segmentNames } from "../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../src/storage/types.ts";
 import {
   begun,

@@ -63,7 +63,7 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
-      ...["src/storage/lock.ts", "src/os/file-system.ts"],
+      ...["src/storage/directory/lock.ts", "src/os/file-system.ts"],
       ...["src/os/signals.ts", "src/cli/posix.ts"],
     ],
   },

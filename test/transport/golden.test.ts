@@ -35,15 +35,19 @@ import {
   DamageNote,
   HARD_STATE_FILE,
   readSlots,
-} from "../../src/storage/hard-state.ts";
-import { IDENTITY_FILE, readIdentity, writeIdentity } from "../../src/storage/identity.ts";
+} from "../../src/storage/directory/hard-state.ts";
+import {
+  IDENTITY_FILE,
+  readIdentity,
+  writeIdentity,
+} from "../../src/storage/directory/identity.ts";
 import {
   decodeSegmentHead,
   encodeBatchHead,
   encodeSegmentHead,
   readBatchHead,
   type SegmentHead,
-} from "../../src/storage/segment-head.ts";
+} from "../../src/storage/log/segment-header.ts";
 import type { Identity } from "../../src/storage/types.ts";
 import { decodeBody, encodeFrame, type WireFrame } from "../../src/transport/codec.ts";
 import {

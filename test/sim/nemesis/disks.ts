@@ -4,11 +4,15 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import { between, pick } from "../../../src/sim/chance.ts";
-import { HARD_STATE_FILE } from "../../../src/storage/hard-state.ts";
-import { clusterIdOf, readIdentity } from "../../../src/storage/identity.ts";
-import { findLog } from "../../../src/storage/recovery.ts";
-import { segmentNames } from "../../../src/storage/segment-file.ts";
-import { creationOf, headerCopyName, segmentHeadBytes } from "../../../src/storage/segment-head.ts";
+import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
+import { clusterIdOf, readIdentity } from "../../../src/storage/directory/identity.ts";
+import { findLog } from "../../../src/storage/log/recovery.ts";
+import { segmentNames } from "../../../src/storage/log/segment-file.ts";
+import {
+  creationOf,
+  headerCopyName,
+  segmentHeadBytes,
+} from "../../../src/storage/log/segment-header.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/memory-disk.ts";
 import type { Cluster } from "../cluster.ts";

@@ -6,8 +6,8 @@ import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/types.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { readIdentity } from "../../../src/storage/identity.ts";
 import { pick } from "../../../src/sim/chance.ts";
+import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import type { Cluster } from "../cluster.ts";
 import { budgetOf } from "./budget.ts";
 

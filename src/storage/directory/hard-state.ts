@@ -7,10 +7,10 @@
  *  The crc covers everything behind it. A change is synced to one slot before anything depends on
  *  it, and to the other before the next change: at rest both are equal, so either alone may rot. */
 
-import { assert } from "../base/assert.ts";
-import { idAt, writeId } from "../base/ids.ts";
-import type { LogIndex } from "../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, toDiskError } from "../os/disk.ts";
+import { assert } from "../../base/assert.ts";
+import { idAt, writeId } from "../../base/ids.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
 import {
   checksum,
   crc32,
@@ -20,8 +20,8 @@ import {
   writeU16,
   writeU32,
   writeU64,
-} from "../protocol/bytes.ts";
-import type { HardState } from "../raft/types.ts";
+} from "../../protocol/bytes.ts";
+import type { HardState } from "../../raft/types.ts";
 
 export const HARD_STATE_FILE = "hardstate";
 

@@ -1,9 +1,9 @@
 /** Logs that no node writes to, a stopped node's or a backup: how they are read, how a backup
  *  grows, and how a new cluster is founded on one. */
 
-import { assert } from "../base/assert.ts";
-import type { NameRow } from "../base/names.ts";
-import { FOUNDINGS_MAX } from "../base/schema.ts";
+import { assert } from "../../base/assert.ts";
+import type { NameRow } from "../../base/names.ts";
+import { FOUNDINGS_MAX } from "../../base/schema.ts";
 import type {
   ClusterId,
   FoundingRecord,
@@ -12,7 +12,7 @@ import type {
   NodeId,
   Term,
   WallMs,
-} from "../base/types.ts";
+} from "../../base/types.ts";
 import {
   type Disk,
   type DiskError,
@@ -20,11 +20,15 @@ import {
   type DiskFile,
   orNull,
   StorageDamage,
-} from "../os/disk.ts";
-import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "../protocol/record.ts";
-import { CLUSTER_NAME_FILE } from "./backup-name.ts";
-import { Derived, sessionsBefore } from "./derived.ts";
-import { createHardState, DAMAGE_FILE, HARD_STATE_FILE, readNote } from "./hard-state.ts";
+} from "../../os/disk.ts";
+import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "../../protocol/record.ts";
+import { CLUSTER_NAME_FILE } from "../backup-name.ts";
+import {
+  createHardState,
+  DAMAGE_FILE,
+  HARD_STATE_FILE,
+  readNote,
+} from "../directory/hard-state.ts";
 import {
   beginWipe,
   endWipe,
@@ -35,18 +39,23 @@ import {
   logIdOf,
   syncFiles,
   writeIdentity,
-} from "./identity.ts";
-import { advance } from "./log-store.ts";
-import type { LogOptions } from "./log-writer.ts";
-import { preparingName } from "./preallocation.ts";
-import { findLog, NOT_WHOLE, openStore, replayDerived, type StoreProblem } from "./recovery.ts";
+} from "../directory/identity.ts";
+import { preparingName } from "../log/preallocation.ts";
+import {
+  findLog,
+  NOT_WHOLE,
+  openStore,
+  replayDerived,
+  type StoreProblem,
+} from "../log/recovery.ts";
+import { Derived, sessionsBefore } from "../log/replicated-state.ts";
 import {
   ReadMemory,
   readSegmentHead,
   type SegmentFile,
   SegmentList,
   segmentNames,
-} from "./segment-file.ts";
+} from "../log/segment-file.ts";
 import {
   BACKUP_INCARNATION,
   BATCH_HEAD_BYTES,
@@ -56,9 +65,11 @@ import {
   encodeSegmentHead,
   type SegmentHead,
   segmentName,
-} from "./segment-head.ts";
-import { finish, gapText } from "./segment-scan.ts";
-import { type Identity, LOG_LIMITS, type LogLimits, type LogRead } from "./types.ts";
+} from "../log/segment-header.ts";
+import { finish, gapText } from "../log/segment-scan.ts";
+import { advance } from "../log/store.ts";
+import type { LogOptions } from "../log/writer.ts";
+import { type Identity, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
 // ---------------------------------------------------------------------------------------------
 // The log of a directory that no node writes to: a stopped node's, or a backup. Nothing in it is
@@ -533,7 +544,7 @@ function heldBy(disk: Disk, owner: LogOwner): Held {
 }
 
 // ---------------------------------------------------------------------------------------------
-// Founds a new cluster of one node on the log of another one (child.ts): `restore` copies a log to
+// Founds a new cluster of one node on the log of another one (successor.ts): `restore` copies a log to
 // where none is, `recover` takes the one that lies there. The first start of the node then appends
 // what is the new cluster's own.
 

@@ -1,16 +1,16 @@
 /** The log's recent records in memory: pages that only grow, so a view that was handed out does not
  *  change before the page is used again, two syncs after it fell out of memory. */
 
-import { placeIn } from "../base/lists.ts";
-import type { LogIndex } from "../base/types.ts";
-import { readU32 } from "../protocol/bytes.ts";
+import { placeIn } from "../../base/lists.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { readU32 } from "../../protocol/bytes.ts";
 import {
   PAYLOADS_OFFSET,
   type RecordFields,
   writeRecord,
   type RecordHead,
-} from "../protocol/record.ts";
-import type { LogLimits, LogRead } from "./types.ts";
+} from "../../protocol/record.ts";
+import type { LogLimits, LogRead } from "../types.ts";
 
 /** Pages kept to be used again. */
 const FREE_PAGES_MAX = 8;

@@ -2,9 +2,9 @@
  *  needed, so that changing to it costs nothing. A full disk shows here, long before an entry is at
  *  risk, and one that would leave too little for others counts as full. */
 
-import type { MonotonicMs } from "../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "../os/disk.ts";
-import { segmentName } from "./segment-head.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
+import { segmentName } from "./segment-header.ts";
 
 const CHUNK_BYTES = 262_144;
 /** The same where writing has overtaken filling, and the room cannot be had without zeros: each

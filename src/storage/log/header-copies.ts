@@ -15,11 +15,10 @@
  * before, so an interrupted repair changes no intact byte and is repeated at the next start.
  */
 
-import type { MonotonicMs } from "../base/types.ts";
-import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "../os/disk.ts";
-import { crc32, endOfBytes, readU32, writeU32 } from "../protocol/bytes.ts";
-import { isNeed } from "../protocol/format.ts";
-import type { LogOptions, LogWriter } from "./log-writer.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "../../os/disk.ts";
+import { crc32, endOfBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
+import { isNeed } from "../../protocol/format.ts";
 import { readSegmentHead, type SegmentFile, type SegmentList } from "./segment-file.ts";
 import {
   batchSeed,
@@ -29,7 +28,8 @@ import {
   isHeaderOf,
   segmentHeadBytes,
   segmentName,
-} from "./segment-head.ts";
+} from "./segment-header.ts";
+import type { LogOptions, LogWriter } from "./writer.ts";
 
 const CHECKSUM_BYTES = 4;
 /** The pause after a check if some headers have not been checked since the start. */

@@ -1,11 +1,11 @@
 /** Reads a whole segment and says what of it is good, torn, or damaged. Recovery, whoever meets
  *  damage, repair and `raft verify` all see a segment through this one function. */
 
-import { buggify } from "../base/buggify.ts";
-import type { LogIndex } from "../base/types.ts";
-import { StorageDamage } from "../os/disk.ts";
-import { endOfBytes, readU32 } from "../protocol/bytes.ts";
-import { strangeText } from "../protocol/format.ts";
+import { buggify } from "../../base/buggify.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { StorageDamage } from "../../os/disk.ts";
+import { endOfBytes, readU32 } from "../../protocol/bytes.ts";
+import { strangeText } from "../../protocol/format.ts";
 import {
   chainOf,
   decisionAt,
@@ -13,14 +13,14 @@ import {
   recordBytesAt,
   RECORD_KIND,
   type RecordHead,
-} from "../protocol/record.ts";
+} from "../../protocol/record.ts";
 import {
   BATCH_HEAD_BYTES,
   type BatchHead,
   type BriefHead,
   findBatchHead,
   readBatchHead,
-} from "./segment-head.ts";
+} from "./segment-header.ts";
 
 /** What the head and the segment behind say about this one. */
 interface ScanInput extends BriefHead {

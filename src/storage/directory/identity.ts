@@ -6,8 +6,8 @@
  *  its first start on, under a new incarnation, until the members give it the original's place. */
 
 import { createHash } from "node:crypto";
-import { DISCOVERY_PORT, usualPort } from "../base/hosts.ts";
-import { MEMBERS_MAX } from "../base/limits.ts";
+import { DISCOVERY_PORT, usualPort } from "../../base/hosts.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
 import {
   child,
   CHILDREN_MAX,
@@ -27,18 +27,18 @@ import {
   Refusal,
   since,
   type ValueOf,
-} from "../base/schema.ts";
-import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../base/types.ts";
-import type { Disk, DiskError } from "../os/disk.ts";
-import { openRealDisk } from "../os/file-system.ts";
-import { checksum } from "../protocol/bytes.ts";
-import { FIRST_FORMAT, isKnown, needText } from "../protocol/format.ts";
-import type { Member } from "../raft/types.ts";
-import { KEEPS_ALL, NO_NAMES } from "./derived.ts";
+} from "../../base/schema.ts";
+import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
+import type { Disk, DiskError } from "../../os/disk.ts";
+import { openRealDisk } from "../../os/file-system.ts";
+import { checksum } from "../../protocol/bytes.ts";
+import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
+import type { Member } from "../../raft/types.ts";
+import { KEEPS_ALL, NO_NAMES } from "../log/replicated-state.ts";
+import { creationOf, creationOfHeaderCopy, type DerivedHead } from "../log/segment-header.ts";
+import type { IdentityProblem } from "../types.ts";
 import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
 import { removeLock } from "./lock.ts";
-import { creationOf, creationOfHeaderCopy, type DerivedHead } from "./segment-head.ts";
-import type { IdentityProblem } from "./types.ts";
 
 export const IDENTITY_FILE = "identity";
 /** While this file is there a wipe has begun and not ended. */

@@ -6,8 +6,8 @@
 import { Database } from "bun:sqlite";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { count, finite, fromJson, maybe, record, text, type ValueOf } from "../base/schema.ts";
-import { type Disk, DiskFailure, isFull, orNull } from "../os/disk.ts";
+import { count, finite, fromJson, maybe, record, text, type ValueOf } from "../../base/schema.ts";
+import { type Disk, DiskFailure, isFull, orNull } from "../../os/disk.ts";
 import {
   checkAccess,
   fileIdentity,
@@ -19,7 +19,7 @@ import {
   readSmallFile,
   removeFile,
   writeFileAtomically,
-} from "../os/file-system.ts";
+} from "../../os/file-system.ts";
 
 const LOCK_FILE = "lock";
 const HOLDER_FILE = "lock.holder";

@@ -1,18 +1,19 @@
 /** The segments on disk: each, open or not, knows where its batches go and has a sparse index to
  *  find old records again; those that make up the log now are a list. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import { placeIn } from "../base/lists.ts";
-import type { LogIndex } from "../base/types.ts";
-import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../os/disk.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import { placeIn } from "../../base/lists.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../../os/disk.ts";
 import {
   chainOf,
   readHead,
   RECORD_BYTES_MAX,
   recordBytesAt,
   type RecordHead,
-} from "../protocol/record.ts";
+} from "../../protocol/record.ts";
+import type { LogRead } from "../types.ts";
 import {
   BATCH_HEAD_BYTES,
   type BriefHead,
@@ -25,7 +26,7 @@ import {
   type SegmentHead,
   segmentHeadBytes,
   segmentName,
-} from "./segment-head.ts";
+} from "./segment-header.ts";
 import {
   finish,
   type Gap,
@@ -34,7 +35,6 @@ import {
   STEP_BYTES,
   type Steps,
 } from "./segment-scan.ts";
-import type { LogRead } from "./types.ts";
 
 /** About this many bytes lie between two places that the index knows. */
 const INDEX_EVERY_BYTES = 32_768;

@@ -1,11 +1,11 @@
 /** The replicated log of one node on its disk. Appending is at once, in memory; `flush` makes it
  *  durable, one batch and one sync at a time while the next batch collects. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import type { Histogram } from "../base/histogram.ts";
-import type { ClusterId, LogIndex, MonotonicMs, Term } from "../base/types.ts";
-import { toDiskError } from "../os/disk.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import type { Histogram } from "../../base/histogram.ts";
+import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
+import { toDiskError } from "../../os/disk.ts";
 import {
   type Decision,
   decisionAt,
@@ -14,18 +14,18 @@ import {
   readHead,
   type RecordFields,
   type RecordHead,
-} from "../protocol/record.ts";
-import type { WriteId } from "../raft/types.ts";
-import { Derived, type NameTable, termInRuns } from "./derived.ts";
-import type { DamageNote } from "./hard-state.ts";
+} from "../../protocol/record.ts";
+import type { WriteId } from "../../raft/types.ts";
+import type { DamageNote } from "../directory/hard-state.ts";
+import type { ClosedSegment, DamagedRange, LogLimits, LogRead, SessionRow } from "../types.ts";
+import { LogCache } from "./cache.ts";
 import { HeaderScrubber } from "./header-copies.ts";
-import { LogCache } from "./log-cache.ts";
-import { LogWriter, type WriterStart } from "./log-writer.ts";
 import { Repair } from "./repair.ts";
+import { Derived, type NameTable, termInRuns } from "./replicated-state.ts";
 import { ReadMemory, type SegmentFile, SegmentList } from "./segment-file.ts";
-import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-head.ts";
+import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-header.ts";
 import { STEP_BYTES, type Steps } from "./segment-scan.ts";
-import type { ClosedSegment, DamagedRange, LogLimits, LogRead, SessionRow } from "./types.ts";
+import { LogWriter, type WriterStart } from "./writer.ts";
 
 const NO_DAMAGE: readonly DamagedRange[] = [];
 /** Between two steps of what takes several turns. */
@@ -432,7 +432,7 @@ export class LogStore {
   }
 
   // -------------------------------------------------------------------------------------------
-  // Making durable (log-writer.ts).
+  // Making durable (writer.ts).
 
   get writing(): boolean {
     return this.writer.writing;

@@ -1,23 +1,28 @@
 /** What the log's prefix says: terms, configurations, sessions, and a summary. Advanced when a
  *  record is appended, rolled back when one is truncated; never anything else. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import { idAt, writeId } from "../base/ids.ts";
-import { placeIn } from "../base/lists.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import { idAt, writeId } from "../../base/ids.ts";
+import { placeIn } from "../../base/lists.ts";
 import {
   type HeldLock,
   isHeldBy,
   type NameChange,
   type NameRow,
   REMEMBERED_JOBS_MAX,
-} from "../base/names.ts";
-import type { LogIndex, Term, WallMs } from "../base/types.ts";
-import { readU64, writeU64 } from "../protocol/bytes.ts";
-import { type Decision, isChildsFirst, RECORD_KIND, type RecordHead } from "../protocol/record.ts";
-import type { Configuration, TermRun } from "../raft/types.ts";
-import type { DerivedHead, Summary } from "./segment-head.ts";
-import { LOG_LIMITS, type SessionRow } from "./types.ts";
+} from "../../base/names.ts";
+import type { LogIndex, Term, WallMs } from "../../base/types.ts";
+import { readU64, writeU64 } from "../../protocol/bytes.ts";
+import {
+  type Decision,
+  isChildsFirst,
+  RECORD_KIND,
+  type RecordHead,
+} from "../../protocol/record.ts";
+import type { Configuration, TermRun } from "../../raft/types.ts";
+import { LOG_LIMITS, type SessionRow } from "../types.ts";
+import type { DerivedHead, Summary } from "./segment-header.ts";
 
 /** Undos that are kept though nothing needs them: to drop each at once costs more. */
 const SETTLED_MAX = 1_024;
@@ -169,7 +174,7 @@ function summaryOf(summary: Summary): Summary {
   return { lastUserIndex, forgottenAt, trim, keep, recordBytes, newestTimeMs, format };
 }
 
-/** A new cluster keeps what it has until it decides otherwise, a child too (child.ts). */
+/** A new cluster keeps what it has until it decides otherwise, a child too (successor.ts). */
 export const KEEPS_ALL = {
   trim: { index: 0, firstEntry: 1 },
   keep: { index: 0, rule: { bytes: null, ageMs: null } },

@@ -8,17 +8,17 @@
  *  something else here, however far the parent went on. What the parent had decided about keeping
  *  its log ends there. */
 
-import type { FoundingRecord, LogIndex, Term, WallMs } from "../base/types.ts";
-import { StorageDamage } from "../os/disk.ts";
+import type { FoundingRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
+import { StorageDamage } from "../../os/disk.ts";
 import {
   encodeMembers,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
   RECORD_KIND,
-} from "../protocol/record.ts";
+} from "../../protocol/record.ts";
+import type { LogStore } from "../types.ts";
 import { foundingHead, logIdOf } from "./identity.ts";
-import type { LogStore } from "./types.ts";
 
 /** The child's first term is so far above the parent's last. */
 const TERMS = 1_000;

@@ -1,10 +1,26 @@
 /** Looking at a data directory without opening it: for `raft status`, `raft wipe` and `raft
  *  verify`. Nothing is written. */
 
-import type { FoundingRecord, WallMs } from "../base/types.ts";
-import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../os/disk.ts";
-import { isDirectory, openOfflineDisk } from "../os/file-system.ts";
-import { isNeed } from "../protocol/format.ts";
+import type { FoundingRecord, WallMs } from "../../base/types.ts";
+import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../../os/disk.ts";
+import { isDirectory, openOfflineDisk } from "../../os/file-system.ts";
+import { isNeed } from "../../protocol/format.ts";
+import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "../directory/hard-state.ts";
+import { IDENTITY_FILE, readIdentity, holdsLog } from "../directory/identity.ts";
+import { entriesBetween } from "../directory/successor.ts";
+import { isHeaderRepairable } from "../log/header-copies.ts";
+import {
+  findLog,
+  lookAt,
+  NOT_WHOLE,
+  scanDirectory,
+  type ScanOptions,
+  ZEROS,
+} from "../log/recovery.ts";
+import { SegmentFile, segmentNames } from "../log/segment-file.ts";
+import { creationOf, segmentName } from "../log/segment-header.ts";
+import { gapText, type Scan } from "../log/segment-scan.ts";
+import { type Identity, type IdentityProblem, LOG_LIMITS } from "../types.ts";
 import {
   isBackupDirectory,
   type LogOwner,
@@ -12,15 +28,6 @@ import {
   ownerlessReason,
   ownerOf,
 } from "./backup.ts";
-import { entriesBetween } from "./child.ts";
-import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "./hard-state.ts";
-import { isHeaderRepairable } from "./header-copies.ts";
-import { IDENTITY_FILE, readIdentity, holdsLog } from "./identity.ts";
-import { findLog, lookAt, NOT_WHOLE, scanDirectory, type ScanOptions, ZEROS } from "./recovery.ts";
-import { SegmentFile, segmentNames } from "./segment-file.ts";
-import { creationOf, segmentName } from "./segment-head.ts";
-import { gapText, type Scan } from "./segment-scan.ts";
-import { type Identity, type IdentityProblem, LOG_LIMITS } from "./types.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */
 const LOOKS_MAX = 10;

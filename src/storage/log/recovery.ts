@@ -4,15 +4,13 @@
  *  nothing valid behind it is torn: never acknowledged, cut, reported. Everything else that does
  *  not verify is damage. */
 
-import { assert } from "../base/assert.ts";
-import type { FoundingRecord, LogIndex, Term } from "../base/types.ts";
-import { type Disk, DiskFailure, StorageDamage } from "../os/disk.ts";
-import { endOfBytes } from "../protocol/bytes.ts";
-import { isNeed } from "../protocol/format.ts";
-import { chainSeed, decisionAt, NO_DECISION, RECORD_KIND } from "../protocol/record.ts";
-import type { HardState } from "../raft/types.ts";
-import { beginChild } from "./child.ts";
-import { Derived, termInRuns } from "./derived.ts";
+import { assert } from "../../base/assert.ts";
+import type { FoundingRecord, LogIndex, Term } from "../../base/types.ts";
+import { type Disk, DiskFailure, StorageDamage } from "../../os/disk.ts";
+import { endOfBytes } from "../../protocol/bytes.ts";
+import { isNeed } from "../../protocol/format.ts";
+import { chainSeed, decisionAt, NO_DECISION, RECORD_KIND } from "../../protocol/record.ts";
+import type { HardState } from "../../raft/types.ts";
 import {
   createHardState,
   DamageNote,
@@ -22,12 +20,12 @@ import {
   ONE_SLOT,
   openHardState,
   slotsOf,
-} from "./hard-state.ts";
+} from "../directory/hard-state.ts";
+import { foundingHead } from "../directory/identity.ts";
+import { beginChild } from "../directory/successor.ts";
 import { maybeRestoreHeader, restoreUnreadableHeaders } from "./header-copies.ts";
-import { foundingHead } from "./identity.ts";
-import { LogStore } from "./log-store.ts";
-import type { LogOptions } from "./log-writer.ts";
 import { fillNow, nameNow, type PreparedSegment } from "./preallocation.ts";
+import { Derived, termInRuns } from "./replicated-state.ts";
 import { readSegmentHead, SegmentFile, segmentNames, toldFrom } from "./segment-file.ts";
 import {
   BACKUP_INCARNATION,
@@ -40,8 +38,10 @@ import {
   findBatchHead,
   type SegmentHead,
   segmentName,
-} from "./segment-head.ts";
+} from "./segment-header.ts";
 import { gapText, type Scan } from "./segment-scan.ts";
+import { LogStore } from "./store.ts";
+import type { LogOptions } from "./writer.ts";
 
 export interface StoreOptions extends LogOptions {
   readonly founding: FoundingRecord;

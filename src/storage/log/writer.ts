@@ -1,14 +1,14 @@
 /** Makes the log durable: one job at a time in as many batches as segments ask for, one write and
  *  one sync in flight, a seal when nothing follows, and new segments. */
 
-import { buggify } from "../base/buggify.ts";
-import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
-import type { ClusterId, Incarnation, LogIndex, MonotonicMs } from "../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, toDiskError } from "../os/disk.ts";
-import type { WriteId } from "../raft/types.ts";
+import { buggify } from "../../base/buggify.ts";
+import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
+import type { ClusterId, Incarnation, LogIndex, MonotonicMs } from "../../base/types.ts";
+import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
+import type { WriteId } from "../../raft/types.ts";
+import type { LogLimits } from "../types.ts";
+import type { CachedRun } from "./cache.ts";
 import { removeHeaderCopy } from "./header-copies.ts";
-import type { CachedRun } from "./log-cache.ts";
-import type { LogStore } from "./log-store.ts";
 import { type PreparedSegment, Preallocator } from "./preallocation.ts";
 import { SegmentFile, type SegmentList, toldFrom } from "./segment-file.ts";
 import {
@@ -17,8 +17,8 @@ import {
   encodeBatchHead,
   encodeSegmentHead,
   type SegmentHead,
-} from "./segment-head.ts";
-import type { LogLimits } from "./types.ts";
+} from "./segment-header.ts";
+import type { LogStore } from "./store.ts";
 
 /** A batch without records follows the last one after this time. */
 const SEAL_AFTER_MS = 100;

@@ -5,11 +5,10 @@
  *  What others have let go nobody can give back. They send the head that their log begins with
  *  instead, and then this log begins there, too. */
 
-import type { LogIndex } from "../base/types.ts";
-import { type Disk, type DiskFile, isFull, toDiskError } from "../os/disk.ts";
-import { readHead, verifyRecords } from "../protocol/record.ts";
-import type { LogStore } from "./log-store.ts";
-import type { LogWriter } from "./log-writer.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { type Disk, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
+import { readHead, verifyRecords } from "../../protocol/record.ts";
+import type { DamagedRange } from "../types.ts";
 import type { SegmentFile, SegmentList } from "./segment-file.ts";
 import {
   decodeBriefHead,
@@ -17,9 +16,10 @@ import {
   encodeBatchHead,
   encodeSegmentHead,
   type SegmentHead,
-} from "./segment-head.ts";
+} from "./segment-header.ts";
 import { type Gap, STEP_BYTES, type Steps } from "./segment-scan.ts";
-import type { DamagedRange } from "./types.ts";
+import type { LogStore } from "./store.ts";
+import type { LogWriter } from "./writer.ts";
 
 /** What others have sent for a gap. */
 interface Filling {

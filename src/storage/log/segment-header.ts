@@ -30,15 +30,15 @@
  *  neither. The format (format.ts) is that of the log in front: what no executable can go on behind
  *  shows in the newest head, and where the first 20 bytes and the last 4 stand never changes. */
 
-import { idAt, writeId } from "../base/ids.ts";
-import { decodeRows, encodeRows } from "../base/names.ts";
-import type { ClusterId, Incarnation, KeepRule, LogIndex, Term, WallMs } from "../base/types.ts";
-import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../protocol/bytes.ts";
-import { FIRST_FORMAT, isKnown, needText } from "../protocol/format.ts";
-import { decodeMembers, encodeMembers } from "../protocol/record.ts";
-import type { Configuration, TermRun } from "../raft/types.ts";
-import { type NamesHead, SESSION_ROW_BYTES } from "./derived.ts";
-import { LOG_LIMITS } from "./types.ts";
+import { idAt, writeId } from "../../base/ids.ts";
+import { decodeRows, encodeRows } from "../../base/names.ts";
+import type { ClusterId, Incarnation, KeepRule, LogIndex, Term, WallMs } from "../../base/types.ts";
+import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
+import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
+import { decodeMembers, encodeMembers } from "../../protocol/record.ts";
+import type { Configuration, TermRun } from "../../raft/types.ts";
+import { LOG_LIMITS } from "../types.ts";
+import { type NamesHead, SESSION_ROW_BYTES } from "./replicated-state.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 const FIXED_BYTES = 200;
