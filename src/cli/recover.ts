@@ -8,7 +8,7 @@ import { statusFacts } from "../client/status.ts";
 import { type ClusterStatus, RaftError } from "../client/types.ts";
 import { corruptionText, isElsewhere } from "../explain/refusals.ts";
 import { advice, dayAndTime, labeled, onHost, shellQuote, shortId } from "../explain/wording.ts";
-import { heirOf } from "../node/formation-record.ts";
+import { heirOf } from "../node/bootstrap/bootstrap-record.ts";
 import { randomId, systemEntropy } from "../os/clock.ts";
 import { openRealDisk } from "../os/file-system.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../os/host.ts";

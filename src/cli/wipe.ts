@@ -5,7 +5,7 @@ import { listOf, nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { clusterFlag } from "../explain/hints.ts";
 import { advice, dayAndTime, entriesText } from "../explain/wording.ts";
-import { heirOf } from "../node/formation-record.ts";
+import { heirOf } from "../node/bootstrap/bootstrap-record.ts";
 import { checkAccess } from "../os/file-system.ts";
 import { wipeDirectory } from "../storage/directory/identity.ts";
 import { agrees, type CommandContext, type RaftCommand } from "./command.ts";

@@ -8,7 +8,7 @@ import type { CoreStatus } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Configuration, Core, CoreEvent, Member } from "../raft/types.ts";
 import { KEEP_ALIVE_MS } from "./peers.ts";
-import { SILENT_MS } from "./machines.ts";
+import { SILENT_MS } from "./replica/member-resources.ts";
 import type { NodeEdges, NodeParts } from "./types.ts";
 
 /** What a leader knows of a peer that does not vote. */

@@ -17,9 +17,9 @@ import { isChildOf } from "../storage/directory/successor.ts";
 import { LIVE_MS } from "../transport/endpoint.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection, NodeHello } from "../transport/types.ts";
-import { sameRecord } from "./formation-record.ts";
-import type { Member } from "./member.ts";
-import type { Seen } from "./replication.ts";
+import { sameRecord } from "./bootstrap/bootstrap-record.ts";
+import type { Member } from "./replica/replica.ts";
+import type { Seen } from "./replica/replication.ts";
 import { type NodeEdges, toldDirectory } from "./types.ts";
 
 /** Known or typed addresses are dialed again this often while not connected, so that two stateful

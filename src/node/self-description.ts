@@ -20,7 +20,7 @@ import type { Member } from "../raft/types.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import { keyTagOf } from "../transport/key.ts";
 import type { NodeConnection, NodeHello } from "../transport/types.ts";
-import { heirOf } from "./formation-record.ts";
+import { heirOf } from "./bootstrap/bootstrap-record.ts";
 import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
 
 export class SelfDescription {

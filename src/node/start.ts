@@ -36,16 +36,16 @@ import {
   openUdpSocket,
   type UdpSocketOptions,
 } from "../transport/udp-socket.ts";
+import { Formation } from "./bootstrap/bootstrap-state.ts";
+import { Founding } from "./bootstrap/bootstrapper.ts";
 import { type DataDirectory, type DataGround, openDataDirectory } from "./data-directory.ts";
-import { Ending } from "./ending.ts";
+import { NodeLoop, Pauses, Turns } from "./event-loop.ts";
 import { FactWatch, type NodeEvent } from "./events.ts";
-import { Formation } from "./formation.ts";
-import { Founding } from "./founding.ts";
-import { NodeLoop, Pauses, Turns } from "./loop.ts";
-import { Outgoing } from "./outgoing.ts";
+import { Outgoing } from "./outgoing-requests.ts";
 import { Peers } from "./peers.ts";
+import { Service } from "./request-router.ts";
 import { SelfDescription } from "./self-description.ts";
-import { Service } from "./service.ts";
+import { Ending } from "./shutdown.ts";
 import {
   hintsOf,
   type NodeEdges,

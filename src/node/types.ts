@@ -8,17 +8,17 @@ import type { Clock, Entropy } from "../os/clock.ts";
 import type { NodeReport, RefusalCode, Response } from "../protocol/requests.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey, Endpoint, UdpSocket } from "../transport/types.ts";
+import type { Formation } from "./bootstrap/bootstrap-state.ts";
+import type { Founding } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { Ending } from "./ending.ts";
+import type { Turns } from "./event-loop.ts";
 import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
-import type { Formation } from "./formation.ts";
-import type { Founding } from "./founding.ts";
-import type { Turns } from "./loop.ts";
 import type { NodeMetrics } from "./metrics.ts";
-import type { Outgoing } from "./outgoing.ts";
+import type { Outgoing } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
+import type { Service } from "./request-router.ts";
 import type { SelfDescription } from "./self-description.ts";
-import type { Service } from "./service.ts";
+import type { Ending } from "./shutdown.ts";
 
 export interface NodeOptions {
   /** 1 to 999. */
@@ -55,7 +55,7 @@ export interface NodeOptions {
 /** Where the answer to a request goes. */
 export type Answer = (response: Response) => void;
 
-/** Why not. Who leads is added where the answer leaves this node (service.ts). */
+/** Why not. Who leads is added where the answer leaves this node (request-router.ts). */
 export function refused(code: RefusalCode, text = "", number: number | null = null): Response {
   return { type: "refused", code, text, leader: null, number };
 }

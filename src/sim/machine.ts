@@ -2,8 +2,8 @@
 
 import type { Random } from "../base/random.ts";
 import type { Enter, NodeId } from "../base/types.ts";
+import type { NodeLoop } from "../node/event-loop.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
-import type { NodeLoop } from "../node/loop.ts";
 import { type NodeEnvironment, startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
 import {

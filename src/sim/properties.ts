@@ -4,7 +4,7 @@
  *  (test/sim/invariants/). Each cluster is held against them by itself. */
 
 import type { FoundingRecord, LogIndex, NodeId, Term } from "../base/types.ts";
-import type { Member } from "../node/member.ts";
+import type { Member } from "../node/replica/replica.ts";
 import type { Core } from "../raft/types.ts";
 
 /** An entry, and with it all that is before it. */

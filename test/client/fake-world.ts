@@ -10,7 +10,7 @@ import { RaftError } from "../../src/client/types.ts";
 import type { ClientWire, ClientEnvironment, WireListener } from "../../src/client/wire.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { AppendQueue } from "../../src/node/append-queue.ts";
+import { AppendQueue } from "../../src/node/replica/append-queue.ts";
 import {
   encodePayloads,
   encodeRecord,

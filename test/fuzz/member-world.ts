@@ -4,9 +4,9 @@
 import { pack } from "../../src/base/schema.ts";
 import type { NodeIdentity } from "../../src/base/types.ts";
 import type { Discovery } from "../../src/discovery/discovery.ts";
-import { NodeLoop } from "../../src/node/loop.ts";
-import type { Member } from "../../src/node/member.ts";
-import type { Asker } from "../../src/node/outgoing.ts";
+import { NodeLoop } from "../../src/node/event-loop.ts";
+import type { Asker } from "../../src/node/outgoing-requests.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import { DEFAULT_TIMINGS, type NodeParts } from "../../src/node/types.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
 import type { Request, Response } from "../../src/protocol/requests.ts";

@@ -1,8 +1,8 @@
 /** The rules of the leader's append queue. */
 
 import { describe, expect, it, vi } from "vitest";
-import { AppendQueue } from "../../src/node/append-queue.ts";
-import { GroupCommit, type MemberParts } from "../../src/node/member.ts";
+import { AppendQueue } from "../../src/node/replica/append-queue.ts";
+import { GroupCommit, type MemberParts } from "../../src/node/replica/replica.ts";
 import { encodePayloads, NO_CLIENT } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import type { Core, Role } from "../../src/raft/types.ts";

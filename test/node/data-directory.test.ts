@@ -7,7 +7,7 @@ import { seededRandom } from "../../src/base/random.ts";
 import { Hints } from "../../src/explain/hints.ts";
 import { openKey, startNode } from "../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../src/node/data-directory.ts";
-import { endOf } from "../../src/node/ending.ts";
+import { endOf } from "../../src/node/shutdown.ts";
 import { systemClock, systemEntropy } from "../../src/os/clock.ts";
 import type { Disk, DiskSpace } from "../../src/os/disk.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";

@@ -5,15 +5,15 @@ import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../src/base/assert.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { openKey, RaftClient, startNode } from "../../src/index.ts";
-import { Ending, FRESH_DOUBLE_MS } from "../../src/node/ending.ts";
-import { foundingRecord } from "../../src/node/formation-record.ts";
-import { NodeLoop } from "../../src/node/loop.ts";
+import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { NodeLoop } from "../../src/node/event-loop.ts";
+import { Ending, FRESH_DOUBLE_MS } from "../../src/node/shutdown.ts";
 import type { NodeParts } from "../../src/node/types.ts";
 import type { Core } from "../../src/raft/types.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
+import { temporaryFolder } from "../folder.ts";
 import { freePort } from "../sockets.ts";
 import { helloOf } from "./formation-world.ts";
-import { temporaryFolder } from "../folder.ts";
 
 it("a stopping leader hands over to another one when the node that was to take over has died", async () => {
   const time = new VirtualTime();

@@ -1,6 +1,6 @@
 /** The core and the log of a leader, as lists in memory. */
 
-import type { MemberParts } from "../../src/node/member.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
 import { type Answer, refused } from "../../src/node/types.ts";
 import { readU32 } from "../../src/protocol/bytes.ts";
 import {

@@ -3,9 +3,9 @@
 import { expect, it } from "vitest";
 import type { DiscoveryReport, Hint } from "../../src/discovery/discovery.ts";
 import type { Fact } from "../../src/explain/facts.ts";
-import { foundingRecord } from "../../src/node/formation-record.ts";
-import { formationFacts, otherTimings } from "../../src/node/formation-view.ts";
-import { Formation } from "../../src/node/formation.ts";
+import { formationFacts, otherTimings } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
 import { CLUSTER, hear, helloOf } from "./formation-world.ts";

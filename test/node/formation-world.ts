@@ -1,6 +1,6 @@
 /** What processes say of themselves while a cluster is founded. */
 
-import type { Formation } from "../../src/node/formation.ts";
+import type { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { helloOf as helloOfNode } from "../transport/harness.ts";

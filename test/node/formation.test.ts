@@ -3,9 +3,13 @@
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord, NodeId } from "../../src/base/types.ts";
 import type { Fact } from "../../src/explain/facts.ts";
-import { claimOfId, foundingRecord } from "../../src/node/formation-record.ts";
-import { nameOf, obstaclesOf, type PresentCluster } from "../../src/node/formation-view.ts";
-import { Formation } from "../../src/node/formation.ts";
+import {
+  nameOf,
+  obstaclesOf,
+  type PresentCluster,
+} from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { claimOfId, foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import { clusterIdOf } from "../../src/storage/directory/identity.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { CLUSTER, hear, helloOf } from "./formation-world.ts";

@@ -4,8 +4,8 @@
  *  sort. */
 
 import type { NodeId } from "../../src/base/types.ts";
-import { obstaclesOf } from "../../src/node/formation-view.ts";
-import { Formation } from "../../src/node/formation.ts";
+import { obstaclesOf } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
 import { CLUSTER, helloOf } from "./formation-world.ts";
 

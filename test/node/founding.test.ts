@@ -2,14 +2,14 @@
 
 import { expect, it } from "vitest";
 import type { Hint } from "../../src/discovery/discovery.ts";
-import { foundingRecord } from "../../src/node/formation-record.ts";
-import { Formation } from "../../src/node/formation.ts";
-import { Founding } from "../../src/node/founding.ts";
+import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
+import { Founding } from "../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS, type NodeEdges } from "../../src/node/types.ts";
 import type { Configuration } from "../../src/raft/types.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
-import { beaconOf } from "../discovery/discovery-world.ts";
 import type { NodeHello } from "../../src/transport/types.ts";
+import { beaconOf } from "../discovery/discovery-world.ts";
 import { CLUSTER, helloOf } from "./formation-world.ts";
 
 const KEY = openKey(CLUSTER);

@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { KeepRule } from "../../src/base/types.ts";
-import { firstKept, Keeping } from "../../src/node/keeping.ts";
-import type { MemberParts } from "../../src/node/member.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
+import { firstKept, Keeping } from "../../src/node/replica/retention.ts";
 import { encodeKeep, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };

@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { NameAsk } from "../../src/base/names.ts";
-import type { Member } from "../../src/node/member.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld } from "../fuzz/member-world.ts";

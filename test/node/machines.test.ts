@@ -1,8 +1,8 @@
 /** What a leader makes of what members say of their disks. */
 
 import { expect, it } from "vitest";
-import { Machines } from "../../src/node/machines.ts";
-import type { MemberParts } from "../../src/node/member.ts";
+import { Machines } from "../../src/node/replica/member-resources.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
 
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 8_766 * HOUR_MS;

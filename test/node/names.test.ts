@@ -10,8 +10,8 @@ import {
   REMEMBERED_JOBS_MAX,
 } from "../../src/base/names.ts";
 import { encode } from "../../src/base/schema.ts";
-import type { MemberParts } from "../../src/node/member.ts";
-import { Names } from "../../src/node/names.ts";
+import { Names } from "../../src/node/replica/leases.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
 import { type Answer, refused } from "../../src/node/types.ts";
 import { decisionOf, RECORD_KIND, type RecordKind } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";

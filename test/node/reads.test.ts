@@ -1,7 +1,7 @@
 /** Linearizable reads and long polls against a scripted core and log. */
 
 import { describe, expect, it } from "vitest";
-import { Reads } from "../../src/node/reads.ts";
+import { Reads } from "../../src/node/replica/reads.ts";
 import type { ReadRequest, Response } from "../../src/protocol/requests.ts";
 import { FakeLeader } from "./fake-leader.ts";
 

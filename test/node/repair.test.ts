@@ -1,7 +1,7 @@
 /** Asking other members for what this disk lost, and the search for it. */
 
 import { describe, expect, it } from "vitest";
-import { Repair, Scrub } from "../../src/node/repair.ts";
+import { Repair, Scrub } from "../../src/node/replica/repair.ts";
 import type { LogStore } from "../../src/storage/types.ts";
 import type { Connection } from "../../src/transport/types.ts";
 import { appendText, begun, flipInside, flushed } from "../storage/fixture.ts";

@@ -1,9 +1,9 @@
 /** Where bytes meet outlines: a follower verifies, compares chains, keeps what the core says. */
 
 import { describe, expect, it } from "vitest";
-import type { MemberParts } from "../../src/node/member.ts";
-import { ChainCheck } from "../../src/node/repair.ts";
-import { raftProblem, Replication } from "../../src/node/replication.ts";
+import { ChainCheck } from "../../src/node/replica/repair.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
+import { raftProblem, Replication } from "../../src/node/replica/replication.ts";
 import {
   chainSeed,
   encodeMembers,

@@ -3,9 +3,9 @@
  *  node with the data that it always had. */
 
 import { describe, expect, it } from "vitest";
-import type { Member } from "../../src/node/member.ts";
-import { Outgoing } from "../../src/node/outgoing.ts";
-import { Service } from "../../src/node/service.ts";
+import { Outgoing } from "../../src/node/outgoing-requests.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
+import { Service } from "../../src/node/request-router.ts";
 import type { NodeParts } from "../../src/node/types.ts";
 import {
   decodeRequest,

@@ -1,7 +1,7 @@
 /** When a node takes a turn, and what it says of the time in which nothing left it. */
 
 import { describe, expect, it } from "vitest";
-import { Pauses, Turns } from "../../src/node/loop.ts";
+import { Pauses, Turns } from "../../src/node/event-loop.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 
 /** A pause from 1,000 to 1,500 ms: the turn begins at `startMs`, and this process used so much

@@ -112,7 +112,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "follower-read-too-early",
     sentence: "A read is answered before this node has committed up to its read index.",
-    file: "src/node/reads.ts",
+    file: "src/node/replica/reads.ts",
     find: "    if (core.commitIndex < index) {\n",
     replace: "    if (index === Infinity) {\n",
     foundBy: [LOADED, "linearizable"],
@@ -120,7 +120,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "answer-when-appended",
     sentence: "A client is told that its entry was added when it is in the leader's memory.",
-    file: "src/node/append-queue.ts",
+    file: "src/node/replica/append-queue.ts",
     find: "    this.#waiters.push({\n      firstIndex,\n      lastIndex: firstIndex + request.count - 1,\n      term,\n      timeMs,\n      requesters,\n      sinceMs: nowMs,\n    });\n    return true;",
     replace:
       "    this.#appended({ firstIndex, lastIndex: firstIndex + request.count - 1, term, timeMs, requesters, sinceMs: nowMs });\n" +
@@ -130,7 +130,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "duplicate-appended",
     sentence: "A request that was sent twice enters the log twice.",
-    file: "src/node/append-queue.ts",
+    file: "src/node/replica/append-queue.ts",
     find: `    if (first + request.count - 1 <= last) return "duplicate";\n`,
     replace: '    if (first <= last) return "append";\n',
     foundBy: [SIMULATOR, "linearizable"],
@@ -169,7 +169,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "two-foundings-meet",
     sentence: "A founder becomes a member although another record claims one of its founders.",
-    file: "src/node/formation.ts",
+    file: "src/node/bootstrap/bootstrap-state.ts",
     find: "return !rival && record.founders",
     replace: "return record.founders",
     foundBy: ["test/node/formation-search.test.ts"],
@@ -221,7 +221,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-confirmed-by-anybody",
     sentence: "A leader that was deposed unawares confirms a lock that is another's by now.",
-    file: "src/node/names.ts",
+    file: "src/node/replica/leases.ts",
     find: "    this.#parts.reads.offer(\n",
     replace: '    ((_: null, told: Answer) => told({ type: "readIndex", index: 0, term: 0 }))(\n',
     foundBy: ["test/node/names.test.ts"],
@@ -229,7 +229,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-period-begins-before-the-election",
     sentence: "A new leader gives a lock away that the one before has just confirmed.",
-    file: "src/node/names.ts",
+    file: "src/node/replica/leases.ts",
     find: "Math.max(this.#heardMs.get(token) ?? 0, this.#leadsSinceMs)",
     replace: "(this.#heardMs.get(token) ?? 0)",
     foundBy: ["test/node/names.test.ts", "test/node/lock-leaders.test.ts"],
@@ -237,7 +237,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "entry-behind-a-release",
     sentence: "An entry is added under a lock whose release is in the log and not committed.",
-    file: "src/node/append-queue.ts",
+    file: "src/node/replica/append-queue.ts",
     find: 'if (log.names.holds(lock)) return "append";',
     replace: 'if (log.names.holds(lock, core.commitIndex)) return "append";',
     foundBy: ["test/node/locked-append.test.ts"],

@@ -1,7 +1,7 @@
 /** The scoreboard's line on founding: the whole space of three founders with wipes and restarts,
  *  stage by stage (test/node/founding-search.ts).
  *
- *  It can fail. With rules of src/node/formation.ts loosened by hand, one wipe suffices:
+ *  It can fail. With rules of src/node/bootstrap/bootstrap-state.ts loosened by hand, one wipe suffices:
  *  - a record that a majority has signed makes members: a split;
  *  - a founder takes a record that names another incarnation of its id: it waits for ever and
  *    cannot say why;

@@ -1,7 +1,7 @@
 /** Members, disks and commits as an invariant sees them, doctored to show what must never be. */
 
 import type { LogIndex, NodeId, Term } from "../../src/base/types.ts";
-import type { Member as NodeMember, MemberSizes } from "../../src/node/member.ts";
+import type { Member as NodeMember, MemberSizes } from "../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import type { Configuration, Member, Role, Vote } from "../../src/raft/types.ts";
 import type { Commit, DurableRecord } from "./disks.ts";

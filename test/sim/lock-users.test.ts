@@ -2,7 +2,7 @@
  *  befalls the cluster. */
 
 import { expect, it } from "vitest";
-import { PERIOD_ELECTIONS } from "../../src/node/names.ts";
+import { PERIOD_ELECTIONS } from "../../src/node/replica/leases.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { NEMESES } from "./nemesis/index.ts";
 import { clockRate } from "./nemesis/processes.ts";

@@ -11,7 +11,7 @@ import type { LogIndex, MonotonicMs } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { Claimed, ClaimOptions } from "../../src/client/names.ts";
 import { RaftError } from "../../src/client/types.ts";
-import { PERIOD_ELECTIONS } from "../../src/node/names.ts";
+import { PERIOD_ELECTIONS } from "../../src/node/replica/leases.ts";
 import { between, pick } from "../../src/sim/chance.ts";
 import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 import type { Cluster, SimClient } from "./cluster.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { ExpirySearches } from "../../src/node/expiry.ts";
+import { ExpirySearches } from "../../src/node/replica/expiry.ts";
 import { contentsOf } from "../storage/fixture.ts";
 import { Stage } from "./stage.ts";
 

@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
-import { Member } from "../../src/node/member.ts";
+import { Member } from "../../src/node/replica/replica.ts";
 import type { Machine } from "./machine.ts";
 import { Stage } from "./stage.ts";
 

@@ -4,7 +4,7 @@
 import type { LogIndex, NodeId } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
-import type { Member } from "../../src/node/member.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import type { ProcessEnd } from "../../src/sim/machine.ts";
 import { CALM } from "../../src/sim/network.ts";

@@ -1,11 +1,11 @@
 /** Every invariant looking on while a cluster runs. */
 
 import type { LogIndex } from "../../src/base/types.ts";
-import type { Member } from "../../src/node/member.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import type { Core } from "../../src/raft/types.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Machine } from "./machine.ts";
 import { type Commit, CommittedLog, DurableDisks } from "./disks.ts";
+import type { Machine } from "./machine.ts";
 
 /** Events of a machine between two looks at what costs more. */
 const SAMPLE_EVERY = 256;

@@ -5,7 +5,7 @@
 
 import type { Random } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/base/types.ts";
-import type { Member } from "../../src/node/member.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import { randomId } from "../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../src/sim/chance.ts";
 import { CALM } from "../../src/sim/network.ts";
@@ -27,7 +27,7 @@ interface Wish {
   readonly from: NodeId;
 }
 
-/** A member that starts listens before it votes (src/node/founding.ts). */
+/** A member that starts listens before it votes (src/node/bootstrap/bootstrapper.ts). */
 const LISTENS_MS = 1_000;
 /** Whoever may elect somebody has done so by then. */
 const SETTLED_MS = 2.5 * LISTENS_MS;

@@ -78,7 +78,7 @@ const identityFields = record({
   foundedMs: maybe(finite),
   /** True once this node has been a member (signed by all, or admitted): it never founds again. */
   member: flag,
-  /** Clusters that were founded on this one's log (src/node/formation-record.ts). */
+  /** Clusters that were founded on this one's log (src/node/bootstrap/bootstrap-record.ts). */
   children: list(child, CHILDREN_MAX),
   /** Used only for advice in `raft status`. Omitted if there are none. */
   successors: since<readonly Successor[] | undefined>(list(successor, MEMBERS_MAX), undefined),

@@ -5,7 +5,7 @@
 import { type Address, addressText, sameAddress } from "../../../src/base/hosts.ts";
 import type { Random } from "../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../src/discovery/beacon.ts";
-import type { NodeLoop } from "../../../src/node/loop.ts";
+import type { NodeLoop } from "../../../src/node/event-loop.ts";
 import { randomId } from "../../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
 import { HEADER_BYTES, kinds } from "../../../src/transport/datagram.ts";

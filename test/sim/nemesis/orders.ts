@@ -2,7 +2,7 @@
  *  please. At any time a majority of the founders are voters with good disks. */
 
 import type { LogIndex } from "../../../src/base/types.ts";
-import type { Member } from "../../../src/node/member.ts";
+import type { Member } from "../../../src/node/replica/replica.ts";
 import { encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { between, pick } from "../../../src/sim/chance.ts";
 import { budgetOf } from "./budget.ts";

@@ -9,7 +9,7 @@
  *  has ended what it runs by 9T/10. This leader counts from that question's arrival, or a later
  *  one, so the next holder begins when the one before has ended, though no clock is compared. */
 
-import { groupBy } from "../base/lists.ts";
+import { groupBy } from "../../base/lists.ts";
 import {
   isHeldBy,
   type NameAsk,
@@ -18,14 +18,14 @@ import {
   type NameRow,
   PERIOD_MS_MAX,
   UNKNOWN_OUTCOME,
-} from "../base/names.ts";
-import { encode } from "../base/schema.ts";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { RECORD_KIND } from "../protocol/record.ts";
-import type { Response } from "../protocol/requests.ts";
-import { type Pending, refusal } from "./keeping.ts";
-import type { MemberParts } from "./member.ts";
-import type { Answer } from "./types.ts";
+} from "../../base/names.ts";
+import { encode } from "../../base/schema.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { RECORD_KIND } from "../../protocol/record.ts";
+import type { Response } from "../../protocol/requests.ts";
+import type { Answer } from "../types.ts";
+import type { MemberParts } from "./replica.ts";
+import { type Pending, refusal } from "./retention.ts";
 
 /** A lock outlasts the election of another leader if its period has so many election timeouts:
  *  half of it has to. */

@@ -8,14 +8,14 @@
  *  node asks the leader for one. Nothing at or below an index is shown before it is committed
  *  here. */
 
-import { buggify } from "../base/buggify.ts";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { eachPayload, readHead, RECORD_KIND } from "../protocol/record.ts";
-import type { ReadRequest, Response } from "../protocol/requests.ts";
-import type { LogRead } from "../storage/types.ts";
-import type { MemberParts } from "./member.ts";
-import type { Asker } from "./outgoing.ts";
-import { type Answer, refused } from "./types.ts";
+import { buggify } from "../../base/buggify.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { eachPayload, readHead, RECORD_KIND } from "../../protocol/record.ts";
+import type { ReadRequest, Response } from "../../protocol/requests.ts";
+import type { LogRead } from "../../storage/types.ts";
+import type { Asker } from "../outgoing-requests.ts";
+import { type Answer, refused } from "../types.ts";
+import type { MemberParts } from "./replica.ts";
 
 /** Reads waiting at once; more are refused as "busy". */
 const READS_MAX = 10_000;

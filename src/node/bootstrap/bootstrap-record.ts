@@ -1,13 +1,13 @@
 /** Founding records compared by value: whose an id is, and whether a cluster has outlived those
  *  that were founded on its log. Pure. */
 
-import { assert } from "../base/assert.ts";
-import { MEMBERS_MAX } from "../base/limits.ts";
-import { type child, CHILDREN_MAX, type ValueOf } from "../base/schema.ts";
-import type { ClusterId, FoundingRecord, Incarnation, NodeId } from "../base/types.ts";
-import { clusterIdOf, foundingText } from "../storage/directory/identity.ts";
-import { isChildOf, newerOf } from "../storage/directory/successor.ts";
-import type { NodeHello } from "../transport/types.ts";
+import { assert } from "../../base/assert.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
+import { type child, CHILDREN_MAX, type ValueOf } from "../../base/schema.ts";
+import type { ClusterId, FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
+import { clusterIdOf, foundingText } from "../../storage/directory/identity.ts";
+import { isChildOf, newerOf } from "../../storage/directory/successor.ts";
+import type { NodeHello } from "../../transport/types.ts";
 
 /** One founder as the record names it. */
 export type Founder = FoundingRecord["founders"][number];

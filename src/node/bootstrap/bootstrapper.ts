@@ -1,8 +1,8 @@
 /** Founding, admission and fencing: what the formation decides is made durable, shown and told to
  *  people here. */
 
-import { assert } from "../base/assert.ts";
-import { isLoopback, userAndHost } from "../base/hosts.ts";
+import { assert } from "../../base/assert.ts";
+import { isLoopback, userAndHost } from "../../base/hosts.ts";
 import type {
   ClusterId,
   FoundingRecord,
@@ -10,21 +10,26 @@ import type {
   MonotonicMs,
   NodeId,
   WallMs,
-} from "../base/types.ts";
-import type { Beacon } from "../discovery/beacon.ts";
-import type { DiscoveryReport, Hint } from "../discovery/discovery.ts";
-import type { Fact } from "../explain/facts.ts";
-import { readHead } from "../protocol/record.ts";
-import { majorityOf, votersOf } from "../raft/membership.ts";
-import type { Configuration } from "../raft/types.ts";
-import { clusterIdOf } from "../storage/directory/identity.ts";
-import { LIVE_MS } from "../transport/endpoint.ts";
-import type { Connection, Frame, NodeHello } from "../transport/types.ts";
-import { type Child, childrenHeard, type Founder, heirOf } from "./formation-record.ts";
-import { formationFacts, nameOf, otherTimings, type PresentCluster } from "./formation-view.ts";
-import type { Asker } from "./outgoing.ts";
-import { KEEP_ALIVE_MS } from "./peers.ts";
-import type { NodeEdges } from "./types.ts";
+} from "../../base/types.ts";
+import type { Beacon } from "../../discovery/beacon.ts";
+import type { DiscoveryReport, Hint } from "../../discovery/discovery.ts";
+import type { Fact } from "../../explain/facts.ts";
+import { readHead } from "../../protocol/record.ts";
+import { majorityOf, votersOf } from "../../raft/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
+import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { LIVE_MS } from "../../transport/endpoint.ts";
+import type { Connection, Frame, NodeHello } from "../../transport/types.ts";
+import type { Asker } from "../outgoing-requests.ts";
+import { KEEP_ALIVE_MS } from "../peers.ts";
+import type { NodeEdges } from "../types.ts";
+import {
+  formationFacts,
+  nameOf,
+  otherTimings,
+  type PresentCluster,
+} from "./bootstrap-diagnostics.ts";
+import { type Child, childrenHeard, type Founder, heirOf } from "./bootstrap-record.ts";
 
 /** Whoever is there has answered by then. */
 const LISTEN_MS = 1_000;

@@ -1,18 +1,18 @@
 /** What a person is told about a formation: for whom it waits, and everything that stands in its
  *  way. Pure. */
 
-import type { ClusterId, FoundingRecord, NodeId } from "../base/types.ts";
-import type { DiscoveryReport, Hint } from "../discovery/discovery.ts";
-import type { Fact } from "../explain/facts.ts";
-import { foundersSaid, networkFacts } from "../explain/findings.ts";
-import type { PeerName } from "../explain/wording.ts";
-import type { Member, RaftTimings } from "../raft/types.ts";
-import { newerOf } from "../storage/directory/successor.ts";
-import { hasKeyTag } from "../transport/key.ts";
-import type { ClusterKey, NodeHello } from "../transport/types.ts";
-import { type Founder, heirOf, namedIncarnation, sameIds, sameRecord } from "./formation-record.ts";
-import type { Formation } from "./formation.ts";
-import { timingsText } from "./types.ts";
+import type { ClusterId, FoundingRecord, NodeId } from "../../base/types.ts";
+import type { DiscoveryReport, Hint } from "../../discovery/discovery.ts";
+import type { Fact } from "../../explain/facts.ts";
+import { foundersSaid, networkFacts } from "../../explain/findings.ts";
+import type { PeerName } from "../../explain/wording.ts";
+import type { Member, RaftTimings } from "../../raft/types.ts";
+import { newerOf } from "../../storage/directory/successor.ts";
+import { hasKeyTag } from "../../transport/key.ts";
+import type { ClusterKey, NodeHello } from "../../transport/types.ts";
+import { timingsText } from "../types.ts";
+import { type Founder, heirOf, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
+import type { Formation } from "./bootstrap-state.ts";
 
 /** A founded cluster as it is now. Its founding record says only how it began: every founder may
  *  have been replaced since. */

@@ -1,11 +1,11 @@
 /** Damage is noticed and repaired with the help of the other members. */
 
-import { buggify } from "../base/buggify.ts";
-import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
-import type { Core } from "../raft/types.ts";
-import type { LogStore } from "../storage/types.ts";
-import type { Connection, Frame } from "../transport/types.ts";
+import { buggify } from "../../base/buggify.ts";
+import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
+import type { Core } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/types.ts";
+import type { Connection, Frame } from "../../transport/types.ts";
 import { assertTermHeld } from "./replication.ts";
 
 /** One question a second: damage is rare and repair is not in a hurry. */

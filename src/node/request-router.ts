@@ -17,10 +17,10 @@ import { memberOf } from "../raft/membership.ts";
 import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
 import type { Connection, Frame } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
+import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
 import type { Caller } from "./events.ts";
-import { namedIncarnation } from "./formation-record.ts";
-import type { Member } from "./member.ts";
-import type { Asker } from "./outgoing.ts";
+import type { Asker } from "./outgoing-requests.ts";
+import type { Member } from "./replica/replica.ts";
 import { type Answer, type NodeEdges, type NodeParts, refused } from "./types.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */

@@ -11,9 +11,9 @@ import { DiskFailure, StorageDamage } from "../os/disk.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Core } from "../raft/types.ts";
 import type { NodeHello } from "../transport/types.ts";
+import { claimOfId } from "./bootstrap/bootstrap-record.ts";
 import { diskFailedText } from "./data-directory.ts";
 import type { NodeEnd } from "./events.ts";
-import { claimOfId } from "./formation-record.ts";
 import { type NodeEdges, type NodeParts, StartError } from "./types.ts";
 
 /** A fresh node whose id another one keeps ends after this: all founders have met both by then. */

@@ -1,4 +1,4 @@
-/** How founders become a cluster: all meet once, then all sign (FORMATION.md beside this file).
+/** How founders become a cluster: all meet once, then all sign (BOOTSTRAP.md beside this file).
  *
  *  Pure and small: hellos go in, and `record` and `member` say what follows; no clock, disk or
  *  socket. The same object runs in the node, in the simulator and in an exhaustive search.
@@ -11,9 +11,9 @@
  *  record holds it. So two records that share one founder's directory can never both have
  *  members. */
 
-import type { FoundingRecord, Incarnation, NodeId } from "../base/types.ts";
-import type { NodeHello } from "../transport/types.ts";
-import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./formation-record.ts";
+import type { FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
+import type { NodeHello } from "../../transport/types.ts";
+import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
 
 export interface FormationOptions {
   readonly cluster: string;
@@ -37,7 +37,7 @@ export class Formation {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
   readonly founders: readonly NodeId[];
-  /** Signed: whoever asked makes it durable before anything is said (founding.ts). It never
+  /** Signed: whoever asked makes it durable before anything is said (bootstrapper.ts). It never
    *  changes. */
   record: FoundingRecord | null;
   /** From then on it votes, leads, counts and answers clients. */

@@ -17,13 +17,13 @@
  *  Pure: time is an argument, the log takes what is appended into memory. The work is per record,
  *  never per entry. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
-import { ENTRY_BYTES_MAX } from "../base/limits.ts";
-import { placeIn } from "../base/lists.ts";
-import { type HeldLock, holderText } from "../base/names.ts";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { placeIn } from "../../base/lists.ts";
+import { type HeldLock, holderText } from "../../base/names.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import {
   checkPayloads,
   encodePayloads,
@@ -32,10 +32,10 @@ import {
   payloadsOf,
   RECORD_KIND,
   type RecordHead,
-} from "../protocol/record.ts";
-import type { AppendRequest, Response } from "../protocol/requests.ts";
-import type { MemberParts } from "./member.ts";
-import { type Answer, refused } from "./types.ts";
+} from "../../protocol/record.ts";
+import type { AppendRequest, Response } from "../../protocol/requests.ts";
+import { type Answer, refused } from "../types.ts";
+import type { MemberParts } from "./replica.ts";
 
 /** Records whose requesters wait for an answer. */
 export const WAITERS_MAX = 262_144;

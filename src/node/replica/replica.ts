@@ -1,13 +1,13 @@
 /** A node as a member of its cluster: the core, its log, and everybody who waits for an answer. The
- *  loop (loop.ts) carries out with it what the core answers. */
+ *  loop (event-loop.ts) carries out with it what the core answers. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import type { NameAsk } from "../base/names.ts";
-import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
-import type { Fact } from "../explain/facts.ts";
-import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
-import { FORMAT, formatOf } from "../protocol/format.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import type { NameAsk } from "../../base/names.ts";
+import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
+import type { Fact } from "../../explain/facts.ts";
+import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
+import { FORMAT, formatOf } from "../../protocol/format.ts";
 import {
   encodeFormat,
   encodeMembers,
@@ -17,10 +17,10 @@ import {
   PAYLOADS_OFFSET,
   RECORD_KIND,
   type RecordKind,
-} from "../protocol/record.ts";
-import type { KeepRequest, NodeHealth } from "../protocol/requests.ts";
-import { Core } from "../raft/core.ts";
-import { votersOf } from "../raft/membership.ts";
+} from "../../protocol/record.ts";
+import type { KeepRequest, NodeHealth } from "../../protocol/requests.ts";
+import { Core } from "../../raft/core.ts";
+import { votersOf } from "../../raft/membership.ts";
 import type {
   CoreEvent,
   MembershipChange,
@@ -29,17 +29,17 @@ import type {
   RaftMessage,
   Ready,
   SendOrder,
-} from "../raft/types.ts";
-import { entriesBetween } from "../storage/directory/successor.ts";
-import type { OpenStore } from "../storage/log/recovery.ts";
-import type { LogStore } from "../storage/types.ts";
-import type { Connection, Frame } from "../transport/types.ts";
+} from "../../raft/types.ts";
+import { entriesBetween } from "../../storage/directory/successor.ts";
+import type { OpenStore } from "../../storage/log/recovery.ts";
+import type { LogStore } from "../../storage/types.ts";
+import type { Connection, Frame } from "../../transport/types.ts";
+import { heirOf } from "../bootstrap/bootstrap-record.ts";
+import type { NodeMetrics } from "../metrics.ts";
+import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
-import { heirOf } from "./formation-record.ts";
-import { Keeping, type Pending } from "./keeping.ts";
-import { Machines } from "./machines.ts";
-import type { NodeMetrics } from "./metrics.ts";
-import { Names } from "./names.ts";
+import { Names } from "./leases.ts";
+import { Machines } from "./member-resources.ts";
 import { Reads } from "./reads.ts";
 import { ChainCheck, Repair, Scrub } from "./repair.ts";
 import {
@@ -50,8 +50,8 @@ import {
   raftProblem,
   Replication,
 } from "./replication.ts";
+import { Keeping, type Pending } from "./retention.ts";
 import { StallWatch } from "./stall-watch.ts";
-import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "./types.ts";
 
 /** What a member consists of, each part given some of those before it. */
 export interface MemberParts extends NodeEdges {

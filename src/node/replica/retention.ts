@@ -6,15 +6,15 @@
  *      trim --before 5000 ────────────────────────────────────────────────────────────────┴─> trim
  */
 
-import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import type { Fact } from "../explain/facts.ts";
-import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../protocol/record.ts";
-import type { KeepRequest, Response } from "../protocol/requests.ts";
-import type { Core } from "../raft/types.ts";
-import type { LogStore } from "../storage/types.ts";
+import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
+import type { Fact } from "../../explain/facts.ts";
+import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
+import type { KeepRequest, Response } from "../../protocol/requests.ts";
+import type { Core } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/types.ts";
+import { refused } from "../types.ts";
 import { ExpirySearches } from "./expiry.ts";
-import type { MemberParts } from "./member.ts";
-import { refused } from "./types.ts";
+import type { MemberParts } from "./replica.ts";
 
 type Parts = Pick<MemberParts, "core" | "log" | "machines" | "append">;
 

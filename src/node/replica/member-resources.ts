@@ -9,10 +9,10 @@
  *  two in the middle the earlier one counts, for one entry from a later year would make all behind
  *  it look new; unless it is earlier than the log, for then new entries would look old. */
 
-import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import { majorityOf, majorityValue, votersOf } from "../raft/membership.ts";
-import type { Frame } from "../transport/types.ts";
-import type { MemberParts } from "./member.ts";
+import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import { majorityOf, majorityValue, votersOf } from "../../raft/membership.ts";
+import type { Frame } from "../../transport/types.ts";
+import type { MemberParts } from "./replica.ts";
 
 /** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */
 const CLOCKS_APART_MS = 3_600_000;

@@ -19,10 +19,10 @@ import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection, Frame, NodeHello } from "../transport/types.ts";
 import type { NodeEnd } from "./events.ts";
 import { MemberWatch } from "./member-watch.ts";
-import { Member } from "./member.ts";
 import { collectMetrics, type NodeMetrics } from "./metrics.ts";
 import { Announcer, KEEP_ALIVE_MS } from "./peers.ts";
-import { CATCH_UP_BYTES_A_TURN } from "./replication.ts";
+import { Member } from "./replica/replica.ts";
+import { CATCH_UP_BYTES_A_TURN } from "./replica/replication.ts";
 import { coreEventLine, MessageTrace } from "./trace.ts";
 import type { NodeMeasures, NodeParts, RunningNode } from "./types.ts";
 

@@ -3,8 +3,8 @@
  *  The core never sees payloads. Here its outlines meet the records: a leader reads what it was
  *  ordered to send, a follower verifies the chain, asks the core what to keep, and keeps that. */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
 import type {
   Incarnation,
   LogIndex,
@@ -12,14 +12,14 @@ import type {
   NodeId,
   NodeIdentity,
   Term,
-} from "../base/types.ts";
-import { decisionAt, termOf, verifyRecords, type RecordHead } from "../protocol/record.ts";
-import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../raft/types.ts";
-import { decodeSegmentHead } from "../storage/log/segment-header.ts";
-import type { LogStore } from "../storage/types.ts";
-import type { Connection, Frame } from "../transport/types.ts";
-import type { MemberParts } from "./member.ts";
-import { DEFAULT_LIMITS } from "./types.ts";
+} from "../../base/types.ts";
+import { decisionAt, termOf, verifyRecords, type RecordHead } from "../../protocol/record.ts";
+import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../../raft/types.ts";
+import { decodeSegmentHead } from "../../storage/log/segment-header.ts";
+import type { LogStore } from "../../storage/types.ts";
+import type { Connection, Frame } from "../../transport/types.ts";
+import { DEFAULT_LIMITS } from "../types.ts";
+import type { MemberParts } from "./replica.ts";
 
 /** Room in a datagram for header, tag, timestamps and the append's own fields. */
 const APPEND_OVERHEAD_BYTES = 160;
