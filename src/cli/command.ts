@@ -5,11 +5,11 @@ import { advice, shellQuote } from "../explain/wording.ts";
 import type { Clock } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { EndingSignal } from "../os/signals.ts";
-import type { WordsExpected } from "./arguments.ts";
+import type { WordsExpected } from "./args/arguments.ts";
+import type { FlagDefinition, SettingsReader } from "./args/options.ts";
 import { CommandError, type ExitCode, UsageError } from "./exit-codes.ts";
-import { type Machine, SERVICE_USER } from "./places.ts";
-import type { FlagDefinition, SettingsReader } from "./settings.ts";
-import type { Terminal } from "./terminal.ts";
+import type { Terminal } from "./output/terminal.ts";
+import { type Machine, SERVICE_USER } from "./paths.ts";
 
 /** Everything of the outside world that a command may touch. */
 export interface CommandContext {
@@ -71,40 +71,40 @@ type Load = () => Promise<RaftCommand>;
  */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
   "Basic commands": {
-    up: async () => (await import("./up.ts")).upCommand,
-    send: async () => (await import("./send.ts")).sendCommand,
-    log: async () => (await import("./log.ts")).logCommand,
-    status: async () => (await import("./status.ts")).statusCommand,
-    stop: async () => (await import("./stop.ts")).stopCommand,
+    up: async () => (await import("./commands/up.ts")).upCommand,
+    send: async () => (await import("./commands/send.ts")).sendCommand,
+    log: async () => (await import("./commands/log.ts")).logCommand,
+    status: async () => (await import("./commands/status.ts")).statusCommand,
+    stop: async () => (await import("./commands/stop.ts")).stopCommand,
   },
   "Cluster management": {
-    members: async () => (await import("./members.ts")).membersCommand,
-    leader: async () => (await import("./leader.ts")).leaderCommand,
-    "transfer-leader": async () => (await import("./leader.ts")).transferCommand,
-    clusters: async () => (await import("./clusters.ts")).clustersCommand,
-    key: async () => (await import("./key.ts")).keyCommand,
+    members: async () => (await import("./commands/members.ts")).membersCommand,
+    leader: async () => (await import("./commands/leader.ts")).leaderCommand,
+    "transfer-leader": async () => (await import("./commands/leader.ts")).transferCommand,
+    clusters: async () => (await import("./commands/clusters.ts")).clustersCommand,
+    key: async () => (await import("./commands/key.ts")).keyCommand,
   },
   "Data management": {
-    retention: async () => (await import("./keep.ts")).keepCommand,
-    trim: async () => (await import("./trim.ts")).trimCommand,
-    backup: async () => (await import("./backup.ts")).backupCommand,
-    restore: async () => (await import("./restore.ts")).restoreCommand,
-    recover: async () => (await import("./recover.ts")).recoverCommand,
-    resume: async () => (await import("./resume.ts")).resumeCommand,
-    verify: async () => (await import("./verify.ts")).verifyCommand,
-    wipe: async () => (await import("./wipe.ts")).wipeCommand,
+    retention: async () => (await import("./commands/retention.ts")).keepCommand,
+    trim: async () => (await import("./commands/trim.ts")).trimCommand,
+    backup: async () => (await import("./commands/backup.ts")).backupCommand,
+    restore: async () => (await import("./commands/restore.ts")).restoreCommand,
+    recover: async () => (await import("./commands/recover.ts")).recoverCommand,
+    resume: async () => (await import("./commands/resume.ts")).resumeCommand,
+    verify: async () => (await import("./commands/verify.ts")).verifyCommand,
+    wipe: async () => (await import("./commands/wipe.ts")).wipeCommand,
   },
   Coordination: {
-    lock: async () => (await import("./lock.ts")).lockCommand,
-    once: async () => (await import("./lock.ts")).onceCommand,
-    consume: async () => (await import("./lock.ts")).eachCommand,
+    lock: async () => (await import("./commands/lock.ts")).lockCommand,
+    once: async () => (await import("./commands/lock.ts")).onceCommand,
+    consume: async () => (await import("./commands/lock.ts")).eachCommand,
   },
   Tools: {
-    http: async () => (await import("./http.ts")).httpCommand,
-    bench: async () => (await import("./bench.ts")).benchCommand,
-    simulate: async () => (await import("./simulate.ts")).simulateCommand,
-    completion: async () => (await import("./completion.ts")).completionCommand,
-    version: async () => (await import("./version.ts")).versionCommand,
+    http: async () => (await import("./commands/http.ts")).httpCommand,
+    bench: async () => (await import("./commands/bench.ts")).benchCommand,
+    simulate: async () => (await import("./commands/simulate.ts")).simulateCommand,
+    completion: async () => (await import("./commands/completion.ts")).completionCommand,
+    version: async () => (await import("./commands/version.ts")).versionCommand,
   },
 };
 

@@ -5,7 +5,7 @@
  * files are compiled into the executable and loaded only when the user asks for them.
  */
 
-import { terminalColumns } from "./terminal.ts";
+import { terminalColumns } from "./output/terminal.ts";
 
 interface Guide {
   /** The topic, which is also the file name without `.md`. */
@@ -89,7 +89,10 @@ const COLUMNS_MAX = 100;
 export async function formatGuide(topic: string, executable: string): Promise<string | null> {
   const guide = GUIDES.find(({ name }) => name === (topic === "lock" ? "locks" : topic));
   if (guide === undefined) return null;
-  const [file, { formatMarkdown }] = await Promise.all([guide.load(), import("./markdown.ts")]);
+  const [file, { formatMarkdown }] = await Promise.all([
+    guide.load(),
+    import("./output/markdown.ts"),
+  ]);
   const available = terminalColumns();
   const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, COLUMNS_MAX);
   return formatMarkdown(file.default, executable, columns);

@@ -1,9 +1,9 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
 import { advice, shellQuote } from "../explain/wording.ts";
+import type { SettingsReader } from "./args/options.ts";
 import { CommandError } from "./exit-codes.ts";
-import { absolutePath, type Machine } from "./places.ts";
-import type { SettingsReader } from "./settings.ts";
+import { absolutePath, type Machine } from "./paths.ts";
 import { readNamedFile } from "./target.ts";
 
 const TOKEN_FILE_BYTES_MAX = 4_096;

@@ -9,7 +9,7 @@
 
 import type { ClusterId } from "../base/types.ts";
 import { UsageError } from "./exit-codes.ts";
-import type { Machine } from "./places.ts";
+import type { Machine } from "./paths.ts";
 
 type Environment = Machine["environment"];
 

@@ -31,16 +31,16 @@ import {
 } from "../storage/directory/lock.ts";
 import { inspect, type Inspection } from "../storage/offline/inspect.ts";
 import type { Identity } from "../storage/types.ts";
+import { parseClusterName, parseNodeId } from "./args/options.ts";
 import { CommandError } from "./exit-codes.ts";
+import { pause } from "./output/terminal.ts";
 import {
   maybeStateDirectory,
   pathRules,
   type Machine,
   serviceDataDirectory,
   usualDirectory,
-} from "./places.ts";
-import { parseClusterName, parseNodeId } from "./settings.ts";
-import { pause } from "./terminal.ts";
+} from "./paths.ts";
 
 /** So many directories of a working directory: whoever has more there keeps no nodes in it. */
 const LOOKED_INTO_MAX = 200;

@@ -11,7 +11,10 @@ import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isFull } from "../os/disk.ts";
 import { homeOf } from "../os/host.ts";
 import { dieBy, type EndingSignal, onEndingSignal } from "../os/signals.ts";
-import { inspectOptions, runStrictly } from "./arguments.ts";
+import { inspectOptions, runStrictly } from "./args/arguments.ts";
+import { renderCommandHelp, renderMainHelp } from "./args/help.ts";
+import { SettingsReader } from "./args/options.ts";
+import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
 import {
   allCommands,
   asOwnerText,
@@ -23,11 +26,8 @@ import {
 } from "./command.ts";
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./guides.ts";
-import { renderCommandHelp, renderMainHelp } from "./help.ts";
-import { type Machine, typedExecutable } from "./places.ts";
-import { SettingsReader } from "./settings.ts";
-import { didYouMean, suggestCommand, suggestTopic } from "./suggestions.ts";
-import { openTerminal, type ResultsLost } from "./terminal.ts";
+import { openTerminal, type ResultsLost } from "./output/terminal.ts";
+import { type Machine, typedExecutable } from "./paths.ts";
 
 /** A command that changes something and was told to end has this long to say what became of it. */
 const LAST_WORDS_MS = 1_000;
@@ -100,7 +100,8 @@ function exit(code: number): never {
 async function runTyped(typed: readonly string[]): Promise<number> {
   const [first, ...rest] = typed;
   try {
-    if (first === GUARD) return await (await import("./watchdog.ts")).runWatchdog(context);
+    if (first === GUARD)
+      return await (await import("./supervisor/watchdog.ts")).runWatchdog(context);
     if (first === "--version" || first === "-V") return await runTyped(["version", ...rest]);
     if (first === undefined || first === "--help" || first === "-h") return print(await mainHelp());
     if (first === "help") return print(await helpOn(rest[0]));

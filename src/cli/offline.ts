@@ -10,9 +10,9 @@ import { openOfflineDisk } from "../os/file-system.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import { OfflineLog } from "../storage/offline/backup.ts";
 import type { CommandContext } from "./command.ts";
+import { nodesWithData } from "./commands/verify.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import { runningError } from "./local-nodes.ts";
-import { nodesWithData } from "./verify.ts";
 
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };

@@ -5,10 +5,10 @@ import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { RaftError, type Receipt } from "../client/types.ts";
 import { advice, entriesText, labeled, shellQuote } from "../explain/wording.ts";
+import type { SettingsReader } from "./args/options.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { placelessReceipt, receiptText, summaryLine } from "./receipts.ts";
-import type { SettingsReader } from "./settings.ts";
+import { placelessReceipt, receiptText, summaryLine } from "./output/receipts.ts";
 import type { ClientSession } from "./with-client.ts";
 
 /** Batches of one session that were sent and not yet acknowledged: they enter the log in order

@@ -17,6 +17,13 @@ import {
 } from "../os/file-system.ts";
 import { openKey, parseKeyFile } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
+import {
+  DEFAULT_CLUSTER,
+  flagsOf,
+  LOCAL_CLUSTER,
+  parseClusterName,
+  type SettingsReader,
+} from "./args/options.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 import { nodesSeen } from "./local-nodes.ts";
@@ -26,14 +33,7 @@ import {
   type Machine,
   pathRules,
   serviceConfigDirectory,
-} from "./places.ts";
-import {
-  DEFAULT_CLUSTER,
-  flagsOf,
-  LOCAL_CLUSTER,
-  parseClusterName,
-  type SettingsReader,
-} from "./settings.ts";
+} from "./paths.ts";
 
 /** The flags of every command that needs a cluster. */
 export const TARGET_FLAGS = flagsOf("cluster", "key-file", "verbose");

@@ -19,6 +19,15 @@ import {
 } from "../explain/wording.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import { userAtHost } from "../os/host.ts";
+import {
+  CLIENT_TIMEOUT_MS,
+  DEFAULT_CLUSTER,
+  flagsOf,
+  LOCAL_CLUSTER,
+  parsePeers,
+  parseTimeout,
+  type SettingsReader,
+} from "./args/options.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
@@ -31,18 +40,9 @@ import {
   rememberedAddresses,
   suspendedHere,
 } from "./local-nodes.ts";
-import {
-  CLIENT_TIMEOUT_MS,
-  DEFAULT_CLUSTER,
-  flagsOf,
-  LOCAL_CLUSTER,
-  parsePeers,
-  parseTimeout,
-  type SettingsReader,
-} from "./settings.ts";
-import { factLines, togetherHints } from "./status-table.ts";
+import { factLines, togetherHints } from "./output/status-table.ts";
+import { pause } from "./output/terminal.ts";
 import { readTarget, type Target } from "./target.ts";
-import { pause } from "./terminal.ts";
 
 /** What may be amiss besides is told by `raft status`. */
 const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([

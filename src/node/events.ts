@@ -1,5 +1,5 @@
 /** What people are told of a node, as values: moments, facts that hold, and with -v each message.
- *  The executable turns them into sentences (src/cli/narrate.ts), programs read them. */
+ *  The executable turns them into sentences (src/cli/output/event-messages.ts), programs read them. */
 
 import type { Address } from "../base/hosts.ts";
 import type {

@@ -2,11 +2,11 @@
 
 import { shellQuote } from "../../src/base/text.ts";
 import { describe, expect, it } from "vitest";
-import type { Syntax } from "../../src/cli/arguments.ts";
+import type { Syntax } from "../../src/cli/args/arguments.ts";
 import { COMMAND_NAMES } from "../../src/cli/command.ts";
-import { lockCommand, onceCommand } from "../../src/cli/lock.ts";
-import { logCommand } from "../../src/cli/log.ts";
-import { sendCommand } from "../../src/cli/send.ts";
+import { lockCommand, onceCommand } from "../../src/cli/commands/lock.ts";
+import { logCommand } from "../../src/cli/commands/log.ts";
+import { sendCommand } from "../../src/cli/commands/send.ts";
 import {
   parseClusterName,
   parseDuration,
@@ -17,9 +17,9 @@ import {
   parseVoters,
   type Parsed,
   SettingsReader,
-} from "../../src/cli/settings.ts";
-import { nearestWord } from "../../src/cli/suggestions.ts";
-import { lastWords, withoutDetach } from "../../src/cli/up.ts";
+} from "../../src/cli/args/options.ts";
+import { nearestWord } from "../../src/cli/args/suggestions.ts";
+import { lastWords, withoutDetach } from "../../src/cli/commands/up.ts";
 import { parseLine } from "./context.ts";
 
 const choice: Syntax = {

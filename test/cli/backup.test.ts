@@ -1,7 +1,7 @@
 /** From whom `raft backup` reads, against scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import { pagesOf } from "../../src/cli/backup.ts";
+import { pagesOf } from "../../src/cli/commands/backup.ts";
 import { connectedWithMany, refusal } from "../client/fake-world.ts";
 
 const { signal } = new AbortController();

@@ -1,7 +1,7 @@
 /** What `raft bench` prints, value by value. */
 import { describe, expect, it } from "vitest";
 import type { LoadFigures } from "../../src/bench/load.ts";
-import { benchJson, type BenchResult, renderBench } from "../../src/cli/bench.ts";
+import { benchJson, type BenchResult, renderBench } from "../../src/cli/commands/bench.ts";
 
 const WISH = { outstanding: 64, rate: null, size: 100, seconds: 5, clients: 1 };
 const OPEN = { ...WISH, outstanding: null, rate: 5_000, clients: 3 };

@@ -3,6 +3,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { renderCommandHelp, renderMainHelp } from "../../src/cli/args/help.ts";
+import { FLAG_ENVIRONMENT, FLAGS, SettingsReader } from "../../src/cli/args/options.ts";
 import {
   COMMAND_NAMES,
   type CommandContext,
@@ -10,10 +12,8 @@ import {
   type RaftCommand,
   TYPED_NAMES,
 } from "../../src/cli/command.ts";
-import { completionCommand } from "../../src/cli/completion.ts";
+import { completionCommand } from "../../src/cli/commands/completion.ts";
 import { GUIDES } from "../../src/cli/guides.ts";
-import { renderCommandHelp, renderMainHelp } from "../../src/cli/help.ts";
-import { FLAG_ENVIRONMENT, FLAGS, SettingsReader } from "../../src/cli/settings.ts";
 import { temporaryFolder } from "../folder.ts";
 import { parseLine } from "./context.ts";
 

@@ -5,7 +5,8 @@
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { NameKind, NameRow } from "../../src/base/names.ts";
-import type { ReceivedSignal, Run } from "../../src/cli/guard.ts";
+import { renderNames } from "../../src/cli/commands/lock.ts";
+import type { ReceivedSignal, Run } from "../../src/cli/supervisor/command-runner.ts";
 import {
   Holder,
   type HolderEnvironment,
@@ -13,9 +14,8 @@ import {
   runEach,
   runLocked,
   runOnce,
-} from "../../src/cli/holder.ts";
-import { renderNames } from "../../src/cli/lock.ts";
-import type { Ended } from "../../src/cli/watchdog.ts";
+} from "../../src/cli/supervisor/lease-runner.ts";
+import type { Ended } from "../../src/cli/supervisor/watchdog.ts";
 import { type LogEntry, RaftError } from "../../src/client/types.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 import { pageOf } from "../http/fake-log.ts";

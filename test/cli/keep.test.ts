@@ -1,8 +1,8 @@
 /** `raft retention`: what may be typed, and what is told. */
 
 import { expect, it } from "vitest";
-import { formatPolicy, parseKept } from "../../src/cli/keep.ts";
-import { formatAfterChange, formatRetained } from "../../src/cli/trim.ts";
+import { formatPolicy, parseKept } from "../../src/cli/commands/retention.ts";
+import { formatAfterChange, formatRetained } from "../../src/cli/commands/trim.ts";
 import { type LogEntry, RaftError, SAFE_TO_RETRY } from "../../src/client/types.ts";
 import { at } from "./context.ts";
 

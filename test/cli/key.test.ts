@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { keyCommand } from "../../src/cli/key.ts";
+import { keyCommand } from "../../src/cli/commands/key.ts";
 import { findKey } from "../../src/cli/target.ts";
 import { acquireLock } from "../../src/storage/directory/lock.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";

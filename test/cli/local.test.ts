@@ -1,8 +1,8 @@
 /** `raft up --local`: what several nodes say, as lines of one terminal, each happening once. */
 
 import { expect, it } from "vitest";
+import { withoutDuplicates } from "../../src/cli/up/local-cluster.ts";
 import { Hints } from "../../src/explain/hints.ts";
-import { withoutDuplicates } from "../../src/cli/up-local.ts";
 import { at, peer, told } from "./context.ts";
 
 it("nodes tell each happening once, and the next one again", () => {

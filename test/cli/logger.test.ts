@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it, vi } from "vitest";
-import { EVENT_LEVELS } from "../../src/cli/log-events.ts";
+import { EVENT_LEVELS } from "../../src/cli/output/log-events.ts";
 import {
   dropLinesIfBlocked,
   type LoggerOptions,
@@ -10,7 +10,7 @@ import {
   openLogger,
   parseChildLine,
   shortenPlainLine,
-} from "../../src/cli/logger.ts";
+} from "../../src/cli/output/logger.ts";
 import { at, commandContext, linuxMachine } from "./context.ts";
 
 const OPTIONS: LoggerOptions = { level: "info", format: "text", node: 2, cluster: "raft" };

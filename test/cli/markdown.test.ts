@@ -1,7 +1,7 @@
 /** Tests the formatting of Markdown guides for a terminal. */
 
 import { describe, expect, it } from "vitest";
-import { formatMarkdown } from "../../src/cli/markdown.ts";
+import { formatMarkdown } from "../../src/cli/output/markdown.ts";
 
 function format(markdown: string, columns = 40): string[] {
   return Bun.stripANSI(formatMarkdown(markdown, "./raft", columns)).split("\n");

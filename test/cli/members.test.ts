@@ -1,7 +1,7 @@
 /** What a person sees while a member joins. */
 
 import { expect, it } from "vitest";
-import { joiningLine } from "../../src/cli/members.ts";
+import { joiningLine } from "../../src/cli/commands/members.ts";
 
 it.each([
   [0, 0, "Node 4 is joining: copied 25000 of 41000 entries (Ctrl-C only stops waiting)"],

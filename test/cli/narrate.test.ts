@@ -1,7 +1,7 @@
 /** What the golden sessions of test/e2e do not show of what a node tells. */
 
 import { expect, it } from "vitest";
-import { createNarrator } from "../../src/cli/narrate.ts";
+import { createNarrator } from "../../src/cli/output/event-messages.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { at, hints, lab, peer, told } from "./context.ts";
 

@@ -12,11 +12,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
+import { SettingsReader } from "../../src/cli/args/options.ts";
+import { upCommand } from "../../src/cli/commands/up.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
-import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/places.ts";
-import { SettingsReader } from "../../src/cli/settings.ts";
+import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/paths.ts";
 import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
-import { upCommand } from "../../src/cli/up.ts";
 import { Hints } from "../../src/explain/hints.ts";
 import { openAppend } from "../../src/os/file-system.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { NameChange } from "../../src/base/names.ts";
-import { entryLine, receiptText, summaryLine } from "../../src/cli/receipts.ts";
+import { entryLine, receiptText, summaryLine } from "../../src/cli/output/receipts.ts";
 import { entryJson } from "../../src/client/json.ts";
 import type { LogEntry } from "../../src/client/types.ts";
 import { receipt } from "./context.ts";

@@ -2,8 +2,8 @@
 
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { recoverHere } from "../../src/cli/commands/recover.ts";
 import { lockOn } from "../../src/cli/local-nodes.ts";
-import { recoverHere } from "../../src/cli/recover.ts";
 import type { ClientSession } from "../../src/cli/with-client.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { systemClock } from "../../src/os/clock.ts";

@@ -3,7 +3,7 @@
 
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { checkExitCode, renderStatus } from "../../src/cli/status-table.ts";
+import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.ts";
 import { statusJson } from "../../src/client/json.ts";
 import type { ClusterStatus, StatusRow } from "../../src/client/types.ts";
 import { REPORT } from "../fuzz/frames.ts";

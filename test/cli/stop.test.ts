@@ -1,7 +1,7 @@
 /** What `raft stop` says of the majority that it leaves. */
 
 import { expect, it } from "vitest";
-import { leftWithout } from "../../src/cli/stop.ts";
+import { leftWithout } from "../../src/cli/commands/stop.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { row, status } from "./context.ts";
 

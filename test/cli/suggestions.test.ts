@@ -1,10 +1,10 @@
 /** The tables behind "did you mean" suggest only what exists, and only for what does not. */
 
 import { describe, expect, it } from "vitest";
+import { FLAGS } from "../../src/cli/args/options.ts";
+import { COMMAND_GUESSES, OPTION_GUESSES, suggestCommand } from "../../src/cli/args/suggestions.ts";
 import { loadCommand, TYPED_NAMES } from "../../src/cli/command.ts";
 import { GUIDE_NAMES } from "../../src/cli/guides.ts";
-import { FLAGS } from "../../src/cli/settings.ts";
-import { COMMAND_GUESSES, OPTION_GUESSES, suggestCommand } from "../../src/cli/suggestions.ts";
 import { parseLine } from "./context.ts";
 
 async function isAccepted(line: string): Promise<boolean> {

@@ -4,11 +4,11 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { upCommand } from "../../src/cli/up.ts";
-import type { Typed } from "../../src/cli/settings.ts";
+import type { Typed } from "../../src/cli/args/options.ts";
+import { upCommand } from "../../src/cli/commands/up.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
-import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 import { temporaryFolder } from "../folder.ts";
+import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 
 /** Runs `up --id 2 --print-systemd-unit` as if the executable were /bin/sh, which every user may
  *  run. */

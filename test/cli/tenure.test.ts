@@ -1,7 +1,7 @@
 /** When a command under a lock has to end, and what a reader may do again. Times are parts of T. */
 
 import { describe, expect, it } from "vitest";
-import { Progress, Tenure } from "../../src/cli/tenure.ts";
+import { Progress, Tenure } from "../../src/cli/supervisor/lease-deadlines.ts";
 
 const T = 5_000;
 

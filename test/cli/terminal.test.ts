@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { Results, type ResultsLost, sayByDay } from "../../src/cli/terminal.ts";
+import { Results, type ResultsLost, sayByDay } from "../../src/cli/output/terminal.ts";
 import { brokenAtWords } from "../../src/explain/wording.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { temporaryFolder } from "../folder.ts";
@@ -108,7 +108,7 @@ it.skipIf(process.platform !== "linux")(
 
 const LINES = 20_000;
 const BOUNDED = { encoding: "utf8", timeout: 30_000 } as const;
-const source = fileURLToPath(new URL("../../src/cli/terminal.ts", import.meta.url));
+const source = fileURLToPath(new URL("../../src/cli/output/terminal.ts", import.meta.url));
 
 it("what a full disk refuses is counted, and said as soon as there is room", () => {
   const folder = temporaryFolder("output");

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { nodesUnder, renderReport } from "../../src/cli/verify.ts";
+import { nodesUnder, renderReport } from "../../src/cli/commands/verify.ts";
 import type { FileReport } from "../../src/storage/offline/inspect.ts";
 import { temporaryFolder } from "../folder.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";

@@ -3,10 +3,10 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { chooseNodes, wipeCommand } from "../../src/cli/wipe.ts";
+import { chooseNodes, wipeCommand } from "../../src/cli/commands/wipe.ts";
+import { temporaryFolder } from "../folder.ts";
 import { FOUNDED } from "../storage/fixture.ts";
 import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
-import { temporaryFolder } from "../folder.ts";
 
 /** A machine with the data of node 7 of cluster g4, a member; `answer` null: nobody to ask. */
 async function wipe(answer: string | null) {

@@ -2,15 +2,15 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { statusCommand } from "../../src/cli/status.ts";
+import { statusCommand } from "../../src/cli/commands/status.ts";
 import { nobodyAnswersText } from "../../src/cli/with-client.ts";
 import { nobodyAnswersJson } from "../../src/client/json.ts";
 import type { HeardCluster, NobodyAnswers } from "../../src/client/types.ts";
 import { Hints } from "../../src/explain/hints.ts";
 import type { Identity } from "../../src/storage/types.ts";
+import { temporaryFolder } from "../folder.ts";
 import { FOUNDED } from "../storage/fixture.ts";
 import { commandContext, hints, linuxMachine, makeNode, runTyped } from "./context.ts";
-import { temporaryFolder } from "../folder.ts";
 
 /** A home with data of cluster g4. */
 function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[]): string {

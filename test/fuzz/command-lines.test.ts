@@ -2,10 +2,10 @@
 
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
+import { SettingsReader } from "../../src/cli/args/options.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
-import { SettingsReader } from "../../src/cli/settings.ts";
-import { readLogSettings } from "../../src/cli/logger.ts";
-import { readUpSettings } from "../../src/cli/up-settings.ts";
+import { readLogSettings } from "../../src/cli/output/logger.ts";
+import { readUpSettings } from "../../src/cli/up/node-options.ts";
 import { commandContext, linuxMachine, parseLine } from "../cli/context.ts";
 import { commandLines, commands } from "./command-lines.ts";
 

@@ -1,7 +1,7 @@
 /** Who may ask the gateway, and for what. */
 
 import { describe, expect, it } from "vitest";
-import { formatAddresses } from "../../src/cli/http.ts";
+import { formatAddresses } from "../../src/cli/commands/http.ts";
 import { checkAccess, meansThisMachine } from "../../src/http/access.ts";
 
 it.each([

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { nearestWord } from "../../src/cli/suggestions.ts";
+import { nearestWord } from "../../src/cli/args/suggestions.ts";
 
 /** What was typed cannot be done; the message names the flag, what was typed and the rule. */
 export class UsageError extends Error {}

@@ -2,7 +2,7 @@
  *  works. */
 
 import { describe, expect, it } from "vitest";
-import { checkExitCode, renderStatus } from "../../src/cli/status-table.ts";
+import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { Hints } from "../../src/explain/hints.ts";

@@ -57,14 +57,14 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "touches files",
     pattern: /from "(node:)?fs(\/promises)?"|\bBun\.(file|write)\b/,
     // The others ask the kernel: about network interfaces, and which processes there are.
-    files: ["src/os/file-system.ts", "src/os/host.ts", "src/cli/posix.ts"],
+    files: ["src/os/file-system.ts", "src/os/host.ts", "src/cli/supervisor/posix.ts"],
   },
   {
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
       ...["src/storage/directory/lock.ts", "src/os/file-system.ts"],
-      ...["src/os/signals.ts", "src/cli/posix.ts"],
+      ...["src/os/signals.ts", "src/cli/supervisor/posix.ts"],
     ],
   },
   {

@@ -25,9 +25,9 @@
  *  cannot be done, 130 after Ctrl-C or SIGTERM, which print what there is. */
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { ENTRY_BYTES_MAX } from "../../../src/base/limits.ts";
-import { BENCH } from "../../../src/cli/settings.ts";
+import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
+import { BENCH } from "../../../src/cli/args/options.ts";
 import { executable } from "../../e2e/world.ts";
 import { lengthOf, namesOf, UsageError, wholeOf } from "../../prove/typed.ts";
 import { headLines, type Setting, settingOf } from "../machine.ts";

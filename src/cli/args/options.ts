@@ -1,0 +1,537 @@
+/** Every flag that a command may take, in one table: it feeds the parser, the environment and
+ *  `--help`.
+ *  Values are checked here, and a command is told of all its problems at once. */
+
+import type { ArgDef } from "citty";
+import {
+  type Address,
+  DISCOVERY_PORT,
+  parseAddress,
+  parsePeer,
+  PEER_FORMS,
+  usualPort,
+} from "../../base/hosts.ts";
+import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
+import { listOf } from "../../base/lists.ts";
+import { PERIOD_MS, PERIOD_MS_MAX } from "../../base/names.ts";
+import {
+  durationArgument,
+  type Parsed,
+  parseDuration,
+  parseTimeout,
+  parseWhole,
+  quoted,
+  wrong,
+} from "../../base/text.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
+import { DEFAULT_TIMINGS } from "../../node/types.ts";
+import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
+import { clusterNameProblem } from "../../transport/key.ts";
+import { UsageError } from "../exit-codes.ts";
+
+export { type Parsed, parseDuration, parseTimeout, parseWhole };
+
+/** An option, declared as a citty argument. Values remain text until a command reads them. */
+export type FlagDefinition = ArgDef & {
+  readonly description: string;
+  readonly alias?: string;
+} & (
+    | { readonly type: "boolean" }
+    | {
+        readonly type: "string";
+        readonly valueHint: string;
+        /** The default as `--help` shows it, or a text that starts with "required". This is not
+         *  citty's `default`, which would take precedence over the environment variable. */
+        readonly defaultText: string;
+      }
+  );
+
+function value(
+  valueHint: string,
+  description: string,
+  defaultText: string | number,
+  alias?: string,
+) {
+  const short = alias === undefined ? {} : { alias };
+  const type = "string" as const;
+  return { type, valueHint, description, defaultText: String(defaultText), ...short };
+}
+
+function toggle(description: string, alias?: string) {
+  return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
+}
+
+/** The default name of a cluster. */
+export const DEFAULT_CLUSTER = "raft";
+/** The default name of a cluster that `up --local N` starts. */
+export const LOCAL_CLUSTER = "local";
+/** The number of initial voters if neither --size nor --voters is given. */
+export const DEFAULT_SIZE = 3;
+/** The default timeout of `send`, and of requests through the HTTP gateway. */
+export const SEND_TIMEOUT_MS = 5_000;
+/** The default timeout of most other client commands. */
+export const CLIENT_TIMEOUT_MS = 2_000;
+
+/** The defaults and limits of `raft simulate`. */
+export const SIMULATE = {
+  seedMax: 0xffff_ffff,
+  nodes: 3,
+  nodesMax: 9,
+  entries: 10,
+  entriesMax: 100_000,
+  /** The limit for crashes and for partitions. */
+  faultsMax: 1_000,
+} as const;
+
+/** What `raft bench` does unless it is told otherwise, and how far it can be told. */
+export const BENCH = {
+  /** Entries under way. */
+  outstanding: 64,
+  outstandingMax: 100_000,
+  /** What the client library lets wait, over all clients. */
+  outstandingBytesMax: 64 << 20,
+  entryBytes: 100,
+  seconds: 5,
+  secondsMin: 0.1,
+  secondsMax: 3_600,
+  clientsMax: 10_000,
+  /** Entries a second. */
+  rateMax: 1_000_000,
+  /** How long an entry may take unless --timeout says otherwise: a change of leader is no
+   *  failure. */
+  entryTimeoutMs: 30_000,
+} as const;
+
+/** All options, by name without the dashes. A command for which a description or default is not
+ *  accurate overrides it in its own `args`. */
+export const FLAGS = {
+  // Options of many commands.
+  cluster: value(
+    "NAME",
+    "Name of the cluster",
+    `the name stored in the key file; without a key file, the cluster that runs on this machine; if there is none, "${DEFAULT_CLUSTER}"`,
+  ),
+  "key-file": value(
+    "FILE",
+    "File that contains the cluster key. If there is no key file, raft uses no authentication",
+    "the first file named raft.key in /etc/raft/CLUSTER, the executable's directory, or ~/.config/raft on Linux",
+  ),
+  peers: value(
+    "HOST,...",
+    "Nodes to contact directly if multicast discovery cannot reach them, each as HOST, HOST:PORT or ID=HOST:PORT",
+    "none",
+  ),
+  timeout: value(
+    "TIME",
+    "Time to wait for the cluster to respond",
+    durationArgument(CLIENT_TIMEOUT_MS),
+  ),
+  "data-dir": value("DIR", "Data directory of the node", "~/.local/state/raft/CLUSTER/ID on Linux"),
+  verbose: toggle("Print a stack trace after an internal error", "v"),
+  json: toggle("Print the result, or the error, as one JSON object"),
+  yes: toggle("Do not ask for confirmation"),
+  // up, http
+  "log-level": value("LEVEL", "Minimum level to log: error, warn, info or debug", "info"),
+  "log-format": value("FORMAT", "Log format: text, or json for one object per line", "text"),
+  // up
+  id: value(
+    "N",
+    `ID of this node, from 1 to ${NODE_ID_MAX} and unique in the cluster`,
+    "required unless --local is given",
+  ),
+  local: value(
+    "N",
+    "Run a cluster of N nodes in this terminal. Other machines cannot connect to these nodes",
+    "none",
+  ),
+  size: value(
+    "N",
+    `Number of voters in a new cluster, at most ${MEMBERS_MAX}. Their IDs are 1 to N. Used only at bootstrap`,
+    DEFAULT_SIZE,
+  ),
+  voters: value(
+    "ID,...",
+    "IDs of the voters in a new cluster, such as 1,2,5. Used only at bootstrap",
+    "the IDs 1 to N, where N is --size",
+  ),
+  listen: value("HOST", "IPv4 address of this machine to listen on", "all addresses"),
+  port: value(
+    "PORT",
+    "UDP port to listen on",
+    `${DISCOVERY_PORT} + the node ID; if that port is not available, a free port from ${usualPort(1)} to ${usualPort(99)}`,
+  ),
+  http: value(
+    "[HOST:]PORT",
+    "Serve the HTTP API on this port. Without HOST, only this machine can connect. HOST is the address to listen on, such as 0.0.0.0. Other machines can then read the metrics; to let them access the log too, add --http-token-file",
+    "none",
+  ),
+  "http-token-file": value(
+    "FILE",
+    "File with a bearer token that HTTP clients must send to access the log. Without a token, only this machine can access the log over HTTP",
+    "none",
+  ),
+  detach: toggle(
+    "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
+    "d",
+  ),
+  "print-systemd-unit": toggle(
+    "Print a hardened systemd unit and the commands that install it, instead of starting the node",
+  ),
+  mtu: value(
+    "BYTES",
+    "Maximum size of a UDP datagram",
+    `${NETWORK_DATAGRAM_BYTES}, or ${LOOPBACK_DATAGRAM_BYTES} to a node on the same machine`,
+  ),
+  "heartbeat-interval": value(
+    "TIME",
+    "Time between the leader's heartbeats; must be the same on every node",
+    durationArgument(DEFAULT_TIMINGS.heartbeatMs),
+  ),
+  "election-timeout": value(
+    "TIME",
+    "Minimum time without a heartbeat before a follower starts an election; must be the same on every node",
+    durationArgument(DEFAULT_TIMINGS.electionMinMs),
+  ),
+  // send
+  "if-last": value(
+    "INDEX",
+    "Append only if the last entry in the log has this index (compare-and-swap); 0 means that the log must be empty",
+    "none",
+  ),
+  "request-id": value(
+    "ID",
+    "ID that makes the request safe to retry: requests with the same ID are applied only once. Choose your own, or use the ID that a failed send printed",
+    "a new ID",
+  ),
+  file: value(
+    "FILE",
+    `Append the exact contents of this file as one entry of at most ${ENTRY_BYTES_MAX} bytes`,
+    "none",
+  ),
+  quiet: toggle("Print only errors", "q"),
+  // log
+  from: value("INDEX", "First index to print", "the oldest retained entry"),
+  to: value("INDEX", "Last index to print", "the newest entry"),
+  tail: value("N", "Print only the last N entries", "all entries", "n"),
+  follow: toggle("Keep running and print new entries as they are committed", "f"),
+  all: toggle("Also print internal entries, such as no-op entries and membership changes"),
+  node: value(
+    "ID",
+    "Read from the node with this ID. The node first gets the commit index from the leader, so the result is up to date. --stale skips that step",
+    "the leader, or any node with --stale",
+  ),
+  stale: toggle(
+    "Read without contacting the leader. This works without a quorum, but the newest entries may be missing",
+  ),
+  offline: value(
+    "DIR",
+    "Read from a backup or from the data directory of a stopped node, instead of from a running cluster",
+    "none",
+  ),
+  raw: toggle("Print only the bytes of each entry, unescaped and followed by a newline"),
+  // lock, once, consume
+  ttl: value(
+    "TIME",
+    `Time to live of the lease, from ${durationArgument(PERIOD_MS)} to ${durationArgument(PERIOD_MS_MAX)}. If the holder does not renew the lease for this long, another client can take over`,
+    durationArgument(PERIOD_MS),
+  ),
+  "no-wait": toggle("Exit with code 124 instead of waiting if another client holds the lock"),
+  restart: toggle("If the lock is lost, wait to acquire it again and then restart the command"),
+  delete: toggle("Delete the consumer NAME and its saved offset. Stop the consumer first"),
+  // status, leader, stop, members, recover, key
+  watch: toggle("Refresh the status every second until you press Ctrl-C", "w"),
+  check: toggle("Exit with code 6 if the cluster is degraded, or 4 if it has no leader"),
+  wait: toggle("Wait until the cluster has a leader"),
+  kill: toggle("End the node immediately, as in a crash, instead of shutting it down gracefully"),
+  learner: toggle(
+    "For `members add`: add the node as a learner, which replicates the log but does not vote until you promote it",
+  ),
+  "discard-corrupt": toggle(
+    "Recover even if the log contains corrupt entries, which are then permanently lost",
+  ),
+  "ignore-network": toggle(
+    "Recover even if this machine is not connected to the network of the other members",
+  ),
+  // trim
+  before: value("INDEX", "Delete all entries before this index", "required"),
+  // simulate
+  seed: value(
+    "N",
+    `Random seed, from 0 to ${SIMULATE.seedMax}; the same seed and options repeat a run exactly`,
+    "derived from the current time",
+  ),
+  nodes: value("N", `Number of nodes, from 1 to ${SIMULATE.nodesMax}`, SIMULATE.nodes),
+  entries: value(
+    "N",
+    `Number of entries to append, at most ${SIMULATE.entriesMax}`,
+    SIMULATE.entries,
+  ),
+  loss: value("RATE", "Fraction of datagrams to drop, such as 10% or 0.1", 0),
+  duplicate: value("RATE", "Fraction of datagrams to deliver twice, such as 10% or 0.1", 0),
+  reorder: value("RATE", "Fraction of datagrams to deliver out of order, such as 10% or 0.1", 0),
+  crash: value(
+    "N",
+    `Number of times to crash and restart a node, at most ${SIMULATE.faultsMax}`,
+    0,
+  ),
+  partition: value(
+    "N",
+    `Number of times to disconnect a node from the others temporarily, at most ${SIMULATE.faultsMax}`,
+    0,
+  ),
+  trace: toggle("Print every message when it is delivered or dropped"),
+  // bench
+  outstanding: value(
+    "N",
+    `Number of entries in flight (sent but not yet acknowledged) across all clients. The maximum is ${BENCH.outstandingMax} entries or ${BENCH.outstandingBytesMax >> 20} MiB in total`,
+    `${BENCH.outstanding}, or the number of clients if that is larger`,
+  ),
+  "entry-size": value(
+    "BYTES",
+    `Size of each entry, from ${ENTRY_BYTES_LEAST} to ${ENTRY_BYTES_MAX}`,
+    BENCH.entryBytes,
+  ),
+  seconds: value(
+    "N",
+    `Duration of the measurement in seconds, from ${BENCH.secondsMin} to ${BENCH.secondsMax}`,
+    BENCH.seconds,
+  ),
+  clients: value(
+    "N",
+    `Number of clients to simulate, at most ${BENCH.clientsMax}. Each has its own session, but all share one socket`,
+    1,
+  ),
+  rate: value(
+    "N",
+    `Append N entries per second across all clients, without waiting for acknowledgments; at most ${BENCH.rateMax}`,
+    "none",
+  ),
+} as const satisfies Record<string, FlagDefinition>;
+
+/** These of the table, for a command that takes them. */
+export function flagsOf(
+  ...names: readonly (keyof typeof FLAGS)[]
+): Readonly<Record<string, FlagDefinition>> {
+  return Object.fromEntries(names.map((name) => [name, FLAGS[name]]));
+}
+
+/** The --timeout of commands that append entries. It is long enough for a leader election. */
+export const SEND_TIMEOUT_FLAG = value(
+  "TIME",
+  "Time to wait for the cluster to respond to each request",
+  durationArgument(SEND_TIMEOUT_MS),
+);
+
+/** Returns an option with a description that fits one command, and optionally another default. */
+export function flagFor(
+  name: keyof typeof FLAGS,
+  description: string,
+  defaultText?: string,
+): FlagDefinition {
+  return { ...FLAGS[name], description, ...(defaultText !== undefined && { defaultText }) };
+}
+
+/** The --timeout of `raft bench`. */
+export const ENTRY_TIMEOUT_FLAG = value(
+  "TIME",
+  "Time to wait for each entry to be acknowledged",
+  durationArgument(BENCH.entryTimeoutMs),
+);
+
+/** The common flags that the environment may give as well. */
+export const FLAG_ENVIRONMENT: Readonly<Record<string, string>> = {
+  cluster: "RAFT_CLUSTER",
+  "key-file": "RAFT_KEY_FILE",
+  peers: "RAFT_PEERS",
+  timeout: "RAFT_TIMEOUT",
+  "data-dir": "RAFT_DATA_DIR",
+  "log-level": "RAFT_LOG_LEVEL",
+  "log-format": "RAFT_LOG_FORMAT",
+};
+
+/** Tests move the shared multicast port; people have no reason to. */
+export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
+/** Tests stay on this machine: "1" keeps nodes and clients on loopback. */
+export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
+
+export function parseNodeId(text: string): Parsed<NodeId> {
+  return parseWhole(text, "a node ID", 1, NODE_ID_MAX);
+}
+
+/** Of an entry. */
+export function parseIndex(text: string): Parsed<LogIndex> {
+  return parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER);
+}
+
+/** A node's id, or one of these words. */
+export function parseIdOr<Word extends string>(
+  ...words: readonly Word[]
+): (text: string) => Parsed<NodeId | Word> {
+  return (text) => {
+    const word = words.find((each) => each === text);
+    if (word !== undefined) return { ok: true, value: word };
+    const id = parseNodeId(text);
+    return id.ok
+      ? id
+      : wrong(
+          `expected ${listOf([`a node ID from 1 to ${NODE_ID_MAX}`, ...words.map(quoted)], "or")}`,
+        );
+  };
+}
+
+/** `10%` or `0.1`: 0 to 1. */
+export function parsePart(text: string): Parsed<number> {
+  const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(text);
+  const part = match === null ? Number.NaN : Number(match[1]) / (match[2] === "%" ? 100 : 1);
+  if (part >= 0 && part <= 1) return { ok: true, value: part };
+  return wrong("expected a fraction from 0 to 1 or a percentage, such as 0.1 or 10%");
+}
+
+/** A number of seconds, to the millisecond. */
+export function parseSeconds(text: string, min: number, max: number): Parsed<number> {
+  const seconds = /^\d{1,6}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
+  if (seconds >= min && seconds <= max) return { ok: true, value: seconds };
+  return wrong(`expected a number of seconds from ${min} to ${max}`);
+}
+
+export function parseClusterName(text: string): Parsed<string> {
+  if (clusterNameProblem(text) === null) return { ok: true, value: text };
+  return wrong(
+    "a cluster name must have 1 to 32 letters, digits, dots, underscores or hyphens, and start with a letter or digit",
+  );
+}
+
+/** `1,2,5`: ids, each once, sorted. */
+export function parseVoters(text: string): Parsed<readonly NodeId[]> {
+  const ids: NodeId[] = [];
+  for (const part of text.split(",")) {
+    const id = parseNodeId(part.trim());
+    if (!id.ok)
+      return wrong(`expected node IDs from 1 to ${NODE_ID_MAX} separated by commas, such as 1,2,5`);
+    if (ids.includes(id.value)) return wrong(`node ${id.value} is listed more than once`);
+    ids.push(id.value);
+  }
+  if (ids.length > MEMBERS_MAX) return wrong(`a cluster can have at most ${MEMBERS_MAX} members`);
+  return { ok: true, value: ids.toSorted((a, b) => a - b) };
+}
+
+/** HOST, HOST:PORT or ID=HOST:PORT, with commas between. */
+export function parsePeers(text: string): Parsed<readonly string[]> {
+  const peers = text
+    .split(",")
+    .map((peer) => peer.trim())
+    .filter((peer) => peer !== "");
+  const other = peers.find((peer) => parsePeer(peer) === null);
+  return other === undefined
+    ? { ok: true, value: peers }
+    : wrong(`${quoted(other)} is not ${PEER_FORMS}`);
+}
+
+/** `PORT` (loopback) or `HOST:PORT`. */
+export function parseHttp(text: string): Parsed<Address> {
+  const typed = text.includes(":") ? text : `localhost:${text}`;
+  const address = parseAddress(typed.replace(/^localhost:/, "127.0.0.1:"));
+  if (address !== null) return { ok: true, value: address };
+  if (text.startsWith(":") && parseAddress(`0.0.0.0${text}`) !== null)
+    return wrong(
+      `the host is missing\nUse '0.0.0.0${text}' to listen on all addresses, or '${text.slice(1)}' to accept connections only from this machine.`,
+    );
+  return wrong("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
+}
+
+/** The result of citty's parser: options by name, and positional arguments in `_`. */
+export type Typed = Readonly<Record<string, unknown>> & { readonly _?: readonly string[] };
+
+/** What a command was told: its words, and values from its flags, then from the environment. Keeps
+ *  every problem. */
+export class SettingsReader {
+  readonly words: readonly string[];
+  readonly problems: string[] = [];
+  readonly #typed: Typed;
+  readonly #environment: Readonly<Record<string, string | undefined>>;
+
+  constructor(typed: Typed, environment: Readonly<Record<string, string | undefined>>) {
+    this.words = typed._ ?? [];
+    // citty returns a proxy that tries every spelling of a name on each access, which is slow.
+    this.#typed = { ...typed };
+    this.#environment = environment;
+  }
+
+  /** True when the flag itself was typed. */
+  typed(name: keyof typeof FLAGS): boolean {
+    return this.on(name) || typeof this.#typed[name] === "string";
+  }
+
+  on(name: keyof typeof FLAGS): boolean {
+    // citty reads --no-wait as the negation of --wait.
+    if (name === "no-wait") return this.#typed["wait"] === false;
+    return this.#typed[name] === true;
+  }
+
+  /** The text of a flag or of its environment variable (an empty variable counts as unset). */
+  text(name: keyof typeof FLAGS): string | null {
+    return this.#source(name)?.text ?? null;
+  }
+
+  /** The checked value, or `otherwise` when nothing was given or what was given is a problem. */
+  read<T, D>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>, otherwise: D): T | D {
+    const source = this.#source(name);
+    return source === null ? otherwise : this.#parsed(source.text, source.shown, parse, otherwise);
+  }
+
+  /** The same of a whole number; null: nothing, or a problem. */
+  whole(name: keyof typeof FLAGS, what: string, min: number, max: number): number | null {
+    return this.read(name, (text) => parseWhole(text, what, min, max), null);
+  }
+
+  /** The same of a word. */
+  word<T>(text: string | undefined, parse: (text: string) => Parsed<T>): T | null {
+    return text === undefined ? null : this.#parsed(text, `argument ${quoted(text)}`, parse, null);
+  }
+
+  multicastPort(): number {
+    const text = this.#environment[MULTICAST_PORT_VARIABLE] ?? "";
+    const parse = (port: string): Parsed<number> => parseWhole(port, "a port", 1, 65_535);
+    if (text === "") return DISCOVERY_PORT;
+    return this.#parsed(text, valueOf(text, MULTICAST_PORT_VARIABLE), parse, DISCOVERY_PORT);
+  }
+
+  loopbackOnly(): boolean {
+    return this.#environment[LOOPBACK_VARIABLE] === "1";
+  }
+
+  /** Throws one UsageError with all problems, if there is any. */
+  check(): void {
+    // It would be the working directory: nobody means that by a variable that is not set.
+    if (this.text("data-dir") === "")
+      this.problems.push("option --data-dir requires a directory, but its value is empty");
+    if (this.problems.length > 0) throw new UsageError(this.problems);
+  }
+
+  #parsed<T, D>(
+    text: string,
+    shown: string,
+    parse: (text: string) => Parsed<T>,
+    otherwise: D,
+  ): T | D {
+    const parsed = parse(text);
+    if (parsed.ok) return parsed.value;
+    this.problems.push(`invalid ${shown}: ${parsed.rule}`);
+    return otherwise;
+  }
+
+  #source(name: keyof typeof FLAGS): { readonly text: string; readonly shown: string } | null {
+    const typed = this.#typed[name];
+    if (typeof typed === "string") return { text: typed, shown: valueOf(typed, `--${name}`) };
+    const variable = FLAG_ENVIRONMENT[name];
+    const text = variable === undefined ? undefined : this.#environment[variable];
+    return text === undefined || text === ""
+      ? null
+      : { text, shown: valueOf(text, `the environment variable ${variable}`) };
+  }
+}
+
+function valueOf(text: string, source: string): string {
+  return `value ${quoted(text)} for ${source}`;
+}

@@ -1,0 +1,192 @@
+/**
+ * "Did you mean" for commands, subcommands, options and help topics. It covers typos, the names of
+ * earlier versions, and the names that users of etcdctl, Consul, Docker, Kafka and systemd try
+ * first. None of these is an alias: the command still fails with exit code 2. Performs no I/O.
+ */
+
+import { listOf } from "../../base/lists.ts";
+import type { Syntax } from "./arguments.ts";
+
+/** Suggestions, each with the inputs (separated by commas) for which it is made. */
+type Guesses = Readonly<Record<string, string>>;
+
+/** Command lines without the executable. An input is a command name, or a command name with one of
+ *  its arguments; the latter takes precedence. */
+export const COMMAND_GUESSES: Guesses = {
+  "up --id N": "start, run, serve, server, agent, daemon, node, init, bootstrap, create, join",
+  "up --local 3": "demo, dev, local, init",
+  "up --id N --print-systemd-unit": "install, enable, service, systemd, unit",
+  "send ENTRY": "put, append, write, set, add, push, publish, pub, produce, post, kv, kv put",
+  log: "get, read, cat, logs, dump, show, range, entries, kv, kv get",
+  "log --follow": "tail, follow, watch, subscribe, sub",
+  status: "ps, ls, list, info, state, stats, top, monitor, endpoint, alarm, describe, cluster",
+  "status --check": "health, healthcheck, ping, check, is-active, endpoint health",
+  stop: "kill, shutdown, halt, quit, exit, terminate",
+  "stop --kill": "kill",
+  "members list": "member, member list, nodes, peers, list-peers, operator, ls, list, members ls",
+  "members add ID": "join, add, add-peer, member add, members join, members create",
+  "members remove ID":
+    "leave, force-leave, remove, rm, remove-peer, member remove, members rm, members delete, members del, members leave",
+  "members promote ID": "promote, member promote",
+  "members replace ID": "replace, member update, members update",
+  "transfer-leader":
+    "transfer, move-leader, step-down, stepdown, failover, switchover, transfer-leadership",
+  clusters: "discover, scan, cluster",
+  "key new": "keygen, auth, keyring, key generate, key create, key gen, key init",
+  "key rotate": "rotate, keyring, key --add, key add, key change, key renew",
+  "key show": "key list, key get, key info",
+  retention: "keep, retain, compact, compaction",
+  "trim --before INDEX":
+    "keep, keep --from, retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",
+  "backup DIR": "snapshot, snapshot save, save, export",
+  "restore DIR --id N": "snapshot, snapshot restore, import, load",
+  "verify DIR": "snapshot status, snapshot inspect",
+  verify: "check, fsck, scrub, validate, repair",
+  recover: "force-new-cluster, up --force-new-cluster",
+  "wipe ID": "reset, clean, clear, destroy, erase, rm",
+  "lock NAME -- COMMAND": "locks, lease, elect, mutex, flock, exec, run",
+  "once KEY -- COMMAND": "job, jobs, cron",
+  "consume NAME -- COMMAND": "each, consumer, consumers, consumer-groups, subscribe, sub",
+  "http PORT": "gateway, proxy, api, serve",
+  bench: "benchmark, perf, check perf",
+  "help operations": "running",
+  "help metrics": "prometheus",
+  help: "man, manual, docs, usage",
+};
+
+/** Options by name. A suggestion is made only to a command that has the option. */
+export const OPTION_GUESSES: Guesses = {
+  "election-timeout": "election",
+  "heartbeat-interval": "heartbeat",
+  "print-systemd-unit": "unit, systemd, service",
+  "discard-corrupt": "damaged, corrupt",
+  delete: "forget, remove, rm",
+  "entry-size": "size, val-size, record-size",
+  before: "from, to, index",
+  id: "name, node, node-id",
+  local: "dev",
+  size: "bootstrap-expect, nodes, replicas",
+  voters: "initial-cluster",
+  peers: "endpoints, endpoint, join, retry-join, bootstrap-server, initial-cluster, host, server",
+  listen: "bind, address, listen-peer-urls",
+  "data-dir": "dir, data",
+  "key-file": "key",
+  detach: "daemon, background",
+  learner: "non-voter",
+  from: "since, start, offset, from-beginning, rev",
+  to: "until, end",
+  tail: "lines, last, limit",
+  follow: "watch, w",
+  watch: "follow, f",
+  json: "format, output, write-out, o",
+  yes: "force, y, f",
+  kill: "force, signal, 9, f",
+  "no-wait": "nonblock, try, n",
+  timeout: "command-timeout, dial-timeout",
+  verbose: "debug",
+};
+
+/** Advice for guessed options that have no direct equivalent. An input is a command name with the
+ *  option. */
+const OPTION_ADVICE: Guesses = {
+  "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
+    "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
+  "A node logs to standard error. To write to a file, redirect it with '2>> FILE'. Alternatively, use '-d' to run the node in the background, with a log file next to its data directory.":
+    "up --log-file, up --logfile, up --log-output, up --log-outputs",
+};
+
+/** Returns advice for an unknown option that has no direct equivalent, or null. */
+export function optionAdvice(option: string, { name }: Syntax): string | null {
+  return lookUp(OPTION_ADVICE, `${name} ${option}`)[0] ?? null;
+}
+
+/** Returns a line to append to an error message, or "" if there are no suggestions. */
+export function didYouMean(suggestions: readonly string[]): string {
+  const quoted = suggestions.map((text) => `'${text}'`);
+  return quoted.length === 0 ? "" : `\nDid you mean ${listOf(quoted, "or")}?`;
+}
+
+/**
+ * Returns the command lines, without the executable, that the user may have meant.
+ *
+ * @param typed - The unknown command, followed by its arguments.
+ * @param known - The names of the commands.
+ */
+export function suggestCommand(
+  [name = "", ...rest]: readonly string[],
+  known: readonly string[],
+): readonly string[] {
+  const inputs = [...rest.map((word) => `${name} ${word.split("=")[0]}`), name];
+  const guesses = inputs.map((input) => lookUp(COMMAND_GUESSES, input));
+  return guesses.find(({ length }) => length > 0) ?? nearestWords(name, known);
+}
+
+/** Returns the commands and guides that the user may have meant by `raft help WORD`. */
+export function suggestTopic(word: string, known: readonly string[]): readonly string[] {
+  const lines = suggestCommand([word], known);
+  return [...new Set(lines.map((line) => line.replace(/^help /, "").split(" ")[0] ?? ""))];
+}
+
+/** Returns the command lines that the user may have meant by an unknown subcommand. */
+export function suggestSubcommand(
+  word: string,
+  { name, words }: Syntax,
+  executable: string,
+): readonly string[] {
+  const guesses = lookUp(COMMAND_GUESSES, `${name} ${word}`);
+  const typos = nearestWords(word, words.firstOf ?? []).map((near) => `${name} ${near}`);
+  return (guesses.length > 0 ? guesses : typos).map((line) => `${executable} ${line}`);
+}
+
+/** Returns the options or command lines that the user may have meant by an unknown option. */
+export function suggestOption(
+  option: string,
+  { name, args }: Syntax,
+  executable: string,
+): readonly string[] {
+  const commands = lookUp(COMMAND_GUESSES, `${name} ${option}`);
+  if (commands.length > 0) return commands.map((line) => `${executable} ${line}`);
+  const word = option.replace(/^--?/, "");
+  const known = [...Object.keys(args), "help"];
+  const guesses = lookUp(OPTION_GUESSES, word).filter((guess) => known.includes(guess));
+  // Go programs take long options after a single dash. Other such words are rarely typos.
+  const typos = option.startsWith("--")
+    ? nearestWords(word, known)
+    : known.filter((other) => other === word);
+  return (guesses.length > 0 ? guesses : typos).map((guess) => `--${guess}`);
+}
+
+function lookUp(guesses: Guesses, input: string): readonly string[] {
+  const wanted = input.toLowerCase();
+  return Object.keys(guesses).filter((guess) => guesses[guess]?.split(", ").includes(wanted));
+}
+
+function nearestWords(typed: string, known: readonly string[]): readonly string[] {
+  const nearest = nearestWord(typed, known);
+  return nearest === null ? [] : [nearest];
+}
+
+/**
+ * Returns the known word that differs from `typed` in at most two adjacent letters, or else the
+ * only one that starts with `typed`. Returns null if there is none.
+ */
+export function nearestWord(typed: string, known: readonly string[]): string | null {
+  const word = typed.toLowerCase();
+  const [nearest] = known
+    .map((each) => ({ each, letters: lettersBetween(word, each) }))
+    .filter(({ each, letters }) => letters <= 2 && letters < Math.max(word.length, each.length))
+    .toSorted((a, b) => a.letters - b.letters);
+  if (nearest !== undefined) return nearest.each;
+  const [only, another] = known.filter((each) => word.length >= 2 && each.startsWith(word));
+  return another === undefined ? (only ?? null) : null;
+}
+
+/** Returns the length of the longer word without the prefix and suffix that both words share. */
+function lettersBetween(a: string, b: string): number {
+  const shorter = Math.min(a.length, b.length);
+  let first = 0;
+  while (first < shorter && a[first] === b[first]) first += 1;
+  let last = 0;
+  while (last < shorter - first && a.at(-1 - last) === b.at(-1 - last)) last += 1;
+  return Math.max(a.length, b.length) - first - last;
+}

@@ -1,0 +1,318 @@
+/** `raft backup`: the log as files that never change; each run adds what is new. */
+
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import type { RaftClient } from "../../client/client.ts";
+import type { Records } from "../../client/reader.ts";
+import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../explain/refusals.ts";
+import { advice, shellQuote, shortId, sizeText, spanText } from "../../explain/wording.ts";
+import { randomId, systemEntropy } from "../../os/clock.ts";
+import { DiskFailure, isFull, StorageDamage } from "../../os/disk.ts";
+import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../../os/file-system.ts";
+import { isNeed } from "../../protocol/format.ts";
+import { maybeWriteClusterName } from "../../storage/backup-name.ts";
+import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { entriesBetween } from "../../storage/directory/successor.ts";
+import {
+  BackupWriter,
+  ConcurrentBackup,
+  OTHER_CLUSTER,
+  PREDECESSOR,
+} from "../../storage/offline/backup.ts";
+import { FLAGS } from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CommandError } from "../exit-codes.ts";
+import { absolutePath } from "../paths.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+import { formatRange } from "./trim.ts";
+import { BACKUP_MENDED } from "./verify.ts";
+
+const ANOTHER = "Leave the existing directory as it is, and back up to a new, empty directory.";
+
+/** Error codes with which a network share reports that it has lost its server. */
+const SHARE_UNAVAILABLE = new Set([
+  ...["ESTALE", "EHOSTDOWN", "EHOSTUNREACH", "ENETUNREACH"],
+  ...["ENOTCONN", "ECONNABORTED", "ECONNRESET", "ETIMEDOUT"],
+]);
+
+export const backupCommand: RaftCommand = {
+  name: "backup",
+  summary: "Back up the log incrementally to a directory",
+  notes: [
+    "The first backup to DIR copies the entire log from the running cluster. Each later backup copies only the new entries. If a backup is interrupted, the next one continues where it stopped.",
+    "Each backup adds files to DIR and never changes existing files, so you can safely copy DIR with tools such as rsync. If you no longer need the oldest entries, you can delete the oldest files in DIR.",
+    "To check a backup, run `raft verify DIR`. To read it without a cluster, run `raft log --offline DIR`. To create a cluster from it, see `raft restore --help`.",
+    "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive, because a backup needs no file locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or corrupt the newest backup file. `raft verify DIR` detects corruption.",
+    "If two backups write to the same directory at the same time, one of them stops with exit code 4.",
+    "A backup directory belongs to one cluster. A restored or recovered cluster is a new cluster, even under the same name, and needs a new directory.",
+    "To back up every night at 03:00, add this line to a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
+    "In a scheduled backup, add --cluster NAME if this machine may also run a node of another cluster, for example to test a restore. Without --cluster, the backup fails while nodes of two clusters are running, because raft cannot tell which cluster to back up.",
+  ],
+  words: { hint: "DIR", min: 1, max: 1 },
+  args: {
+    quiet: {
+      ...FLAGS.quiet,
+      description: "Print nothing if the backup succeeds, except the output of --json",
+    },
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+  },
+  json: {
+    shape: "{cluster, directory, first, last, addedEntries, addedBytes, tookMs}",
+    fields: [
+      ["first, last", "Indexes of the oldest and newest entry in the backup"],
+      [
+        "addedEntries, addedBytes",
+        "Amount that this run copied, including internal entries such as no-ops; 0 if there was nothing new",
+      ],
+      ["tookMs", "Duration of this run in milliseconds"],
+    ],
+  },
+  examples: [
+    ["backup /mnt/nas/raft", "Create a backup, or add the new entries to it"],
+    ["backup -q /mnt/nas/raft", "Back up and print only errors (for cron)"],
+  ],
+  exits: [3, 4, 7, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const directory = absolutePath(context.machine, args.words[0] ?? "");
+    return withClient(args, context, async (session) => {
+      const result = await addTo(directory, session, context);
+      if (args.on("json"))
+        await context.terminal.out(`${formatJson(session.cluster, directory, result)}\n`);
+      else if (!args.on("quiet")) await context.terminal.out(`${formatResult(result)}\n`);
+      return 0;
+    });
+  },
+};
+
+/** The outcome of one run. */
+interface BackupResult {
+  /** The range of entries in the backup after this run. */
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  /** The first index that this run copied, or would have copied if there had been new entries. */
+  readonly firstAdded: LogIndex;
+  readonly addedEntries: number;
+  readonly addedBytes: number;
+  readonly source: Source;
+  readonly tookMs: number;
+}
+
+function formatResult(result: BackupResult): string {
+  const { first, last, firstAdded, addedBytes, source, tookMs } = result;
+  const contents = formatRange(first, last);
+  if (addedBytes === 0) return `There are no new entries. The backup contains ${contents}.`;
+  const from = source === undefined ? "the leader" : `node ${source}`;
+  const added = `Backed up ${formatRange(firstAdded, last)} (${sizeText(addedBytes)} from ${from} in ${spanText(tookMs)}).`;
+  return firstAdded === first ? added : `${added} The backup now contains ${contents}.`;
+}
+
+function formatJson(cluster: string, directory: string, result: BackupResult): string {
+  const { first, last, addedEntries, addedBytes, tookMs } = result;
+  return JSON.stringify({ cluster, directory, first, last, addedEntries, addedBytes, tookMs });
+}
+
+/** Starts or extends the backup in `directory`. */
+async function addTo(
+  directory: string,
+  { client, cluster, hints }: ClientSession,
+  context: CommandContext,
+): Promise<BackupResult> {
+  // Where there is none it says why.
+  await client.leader({ wait: true });
+  const sources = sourcesOf(await client.status());
+  const { founding } = client;
+  if (founding === null)
+    throw new CommandError(
+      `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`,
+      4,
+    );
+  const isCreated = makeDirectory(directory);
+  try {
+    const disk = openOfflineDisk(directory);
+    const copy = BackupWriter.open(disk, founding, randomId(systemEntropy));
+    if (copy === OTHER_CLUSTER || copy === PREDECESSOR) {
+      const id = shortId(clusterIdOf(founding));
+      const lines = [
+        `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${copy}`,
+        advice(
+          "Nothing was changed. Keep the existing backup, and back up this cluster to a new directory:",
+          hints.command("backup NEW-DIR"),
+        ),
+        advice(
+          "If you meant to extend the existing backup, specify the name of the cluster that it was taken from:",
+          `${hints.executable} backup ${shellQuote(directory)} --cluster NAME`,
+        ),
+      ];
+      throw new CommandError(lines.join("\n"), 8);
+    }
+    if (typeof copy === "string")
+      throw new CommandError(`cannot back up to ${directory}: ${copy}\n${ANOTHER}`, 8);
+    const result = await copyLog(copy, client, sources, context);
+    maybeWriteClusterName(disk, cluster);
+    return result;
+  } catch (thrown) {
+    throw explained(thrown, directory);
+  } finally {
+    if (isCreated) maybeRemoveDirectory(directory);
+  }
+}
+
+async function copyLog(
+  copy: BackupWriter,
+  client: RaftClient,
+  sources: Source[],
+  { clock, terminal, signal }: CommandContext,
+): Promise<BackupResult> {
+  const startedMs = clock.monotonicMs();
+  const { lastIndex } = copy;
+  const isNew = lastIndex < copy.firstIndex;
+  const entriesUpTo = (index: LogIndex): number =>
+    entriesBetween(
+      client.founding?.parent ?? null,
+      Math.max(lastIndex, copy.firstIndex - 1),
+      index,
+    );
+  let bytes = 0;
+  try {
+    for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
+      const isFirstPage = isNew && bytes === 0;
+      // Not before it is known where the copy begins: they must not be older than that.
+      const names = isFirstPage ? await client.names() : [];
+      if (isFirstPage && page.firstIndex > 1)
+        copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
+      // The first record may begin with entries that have been trimmed.
+      const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
+      const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
+      const problem = copy.add(page, names, firstEntry);
+      if (problem !== null && isNeed(problem))
+        throw new CommandError(
+          `cannot copy the cluster's log: ${problem}\nRun the backup with the same version of raft as the nodes.`,
+          8,
+        );
+      if (problem !== null)
+        throw new CommandError(
+          `cannot extend the backup: its entries do not match the cluster's log (${problem})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${ANOTHER}`,
+          8,
+        );
+      bytes += page.bytes.length;
+      const part = entriesUpTo(page.lastIndex) / Math.max(1, entriesUpTo(page.commitIndex));
+      terminal.progress(`Backing up: ${Math.floor(part * 100)}% (${sizeText(bytes)})`);
+    }
+    copy.close();
+  } catch (thrown) {
+    // What came has been checked: the next run goes on behind it.
+    if (thrown instanceof DiskFailure) copy.discard();
+    else copy.close();
+    throw thrown;
+  } finally {
+    terminal.progress("");
+  }
+  if (bytes === 0) await checkLastEntry(copy, pagesOf(client, sources, lastIndex, signal));
+  return {
+    first: copy.firstIndex,
+    last: copy.lastIndex,
+    firstAdded: isNew ? copy.firstIndex : lastIndex + 1,
+    addedEntries: entriesUpTo(copy.lastIndex),
+    addedBytes: bytes,
+    source: sources[0],
+    tookMs: Math.round(clock.monotonicMs() - startedMs),
+  };
+}
+
+/** Returns the leader's first retained index, or 0 if it is unknown. Unlike `client.kept`, a status
+ *  is available even if this machine reaches only a follower. */
+function firstRetainedIndex({ rows, leader }: ClusterStatus): LogIndex {
+  return rows.find(({ id }) => id === leader)?.firstIndex ?? 0;
+}
+
+/** Compares the backup's last entry with the cluster's, because two clusters that were restored
+ *  from the same backup have different entries at the same indexes. */
+async function checkLastEntry(copy: BackupWriter, pages: AsyncIterable<Records>): Promise<void> {
+  for await (const page of pages) {
+    if (copy.matches(page)) return;
+    throw new CommandError(
+      `cannot extend the backup: it belongs to another cluster\n${ANOTHER}`,
+      8,
+    );
+  }
+}
+
+// ---------------------------------------------------------------------------------------------
+// From whom.
+
+/** Undefined: whoever leads. */
+type Source = NodeId | undefined;
+
+/** Followers first, so that the leader is not slowed. */
+function sourcesOf({ rows }: ClusterStatus): Source[] {
+  const followers = rows.filter(
+    ({ role, member, mute }) => role === "follower" && member !== "none" && mute === null,
+  );
+  return [...followers.map(({ id }) => id), undefined];
+}
+
+/** The log from `from` on, or all of it. Where the first source fails the next one goes on, until
+ *  all have failed in a row, and one of them twice: while a slow disk syncs here nobody takes in
+ *  what came, and its time may pass. */
+export async function* pagesOf(
+  client: RaftClient,
+  sources: Source[],
+  from: LogIndex | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<Records, void> {
+  let next = from;
+  for (let failures = 0; ;) {
+    try {
+      for await (const page of client.records({
+        from: next ?? "oldest",
+        node: sources[0],
+        signal,
+      })) {
+        yield page;
+        next = page.lastIndex + 1;
+        failures = 0;
+      }
+      return;
+    } catch (error) {
+      failures += 1;
+      if (!(error instanceof RaftError) || failures > sources.length) throw error;
+      sources.push(...sources.splice(0, 1));
+    }
+  }
+}
+
+/** What a person can do about it. */
+function explained(thrown: unknown, directory: string): unknown {
+  if (thrown instanceof StorageDamage && isNeed(thrown.message))
+    return new CommandError(
+      `cannot back up to ${directory}: ${thrown.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+      8,
+    );
+  if (thrown instanceof StorageDamage) {
+    const corruption = corruptionText(directory, thrown, thrown.message);
+    return new CommandError(`cannot extend the backup: ${corruption}\n${BACKUP_MENDED}`, 7);
+  }
+  if (thrown instanceof ConcurrentBackup)
+    return new CommandError(
+      `this backup stopped because another one is writing to ${directory}\nThe directory is intact. Run this command again when the other backup has finished.`,
+      4,
+    );
+  if (thrown instanceof DiskFailure && SHARE_UNAVAILABLE.has(thrown.code))
+    return new CommandError(
+      `the backup is incomplete because the network share is unavailable: ${thrown.message}\nRun this command again when the share is available. The backup will continue where it stopped.`,
+      4,
+    );
+  if (thrown instanceof DiskFailure && isFull(thrown))
+    return new CommandError(
+      `the backup is incomplete: ${thrown.message}\nThen run this command again. The backup will continue where it stopped.`,
+      4,
+    );
+  if (thrown instanceof RaftError && thrown.first !== null)
+    return new CommandError(
+      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${thrown.first}, so the backup would have a gap. ${ANOTHER}`,
+      8,
+    );
+  return thrown;
+}

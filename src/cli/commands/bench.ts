@@ -1,0 +1,384 @@
+/** `raft bench`: loads a running cluster, says what it did with the load, and reads back everything
+ *  that was acknowledged. */
+
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
+import { Load, type LoadFigures } from "../../bench/load.ts";
+import {
+  capitalized,
+  countText,
+  entriesText,
+  sizeText,
+  waitedText,
+} from "../../explain/wording.ts";
+import { DEFAULT_TIMINGS } from "../../node/types.ts";
+import { systemEntropy } from "../../os/clock.ts";
+import {
+  BENCH,
+  CLIENT_TIMEOUT_MS,
+  ENTRY_TIMEOUT_FLAG,
+  flagsOf,
+  parseSeconds,
+  type SettingsReader,
+} from "../args/options.ts";
+import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { type Column, renderTable, right } from "../output/table.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+
+export const benchCommand: RaftCommand = {
+  name: "bench",
+  summary: "Measure the throughput and latency of a running cluster",
+  notes: [
+    "The benchmark appends real entries, which remain in the log of every node until the log is trimmed. If the log already has entries and standard input is a terminal, the benchmark asks for confirmation first, unless --yes is given.",
+    "By default, the benchmark keeps a fixed number of entries in flight: each acknowledgment triggers the next append. Latency is the time from the append to its acknowledgment.",
+    "With --rate, entries are sent on a fixed schedule, even if the cluster responds slowly. The latency of an entry is measured from the time at which it was scheduled. If a stall delays the sending of entries, their latency therefore includes that delay.",
+    "The measurement starts after a warm-up of one second, or half of --seconds if that is shorter. At the end, the benchmark reads the log and verifies that each acknowledged entry is there exactly once, intact and at its acknowledged index. Other clients may append at the same time.",
+    "The benchmark stops early after 50 million entries or on Ctrl-C, and still verifies and prints its results. A second Ctrl-C exits immediately.",
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: {
+    ...flagsOf("outstanding", "entry-size", "seconds", "clients", "rate", "yes", "json"),
+    ...CLIENT_FLAGS,
+    timeout: ENTRY_TIMEOUT_FLAG,
+  },
+  json: {
+    shape:
+      "{entriesPerSecond, bytesPerSecond, p50Us, p90Us, p99Us, p999Us, maxUs, leaderChanges, longestPauseUs, longestPauseAtSeconds, verified, cluster, clients, entrySize, outstanding, seconds, entries, acknowledged, firstIndex, lastIndex, interrupted}",
+    fields: [
+      [
+        "p50Us to p999Us, maxUs",
+        "Latency percentiles (50th to 99.9th) and maximum, in microseconds",
+      ],
+      ["longestPauseUs", "Longest time without an acknowledgment, in microseconds"],
+      [
+        "longestPauseAtSeconds",
+        "Start of the longest pause, in seconds since the measurement began",
+      ],
+      ["verified", "True if every acknowledged entry was found in the log"],
+      ["entries", "Number of entries acknowledged during the measurement"],
+      ["acknowledged", "Number of entries acknowledged in total, including the warm-up"],
+      ["rate", "Only with --rate, instead of outstanding: the requested entries per second"],
+      ["unsent", "Only with --rate: the number of entries that were scheduled but never sent"],
+      [
+        "sendDelayP50Us",
+        "Only with --rate: the median delay between the scheduled and the actual time of sending, in microseconds",
+      ],
+    ],
+  },
+  examples: [
+    ["bench", "Keep 64 entries of 100 bytes in flight for five seconds"],
+    ["bench --outstanding 1000 --entry-size 1024", "Keep 1,000 entries of 1,024 bytes in flight"],
+    ["bench --clients 1000", "Use 1,000 clients with one entry in flight each"],
+    ["bench --rate 5000 --seconds 30", "Append 5,000 entries per second for 30 seconds"],
+  ],
+  endsItself: true,
+  exits: [3, 4, 5, 7, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const wish = readWish(args);
+    return withClient(args, context, (session) => bench(session, wish, args, context), {
+      usualTimeoutMs: BENCH.entryTimeoutMs,
+    });
+  },
+};
+
+/** Reads the options of `raft bench` and applies their defaults. */
+export function readWish(args: SettingsReader): BenchWish {
+  const clients = args.whole("clients", "the number of clients", 1, BENCH.clientsMax) ?? 1;
+  const outstanding = args.whole(
+    "outstanding",
+    "the number of entries in flight",
+    1,
+    BENCH.outstandingMax,
+  );
+  const size =
+    args.whole("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, ENTRY_BYTES_MAX) ??
+    BENCH.entryBytes;
+  const rate = args.whole("rate", "the number of entries per second", 1, BENCH.rateMax);
+  const seconds = args.read(
+    "seconds",
+    (text) => parseSeconds(text, BENCH.secondsMin, BENCH.secondsMax),
+    BENCH.seconds,
+  );
+  const underWay = outstanding ?? Math.max(BENCH.outstanding, clients);
+  if (rate !== null && outstanding !== null)
+    args.problems.push(
+      "--outstanding and --rate cannot be combined, because they are alternative ways to set the load",
+    );
+  if (rate === null && underWay < clients)
+    args.problems.push(
+      `--outstanding ${underWay} is too low, because each of the ${clients} clients needs at least one entry in flight`,
+    );
+  if (rate === null && underWay * size > BENCH.outstandingBytesMax)
+    args.problems.push(
+      `${underWay} entries of ${size} bytes exceed the limit of ${BENCH.outstandingBytesMax >> 20} MiB in flight; reduce --outstanding or --entry-size`,
+    );
+  return { outstanding: rate === null ? underWay : null, rate, size, seconds, clients };
+}
+
+async function bench(
+  session: ClientSession,
+  wish: BenchWish,
+  args: SettingsReader,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { client, cluster } = session;
+  const { terminal, clock } = context;
+  const lastIndex = await lastEntry(session);
+  // Whoever sits before a terminal is asked before a log that is in use is filled for good.
+  if (lastIndex > 0 && !args.on("yes") && terminal.inputIsTerminal) {
+    terminal.say(
+      `Cluster "${cluster}" already has entries (up to index ${lastIndex}). The entries that the benchmark appends will remain in its log until the log is trimmed.`,
+    );
+    if (!(await agrees("Run the benchmark?", "Canceled. No entries were appended.", context)))
+      return 4;
+  }
+  const load = new Load({
+    targets: Array.from({ length: wish.clients }, () => client.session()),
+    form: new EntryForm(runName(systemEntropy(5)), wish.size),
+    clock,
+    timeoutMs: session.timeoutMs,
+  });
+  const figures = await run(load, wish, context);
+  const { acknowledged, span } = load.written;
+  let verdict: Verification | null = null;
+  let failure: unknown = figures.failure;
+  try {
+    tell("verifying the log", context);
+    const from = lastIndex === 0 ? "oldest" : lastIndex + 1;
+    verdict = await load.written.verify(client.log({ from }));
+  } catch (error) {
+    // A cluster that fell silent cannot be read either: why it did is the news.
+    failure ??= error;
+  }
+  terminal.progress("");
+  const result = { cluster, figures, verdict, acknowledged, span };
+  return conclude(session, wish, result, failure, args, context);
+}
+
+/** The index of the last entry; 0: there is none. */
+async function lastEntry({ client, timeoutGiven, timeoutMs }: ClientSession): Promise<number> {
+  let last = 0;
+  const patienceMs = timeoutGiven ? timeoutMs : CLIENT_TIMEOUT_MS;
+  for await (const { index } of client.log({ last: 1, timeoutMs: patienceMs })) last = index;
+  return last;
+}
+
+/** Runs the load; Ctrl-C ends it early. */
+async function run(
+  load: Load,
+  { outstanding, rate, seconds }: BenchWish,
+  context: CommandContext,
+): Promise<LoadFigures> {
+  const { clock, signal } = context;
+  load.onPhase = (phase) => tell(phase, context);
+  const stop = (): void => load.stop();
+  signal.addEventListener("abort", stop, { once: true });
+  if (signal.aborted) clock.soon(stop);
+  return rate === null
+    ? load.closed({ outstanding: outstanding ?? BENCH.outstanding, seconds })
+    : load.open({ rate, seconds });
+}
+
+/** What it does now. */
+function tell(phase: string, { terminal }: CommandContext): void {
+  const line = `${capitalized(phase)}...`;
+  if (terminal.talkIsTerminal) terminal.progress(line);
+  else terminal.say(line);
+}
+
+/** Prints what came of it, and returns or throws accordingly. `failure`: what ended the load or the
+ *  reading, or null. */
+async function conclude(
+  session: ClientSession,
+  wish: BenchWish,
+  result: BenchResult,
+  failure: unknown,
+  args: SettingsReader,
+  { terminal, signal }: CommandContext,
+): Promise<ExitCode> {
+  const { verdict } = result;
+  const json = benchJson(wish, result, signal.aborted);
+  const isJson = args.on("json");
+  const broken = verdict === null || verdict.problemCount === 0 ? null : formatProblems(verdict);
+  if (!isJson) await terminal.out(`${renderBench(wish, result)}\n`);
+  if (broken !== null) throw new CommandError(broken, 7, json);
+  if (failure !== null) {
+    const explained = session.explain(failure);
+    if (!(explained instanceof CommandError)) throw explained;
+    throw new CommandError(
+      `the benchmark stopped early: ${explained.message}`,
+      explained.exitCode,
+      json,
+    );
+  }
+  if (isJson) await terminal.out(`${JSON.stringify(json)}\n`);
+  return signal.aborted ? 130 : 0;
+}
+
+function formatProblems({ problems, problemCount }: Verification): string {
+  const count = countText(problemCount, "problem");
+  const omitted = problemCount - problems.length;
+  return [
+    `verification failed: the log does not match the acknowledgments (${count})`,
+    ...problems,
+    ...(omitted > 0 ? [`Problems not listed here: ${omitted}.`] : []),
+  ].join("\n");
+}
+
+// ---------------------------------------------------------------------------------------------
+// What `raft bench` prints: the load, the figures, what was verified. Pure.
+
+/** What was asked for. */
+export interface BenchWish {
+  /** Entries under way; null with a rate. */
+  readonly outstanding: number | null;
+  /** Entries a second; null in a closed loop. */
+  readonly rate: number | null;
+  /** Bytes of an entry. */
+  readonly size: number;
+  readonly seconds: number;
+  readonly clients: number;
+}
+
+export interface BenchResult {
+  readonly cluster: string;
+  readonly figures: LoadFigures;
+  /** null: the log could not be read back. */
+  readonly verdict: Verification | null;
+  /** Entries that were acknowledged, the warm-up's too. */
+  readonly acknowledged: number;
+  /** Where they lie; null when there are none. */
+  readonly span: { readonly firstIndex: number; readonly lastIndex: number } | null;
+}
+
+/** Less than this part of the asked rate is told. */
+const KEPT_UP_PART = 0.99;
+/** Pauses are told from here on: the shortest election timeout. */
+const PAUSE_TOLD_MS = DEFAULT_TIMINGS.electionMinMs;
+
+const COLUMNS: readonly Column<LoadFigures>[] = [
+  right("ENTRIES/S", (figures) => String(Math.round(figures.entriesPerSecond))),
+  right("BYTES/S", (figures) => sizeText(figures.bytesPerSecond)),
+  right("P50", (figures) => latencyText(figures.p50Us)),
+  right("P90", (figures) => latencyText(figures.p90Us)),
+  right("P99", (figures) => latencyText(figures.p99Us)),
+  right("P99.9", (figures) => latencyText(figures.p999Us)),
+  right("MAX", (figures) => latencyText(figures.maxUs)),
+];
+
+/** A sentence on the load, the table, and what became of the entries. */
+export function renderBench(wish: BenchWish, result: BenchResult): string {
+  const { figures } = result;
+  const table = renderTable(COLUMNS, [figures]);
+  const told = [table, "", ...behindLines(wish, figures), ...pauseLines(figures)];
+  return [
+    loadText(wish, result),
+    "",
+    ...(figures.timed === 0 ? [] : told),
+    ...fateLines(wish, result),
+  ].join("\n");
+}
+
+/** One object for programs. Latencies in microseconds. */
+export function benchJson(
+  wish: BenchWish,
+  result: BenchResult,
+  interrupted: boolean,
+): Record<string, unknown> {
+  const { figures, verdict, acknowledged, span, cluster } = result;
+  const measured = (value: number): number | null => (figures.timed === 0 ? null : value);
+  return {
+    entriesPerSecond: Math.round(figures.entriesPerSecond),
+    bytesPerSecond: Math.round(figures.bytesPerSecond),
+    p50Us: measured(figures.p50Us),
+    p90Us: measured(figures.p90Us),
+    p99Us: measured(figures.p99Us),
+    p999Us: measured(figures.p999Us),
+    maxUs: measured(figures.maxUs),
+    leaderChanges: figures.leaderMoves,
+    longestPauseUs: measured(Math.round(figures.longestPauseMs * 1_000)),
+    longestPauseAtSeconds: measured(Math.round(figures.longestPauseAtMs) / 1_000),
+    verified: verdict?.problemCount === 0 && verdict.verified === acknowledged,
+    cluster,
+    clients: wish.clients,
+    entrySize: wish.size,
+    ...(wish.rate === null ? { outstanding: wish.outstanding } : { rate: wish.rate }),
+    seconds: figures.seconds,
+    entries: figures.entries,
+    acknowledged,
+    firstIndex: span?.firstIndex ?? null,
+    lastIndex: span?.lastIndex ?? null,
+    ...(wish.rate === null ? {} : { unsent: figures.unsent, sendDelayP50Us: figures.lateP50Us }),
+    interrupted,
+  };
+}
+
+function loadText(wish: BenchWish, result: BenchResult): string {
+  const { outstanding, rate, size, clients } = wish;
+  const { cluster, figures } = result;
+  const from = countText(clients, "client");
+  const load =
+    rate === null
+      ? `${entriesText(outstanding ?? 0)} in flight`
+      : `${entriesText(rate)} per second`;
+  const cutShort = figures.seconds < wish.seconds ? ` of the requested ${wish.seconds} s` : "";
+  const duration =
+    figures.timed === 0
+      ? "Nothing was measured."
+      : `Measured for ${figures.seconds.toFixed(1)} s${cutShort}.`;
+  return `Cluster "${cluster}": ${from}, ${load}, ${size} bytes per entry. ${duration}`;
+}
+
+/** An open loop that the cluster, or this machine, could not follow. */
+function behindLines({ rate }: BenchWish, figures: LoadFigures): readonly string[] {
+  if (rate === null) return [];
+  const asked = rate * figures.seconds;
+  const unsent =
+    figures.unsent === 0 ? "" : ` Scheduled entries that were never sent: ${figures.unsent}.`;
+  return [
+    "Latency is measured from the time at which each entry was scheduled to be sent.",
+    ...(figures.entries < asked * KEPT_UP_PART
+      ? [
+          `Only ${Math.round((figures.entries / asked) * 100)}% of the requested rate was reached.${unsent}`,
+        ]
+      : []),
+  ];
+}
+
+/** A change of leaders, and what else kept every receipt waiting for long. */
+function pauseLines(figures: LoadFigures): readonly string[] {
+  const { leaderMoves, longestPauseMs, longestPauseAtMs } = figures;
+  if (leaderMoves === 0 && longestPauseMs < PAUSE_TOLD_MS) return [];
+  const times = leaderMoves === 1 ? "once" : `${leaderMoves} times`;
+  const moved = leaderMoves === 0 ? "" : `The leader changed ${times}. `;
+  const at = (longestPauseAtMs / 1_000).toFixed(1);
+  return [
+    `${moved}The longest time without an acknowledgment was ${waitedText(longestPauseMs)}, starting ${at} s into the measurement.`,
+  ];
+}
+
+function fateLines({ size }: BenchWish, result: BenchResult): readonly string[] {
+  const { verdict, acknowledged, span } = result;
+  if (span === null) return ["No entries were acknowledged."];
+  const count = `${entriesText(acknowledged)}, between index ${span.firstIndex} and ${span.lastIndex}`;
+  const outcome =
+    verdict === null
+      ? "NOT verified, because the log could not be read."
+      : verdict.problemCount === 0
+        ? "Verified: each acknowledged entry is in the log exactly once."
+        : `NOT verified: ${verdict.verified} of ${acknowledged} acknowledged entries were found intact at the right index.`;
+  return [
+    `Acknowledged, including the warm-up: ${count}.`,
+    outcome,
+    `The entries remain in the log, and add ${sizeText(acknowledged * size)} of data on each node.`,
+  ];
+}
+
+/** "0.52ms", "12.3ms", "1.90s" */
+function latencyText(us: number): string {
+  if (us < 10_000) return `${(us / 1_000).toFixed(2)}ms`;
+  if (us < 1_000_000) return `${(us / 1_000).toFixed(1)}ms`;
+  return `${(us / 1_000_000).toFixed(2)}s`;
+}

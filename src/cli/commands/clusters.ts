@@ -1,0 +1,133 @@
+/** `raft clusters`: what else is on this network. */
+
+import { addressText } from "../../base/hosts.ts";
+import { publicAuth } from "../../client/json.ts";
+import type { HeardCluster } from "../../client/types.ts";
+import { Hints } from "../../explain/hints.ts";
+import { labeled, shortId } from "../../explain/wording.ts";
+import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
+import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import {
+  type ClusterSummary,
+  formatNameConflict,
+  summarizeClusters,
+} from "../output/name-conflict.ts";
+import { type Column, left, renderTable } from "../output/table.ts";
+import { CLIENT_FLAGS, type ClientSession, stateText, withClient } from "../with-client.ts";
+
+export const clustersCommand: RaftCommand = {
+  name: "clusters",
+  summary: "List the clusters discovered on this network",
+  notes: [
+    "The list includes other people's clusters, and clusters for which you have no key.",
+    "If several clusters have the same name and key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: {
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+    cluster: flagFor(
+      "cluster",
+      "Name of your own cluster, which selects the key to use. Other clusters are still listed",
+      `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, "${DEFAULT_CLUSTER}"`,
+    ),
+  },
+  json: {
+    shape:
+      "{clusters: [{cluster, clusterId, auth, keyDiffers, version, leader: {id, userHost}, waitingFor, nodes: [{id, userHost, address}], voters, lastIndex}]}",
+    fields: [
+      ["auth", '"key" if the cluster uses a key, otherwise "none"'],
+      ["keyDiffers", "True if the cluster has the same name as yours but a different key"],
+      [
+        "version",
+        'Protocol version of the cluster, compared with yours: "same", "older" or "newer"',
+      ],
+      ["waitingFor", "Initial members that must still start before the cluster can bootstrap"],
+      [
+        "voters, lastIndex",
+        "Set only if several clusters have the same name and you have their key; otherwise null",
+      ],
+    ],
+  },
+  examples: [["clusters", "Show the name, leader and nodes of each cluster"]],
+  exits: [3, 130],
+  async run(args, context) {
+    const show = async (session: ClientSession): Promise<ExitCode> => {
+      const heard = await session.client.clusters();
+      if (heard.length === 0)
+        throw new CommandError("no cluster was discovered on this network", 3, { clusters: [] });
+      const conflicts = await findConflicts(heard, session);
+      const summaries = conflicts.flatMap(({ clusters }) => clusters);
+      const clusters = heard.map((cluster) => {
+        const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);
+        const nodes = cluster.nodes.map((one) => ({ ...one, address: addressText(one.address) }));
+        const { voters = null, lastIndex = null } = summary ?? {};
+        return { ...cluster, auth: publicAuth(cluster.auth), voters, lastIndex, nodes };
+      });
+      const rows = heard.map((cluster) => {
+        if (cluster.clusterId === null || !hasDuplicateName(cluster, heard)) return cluster;
+        return { ...cluster, cluster: `${cluster.cluster} (${shortId(cluster.clusterId)})` };
+      });
+      const byName = rows.toSorted((a, b) => (a.cluster < b.cluster ? -1 : 1));
+      const advice = conflicts.map((one) =>
+        labeled("warning", formatNameConflict(one.name, one.clusters, one.hints)),
+      );
+      const text = args.on("json")
+        ? JSON.stringify({ clusters })
+        : [renderTable(COLUMNS, byName), ...advice].join("\n\n");
+      await context.terminal.out(`${text}\n`);
+      return 0;
+    };
+    return withClient(args, context, show, { ofAllClusters: true });
+  },
+};
+
+/** The maximum number of duplicate names that are examined, because beacons can be forged. */
+const CONFLICTS_MAX = 4;
+
+interface NameConflict {
+  readonly name: string;
+  readonly clusters: readonly ClusterSummary[];
+  readonly hints: Hints;
+}
+
+/** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
+function hasDuplicateName(one: HeardCluster, all: readonly HeardCluster[]): boolean {
+  return all.some(
+    ({ cluster, auth, clusterId }) =>
+      cluster === one.cluster && auth === one.auth && ![null, one.clusterId].includes(clusterId),
+  );
+}
+
+/** Queries the nodes of clusters that share a name. Omits those for which the key is missing. */
+async function findConflicts(
+  heard: readonly HeardCluster[],
+  { client, cluster: ownName, hints: ownHints }: ClientSession,
+): Promise<readonly NameConflict[]> {
+  const duplicates = heard.filter((one) => one.clusterId !== null && hasDuplicateName(one, heard));
+  const targets = new Map(duplicates.map((one) => [`${one.cluster} ${one.auth}`, one]));
+  const pending = [...targets.values()].slice(0, CONFLICTS_MAX).map(async (target) => {
+    const name = target.cluster;
+    const nodes = await client.survey((survey) => survey.nodes(), target);
+    const base = name === ownName ? ownHints : new Hints(ownHints.executable, ` --cluster ${name}`);
+    const timings = nodes[0]?.hello.timings ?? DEFAULT_TIMINGS;
+    const hints = base.with({ timingFlags: () => timingFlags(timings) });
+    return { name, clusters: summarizeClusters(nodes), hints };
+  });
+  return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);
+}
+
+function accessText({ version, keyDiffers, auth }: HeardCluster): string {
+  if (version !== "same") return `incompatible (${version})`;
+  if (auth === "open") return "no authentication";
+  return keyDiffers ? "different key" : "key required";
+}
+
+const COLUMNS: readonly Column<HeardCluster>[] = [
+  left("CLUSTER", (heard) => heard.cluster),
+  left("ACCESS", accessText),
+  left("STATE", stateText),
+  left("NODES", ({ nodes }) => nodes.map((node) => `${node.id} (${node.userHost})`).join(", ")),
+];

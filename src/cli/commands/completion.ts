@@ -1,0 +1,91 @@
+/** `raft completion SHELL`: what a shell needs to complete commands and flags, made from the same
+ *  values as `--help`. */
+
+import { allCommands, type CommandContext, type RaftCommand } from "../command.ts";
+import type { ExitCode } from "../exit-codes.ts";
+import { GUIDE_NAMES } from "../guides.ts";
+
+const SHELLS = ["bash", "zsh", "fish"] as const;
+
+/** What is completed of a command. */
+type Completed = Pick<RaftCommand, "name" | "summary" | "words" | "args">;
+
+export const completionCommand: RaftCommand = {
+  name: "completion",
+  summary: "Print a shell completion script",
+  notes: [
+    "The script lets your shell complete commands and options when you press Tab.",
+    "For bash, add this line to ~/.bashrc: `source <(raft completion bash)`",
+    "For zsh, add this line to ~/.zshrc, after compinit: `source <(raft completion zsh)`",
+    "For fish, run this once: `raft completion fish > ~/.config/fish/completions/raft.fish`",
+  ],
+  words: { hint: SHELLS.join(" | "), min: 1, max: 1, firstOf: SHELLS },
+  args: {},
+  examples: [
+    ["completion bash", "Print the script for bash"],
+    ["completion zsh", "Print the script for zsh"],
+    ["completion fish", "Print the script for fish"],
+  ],
+  exits: [],
+  async run(args, { terminal }: CommandContext): Promise<ExitCode> {
+    const all = await allCommands();
+    const topics = [...new Set([...GUIDE_NAMES, ...all.map(({ name }) => name)])];
+    const words = { hint: "", min: 0, max: 1, firstOf: topics };
+    const help = {
+      name: "help",
+      summary: "Show a guide or the help for a command",
+      words,
+      args: {},
+    };
+    const commands: readonly Completed[] = [help, ...all];
+    const [shell] = args.words;
+    await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
+    return 0;
+  },
+};
+
+/** zsh reads what bash does once it is told to. Where nothing fits, names of files are offered:
+ *  flags do only after a dash. Behind `--` stands a program. */
+function forBash(commands: readonly Completed[], isZsh: boolean): string {
+  const cases = commands.map(
+    (command) => `    ${command.name}) offered="${wordsAfter(command).join(" ")}" ;;`,
+  );
+  return [
+    ...(isZsh ? ["autoload -U +X bashcompinit && bashcompinit"] : []),
+    "_raft() {",
+    '  local offered="" typed="${COMP_WORDS[COMP_CWORD]}"',
+    '  case "${COMP_WORDS[1]}" in',
+    ...cases,
+    "  esac",
+    `  [ "$COMP_CWORD" -eq 1 ] && offered="${commands.map(({ name }) => name).join(" ")}"`,
+    '  [ -z "$typed" ] && offered="${offered%%--*}"',
+    '  COMPREPLY=( $(compgen -W "$offered" -- "$typed") )',
+    '  [ "${COMP_WORDS[COMP_CWORD-1]}" = -- ] && COMPREPLY=( $(compgen -c -- "$typed") )',
+    "}",
+    "complete -o default -F _raft raft ./raft",
+    "",
+  ].join("\n");
+}
+
+function forFish(commands: readonly Completed[]): string {
+  const quote = (text: string): string => `'${text.replace(/[\\']/g, "\\$&")}'`;
+  const lines = commands.flatMap((command) => {
+    const isTyped = `__fish_seen_subcommand_from ${command.name}`;
+    return [
+      `complete -c raft -n __fish_use_subcommand -f -a ${command.name} -d ${quote(command.summary)}`,
+      ...(command.words.firstOf ?? []).map(
+        (word) => `complete -c raft -n ${quote(isTyped)} -a ${word}`,
+      ),
+      ...Object.entries(command.args).map(([name, { alias, type, description }]) => {
+        const short = alias === undefined ? "" : ` -s ${alias}`;
+        const takes = type === "string" ? " -r" : "";
+        return `complete -c raft -n ${quote(isTyped)} -l ${name}${short}${takes} -d ${quote(description)}`;
+      }),
+    ];
+  });
+  return `${lines.join("\n")}\n`;
+}
+
+function wordsAfter({ args, words }: Completed): readonly string[] {
+  return [...(words.firstOf ?? []), ...Object.keys(args).map((name) => `--${name}`), "--help"];
+}

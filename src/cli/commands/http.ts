@@ -1,0 +1,163 @@
+/** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
+ *  process (see gateway-process.ts). */
+
+import { once } from "node:events";
+import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
+import { advice, shellQuote } from "../../explain/wording.ts";
+import {
+  type Gateway,
+  type GatewayOptions,
+  MEMORY_BYTES_MAX,
+  openGateway,
+} from "../../http/gateway.ts";
+import { ownHosts } from "../../os/host.ts";
+import {
+  CLIENT_TIMEOUT_MS,
+  flagsOf,
+  parseHttp,
+  SEND_TIMEOUT_FLAG,
+  SEND_TIMEOUT_MS,
+} from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { readTokenFile, type TokenFile } from "../http-token.ts";
+import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
+import { connectToParent } from "../up/gateway-process.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+
+export const httpCommand: RaftCommand = {
+  name: "http",
+  summary: "Serve the HTTP API",
+  notes: [
+    "Starts an HTTP gateway, through which programs in any language can append to the log and read it. The gateway is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a gateway together with a node, use `raft up --http` instead.",
+    "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-token-file.",
+    "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if the cluster has a key.",
+    "Run `raft help http` for the API reference.",
+  ],
+  words: { hint: "[HOST:]PORT", min: 1, max: 1 },
+  args: {
+    ...flagsOf("http-token-file", "log-level", "log-format"),
+    ...CLIENT_FLAGS,
+    timeout: SEND_TIMEOUT_FLAG,
+  },
+  examples: [
+    ["http 8080", "Serve the log to this machine at http://127.0.0.1:8080/log"],
+    [
+      "http 0.0.0.0:8080 --http-token-file http.token",
+      "Serve the log to any machine that sends the token",
+    ],
+  ],
+  exits: [8, 130],
+  changes: true,
+  endsItself: true,
+  async run(args, context) {
+    const logging = readLogSettings(args);
+    // A program that reads JSON must also be able to read why the gateway did not start.
+    if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
+    const address = args.word(args.words[0], parseHttp);
+    args.check();
+    if (address === null) return 2;
+    const { signal, version, clock, machine } = context;
+    const tokenFile = readTokenFile(args, machine);
+    const token = tokenFile?.token ?? null;
+    const parent = connectToParent(context);
+    const id = parent?.nodeId ?? null;
+    const node = parent === null || id === null ? null : { id, snapshot: parent.requestSnapshot };
+    const serve = async ({ client, cluster, auth, explain }: ClientSession): Promise<ExitCode> => {
+      const logOptions = { ...logging, node: id, cluster };
+      const log = openLogger(logOptions, context);
+      // A parent always reads the pipe.
+      if (parent === null) dropLinesIfBlocked(logOptions, context);
+      const gateway = openOrExplain(address, { client, node, token, version, clock });
+      const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
+      for (const message of formatAddresses(subject, address, token !== null, ownHosts(false)))
+        log({ event: "http.listening", message, fields: { address: addressText(address) } });
+      const warning = formatWarning(auth === "key", tokenFile);
+      if (warning !== null) log({ event: "http.insecure", message: warning });
+      if (parent !== null) parent.reportListening();
+      else {
+        // The name may be mistyped; or its nodes start later, so this is no reason to end.
+        void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
+          const failure = explain(error);
+          if (failure instanceof CommandError && !signal.aborted)
+            log({ event: "http.cluster_unavailable", message: failure.message });
+        });
+      }
+      const reason = await Promise.race([
+        signal.aborted ? null : once(signal, "abort"),
+        ...(parent === null ? [] : [parent.closed]),
+        gateway.outOfMemory.then(() => "out of memory" as const),
+      ]);
+      await gateway.close();
+      if (reason !== "out of memory") return 0;
+      throw new CommandError(
+        `the HTTP gateway stopped because it used more than ${MEMORY_BYTES_MAX >> 20} MiB of memory\nThe likely cause is a client that opens a very large number of connections to port ${address.port}.`,
+        8,
+      );
+    };
+    return withClient(args, context, serve, {
+      usualTimeoutMs: SEND_TIMEOUT_MS,
+      saysWait: false,
+      clusterId: parent?.clusterId ?? undefined,
+    });
+  },
+};
+
+/** The cause of each common failure to listen, and what to do about it. */
+const LISTEN_ERRORS: Readonly<Record<string, string>> = {
+  EADDRINUSE:
+    "the port is already in use (EADDRINUSE)\nStop the program that uses the port, or choose another port.",
+  EADDRNOTAVAIL:
+    "this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or 0.0.0.0 for all of them.",
+  EACCES:
+    "permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port, such as 8080.",
+};
+
+/** Throws a CommandError (exit code 8) if the gateway cannot listen on `address`. */
+function openOrExplain(address: Address, options: GatewayOptions): Gateway {
+  try {
+    return openGateway(address, options);
+  } catch (error) {
+    const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
+    const failure = `cannot start the HTTP gateway on ${addressText(address)}`;
+    throw new CommandError(`${failure}: ${LISTEN_ERRORS[code] ?? code}`, 8);
+  }
+}
+
+/**
+ * Returns the startup lines, which name only URLs that the gateway will serve.
+ *
+ * @param machineHosts - The IPv4 addresses of this machine.
+ */
+export function formatAddresses(
+  subject: string,
+  { host, port }: Address,
+  hasToken: boolean,
+  machineHosts: readonly string[],
+): readonly string[] {
+  const hosts = host === "0.0.0.0" ? [...new Set(["127.0.0.1", ...machineHosts])] : [host];
+  const urls = (some: readonly string[], path: string): string =>
+    some.map((one) => `http://${one}:${port}${path}`).join(" and ");
+  if (hasToken)
+    return [`serving ${subject} at ${urls(hosts, "/log")} (requests need the bearer token)`];
+  const local = hosts.filter(isLoopback);
+  const remote = hosts.filter((one) => !isLoopback(one));
+  const lines = local.length > 0 ? [`serving ${subject} at ${urls(local, "/log")}`] : [];
+  if (remote.length === 0) return lines;
+  return [
+    ...lines,
+    `serving metrics at ${urls(remote, "/metrics")} (other machines cannot access the log unless you add --http-token-file)`,
+  ];
+}
+
+/** Returns a warning if other users of this machine can access the log, and otherwise null. */
+function formatWarning(isKeyed: boolean, tokenFile: TokenFile | null): string | null {
+  if (tokenFile === null && isKeyed)
+    return "every user of this machine can read and write the log over HTTP without the cluster key\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http'.";
+  if (tokenFile?.isWorldReadable !== true) return null;
+  const fix = advice(
+    "To make it readable only by its owner:",
+    `chmod 600 ${shellQuote(tokenFile.path)}`,
+  );
+  return `every user of this machine can read the HTTP token file, and can therefore access the log\n${fix}`;
+}

@@ -1,0 +1,323 @@
+/** `raft key`: creates, rotates and shows the cluster key, and derives a client key from it. */
+
+import { groupBy, listOf, nodesText } from "../../base/lists.ts";
+import { advice, labeled, shellQuote } from "../../explain/wording.ts";
+import { systemEntropy } from "../../os/clock.ts";
+import { DiskFailure } from "../../os/disk.ts";
+import {
+  fileBytes,
+  fileIdentity,
+  rewriteKeyFile,
+  strangerAt,
+  writeNewFile,
+} from "../../os/file-system.ts";
+import {
+  clientKey,
+  keyTagOf,
+  newKey,
+  openKey,
+  parseKeyFile,
+  renderKeyFile,
+  withFormer,
+} from "../../transport/key.ts";
+import type { ClusterKey } from "../../transport/types.ts";
+import { flagFor, parseClusterName } from "../args/options.ts";
+import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
+import { nodesNear } from "../local-nodes.ts";
+import { absolutePath, type Machine, pathRules, SERVICE_USER } from "../paths.ts";
+import {
+  defaultCluster,
+  findClusterKey,
+  type FoundKey,
+  type KeySearch,
+  KEY_FILE_BYTES_MAX,
+  readNamedFile,
+  serviceKeyPath,
+  TARGET_FLAGS,
+  usualKeyPaths,
+} from "../target.ts";
+
+/** Beside the cluster's own. */
+const CLIENTS_FILE_NAME = "client.key";
+const CHOOSE_ANOTHER_PATH =
+  "Move the file away first, or choose another path with --key-file FILE.";
+
+export const keyCommand: RaftCommand = {
+  name: "key",
+  summary: "Create, show or rotate the cluster key",
+  notes: [
+    "Without a key, a cluster has no authentication: anyone on the network can read the log, append to it and stop nodes. With a key, all traffic is encrypted and authenticated.",
+    "The key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",
+    "`key new` creates a cluster key and writes it to raft.key next to the executable. If the cluster is installed as a systemd service, it writes /etc/raft/CLUSTER/raft.key instead. To choose another path, use --key-file.",
+    "Create the key before you start the nodes, because a command that uses a key cannot reach nodes that were started without one. To add a key to a cluster that is already running, use `key rotate`.",
+    "`key rotate` changes the key of a running cluster without downtime, or gives a running cluster its first key. It adds a new key to the key file, keeps the previous key there, and prints the remaining steps. The file is rewritten in place, so its owner, mode and links are preserved.",
+    "`key client` creates a client key in the file client.key, next to the cluster key. A client key allows appending and reading, but not running a node, stopping a node or changing the cluster. Copy client.key to each client machine and rename it to raft.key.",
+    "During a key rotation, run `key client` again to update an existing client.key for the new cluster key.",
+    "`key show` prints the path, cluster name and fingerprint of the key in use. It never prints the secret.",
+    "Some file systems, such as FAT on a USB stick, have no file permissions. Anyone who can open a directory there can read a key file in it.",
+    "raft refuses to use a raft.key that belongs to another user and is in a directory that other users can write to, because someone could have planted it there. If you trust such a file, pass its path with --key-file.",
+  ],
+  words: {
+    hint: "new | rotate | client | show",
+    min: 1,
+    max: 1,
+    firstOf: ["new", "rotate", "client", "show"],
+  },
+  args: {
+    yes: flagFor(
+      "yes",
+      "Do not ask for confirmation before creating a key while nodes on this machine are running without a key",
+    ),
+    ...TARGET_FLAGS,
+    "key-file": flagFor(
+      "key-file",
+      "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable, or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
+      "the key file in use, which `key show` prints",
+    ),
+  },
+  examples: [
+    [
+      "key new",
+      'Create a key for the cluster that runs on this machine, or for the default cluster "raft"',
+    ],
+    ["key new --cluster g4", 'Create a key for cluster "g4"'],
+    ["key rotate", "Start changing the key of a running cluster"],
+    ["key client", "Create a client key, which can only append and read"],
+    ["key show", "Show which key file is in use"],
+  ],
+  exits: [4, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const { machine, terminal, executable } = context;
+    const named = args.read("cluster", parseClusterName, null);
+    const [action] = args.words;
+    args.check();
+    const typedPath = args.text("key-file");
+    const keyInUse = (): FoundKey | null =>
+      findClusterKey({ named, typedPath, running: [] }, machine).found;
+    if (action === "show") return show(keyInUse(), context);
+    if (action === "client") return createClients(keyInUse(), context);
+    const running = nodesNear(machine).filter(({ held }) => held !== null);
+    const clusters = running.map((node) => node.cluster);
+    if (action === "rotate") return rotateKey({ named, typedPath, running: clusters }, context);
+    const cluster = named ?? defaultCluster(clusters, machine);
+    // A file elsewhere changes nothing until somebody names it.
+    const isUsed = typedPath === null && keyInUse() === null;
+    if (isUsed && running.length > 0 && !args.on("yes")) {
+      const nodes = listOf(
+        [...groupBy(running, (node) => node.cluster)].map(
+          ([name, group]) => `${nodesText(group.map(({ id }) => id))} of cluster "${name}"`,
+        ),
+      );
+      const warning = advice(
+        `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a key while they keep running:`,
+        `${executable} key rotate${named === null ? "" : ` --cluster ${named}`}`,
+      );
+      terminal.say(labeled("warning", warning));
+      if (!(await agrees("Create the key anyway?", "No key was created.", context))) return 4;
+    }
+    const path = newPath(typedPath, cluster, machine);
+    const key = newKey(cluster, systemEntropy);
+    write(path, key, CHOOSE_ANOTHER_PATH);
+    await terminal.out(`${path}\n`);
+    terminal.say(
+      [
+        `Created a key for cluster "${cluster}" (${fingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
+        `Copy ${path} to every machine that runs a node or a client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+        "If any nodes are already running without a key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
+      ].join("\n"),
+    );
+    return 0;
+  },
+};
+
+/** Where a new key file goes. */
+function newPath(typed: string | null, cluster: string, machine: Machine): string {
+  if (typed !== null) return absolutePath(machine, typed);
+  const path = serviceKeyPath(machine, cluster) ?? usualKeyPaths(machine)[0];
+  if (path !== undefined) return path;
+  throw new UsageError(
+    "there is no default location for the key file on this machine\nChoose a path with --key-file FILE.",
+    false,
+  );
+}
+
+/** Starts a key rotation: writes a new key and the previous one to the key file, and prints the
+ *  remaining steps. A cluster without authentication gets its first key in the same way. */
+async function rotateKey(
+  search: KeySearch,
+  { machine, terminal, executable }: CommandContext,
+): Promise<ExitCode> {
+  const typed = search.typedPath === null ? null : absolutePath(machine, search.typedPath);
+  const isNew = typed !== null && fileBytes(typed) === 0;
+  const { cluster, found } = isNew
+    ? { cluster: search.named ?? defaultCluster(search.running ?? [], machine), found: null }
+    : findClusterKey(search, machine);
+  const former = found?.key ?? openKey(cluster);
+  const path = found?.path ?? newPath(typed, cluster, machine);
+  if (former.node === null)
+    throw new CommandError(
+      `cannot rotate the key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
+      8,
+    );
+  if (former.former !== null)
+    throw new CommandError(
+      `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "former" from every copy of the file, and restart the nodes one at a time.`,
+      8,
+    );
+  const key = newKey(former.cluster, systemEntropy);
+  const both = withFormer(key, former);
+  // Another user may have planted an empty file in order to read the key.
+  const isReusable = found !== null || (fileIdentity(path) !== null && strangerAt(path) === null);
+  if (isReusable) rewrite(path, both);
+  else write(path, both, CHOOSE_ANOTHER_PATH);
+  await terminal.out(`${path}\n`);
+  const isService = path === serviceKeyPath(machine, cluster);
+  const flags = typed === null ? "" : ` --key-file ${shellQuote(path)}`;
+  const command = (words: string): string => `${executable} ${words}${flags}`;
+  terminal.say(rotationSteps(both, path, isService, command));
+  return 0;
+}
+
+/**
+ * Formats the steps that complete a key rotation.
+ *
+ * @param path - The key file that contains the new key.
+ * @param isService - Whether the nodes run as systemd services.
+ * @param command - Returns the full command line for a raft subcommand.
+ */
+function rotationSteps(
+  key: ClusterKey,
+  path: string,
+  isService: boolean,
+  command: (words: string) => string,
+): string {
+  const isFirstKey = key.auth === "open";
+  const copy = isService
+    ? advice(
+        `Copy ${path} to every machine that runs a node, and install the copy (FILE) there:`,
+        `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`,
+      )
+    : `Copy ${path} to every machine that runs a node. Save it as the node's key file, which by default is raft.key in the same directory as the raft executable.`;
+  const restart = isService
+    ? advice("Restart the nodes one at a time:", `sudo systemctl restart raft-${key.cluster}-ID`)
+    : advice(
+        "Restart the nodes one at a time. Stop a node with this command, then start it again with the new key file:",
+        command("stop ID"),
+      );
+  const check = advice(
+    "Before you restart the next node, wait until this command succeeds:",
+    command("status --check"),
+  );
+  const steps = [
+    copy,
+    `${restart}\n${check}`,
+    advice(
+      `Copy ${path} to every client machine. If a client should only append and read, give it a client key instead. To create one:`,
+      command("key client"),
+    ),
+    `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
+  ];
+  return [
+    `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${fingerprint(key)}).`,
+    isFirstKey
+      ? "The cluster continues to accept clients without a key until you complete these steps:"
+      : "The previous key remains valid until you complete these steps:",
+    "",
+    ...steps.map((step, at) => `${at + 1}. ${step.replaceAll("\n", "\n   ")}`),
+    "",
+    "You do not need to restart long-running client commands such as 'raft lock', 'raft consume' and 'raft http', because they reload their key file automatically.",
+  ].join("\n");
+}
+
+/** A part of the key in force, for those who are to be no node and stop none. */
+async function createClients(
+  found: FoundKey | null,
+  { machine, terminal, executable }: CommandContext,
+): Promise<ExitCode> {
+  if (found === null)
+    throw new UsageError(
+      advice(
+        "cannot create a client key because no cluster key was found\nTo create a cluster key:",
+        `${executable} key new`,
+      ),
+    );
+  if (found.key.node === null)
+    throw new CommandError(
+      `${found.path} is already a client key\nCopy that file to the client machines.`,
+      8,
+    );
+  const { dirname, join } = pathRules(machine);
+  const path = join(dirname(found.path), CLIENTS_FILE_NAME);
+  const key = clientKey(found.key);
+  const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
+  const holds = (source: ClusterKey | null): boolean =>
+    source !== null && new TextDecoder().decode(there?.bytes) === renderKeyFile(clientKey(source));
+  if (holds(found.key.former)) rewrite(path, key);
+  else if (there === null || holds(key))
+    write(
+      path,
+      key,
+      "It already contains the current client key, so you can copy it to the client machines.",
+      found.path,
+    );
+  else
+    throw new CommandError(
+      `${path} already exists and was not derived from the current cluster key\nMove the file away, then run this command again.`,
+      8,
+    );
+  await terminal.out(`${path}\n`);
+  terminal.say(
+    `Created a client key for cluster "${found.key.cluster}". It allows appending and reading, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+  );
+  return 0;
+}
+
+function rewrite(path: string, key: ClusterKey): void {
+  rewriteKeyFile(path, renderKeyFile(key), (old) => parseKeyFile(old).ok);
+}
+
+/** `otherwise`: the advice if the file already exists. `model`: a file whose owner and
+ *  mode the new one gets. */
+function write(path: string, key: ClusterKey, otherwise: string, model?: string): void {
+  try {
+    writeNewFile(path, new TextEncoder().encode(renderKeyFile(key)), model);
+  } catch (thrown) {
+    if (!(thrown instanceof DiskFailure) || thrown.code !== "EEXIST") throw thrown;
+    throw new CommandError(
+      `${path} already exists and was not overwritten, because it may be in use\n${otherwise}`,
+      8,
+    );
+  }
+}
+
+async function show(
+  found: FoundKey | null,
+  { machine, terminal, executable }: CommandContext,
+): Promise<ExitCode> {
+  if (found === null) {
+    const paths = usualKeyPaths(machine);
+    terminal.say(`No key file was found${paths.length === 0 ? "" : ` at ${listOf(paths, "or")}`}.`);
+    terminal.say(
+      advice(
+        "Without a key, a cluster has no authentication: anyone on this network can read, write, falsify and stop it. To create a key:",
+        `${executable} key new`,
+      ),
+    );
+    return 0;
+  }
+  const rotating = found.key.former === null ? "" : ", key rotation in progress";
+  await terminal.out(
+    `${found.path}  cluster "${found.key.cluster}", ${fingerprint(found.key)}${rotating}\n`,
+  );
+  return 0;
+}
+
+/** Tells two keys apart without giving either away. */
+function fingerprint(key: ClusterKey): string {
+  const use = key.node === null ? ", client key (append and read only)" : "";
+  return `fingerprint ${keyTagOf({ ...key, former: null })
+    .toString(16)
+    .padStart(8, "0")}${use}`;
+}

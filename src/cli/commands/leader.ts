@@ -1,0 +1,108 @@
+/** `raft leader`: who leads, as a hint; and `raft transfer-leader`: another voter leads from now
+ *  on, without a pause. */
+
+import { addressText } from "../../base/hosts.ts";
+import { leaderJson } from "../../client/json.ts";
+import type { LeaderAnswer } from "../../client/types.ts";
+import { CLIENT_TIMEOUT_MS, flagFor, FLAGS, parseNodeId, parseTimeout } from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
+
+/** After so long another cluster may be meant. */
+const TRY_MS_MAX = 4 * CLIENT_TIMEOUT_MS;
+
+export const leaderCommand: RaftCommand = {
+  name: "leader",
+  summary: "Show the current leader",
+  notes: [
+    "The output is the leader's node ID, followed by its term and address. Leadership can change at any time, so the result may already be out of date when you use it. Each new leader has a higher term than the previous one.",
+    "If the cluster has no leader, the command exits with code 4. Use --wait to wait until a leader is elected.",
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: {
+    wait: FLAGS.wait,
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+    timeout: flagFor(
+      "timeout",
+      "Time to wait for the leader",
+      `${FLAGS.timeout.defaultText}, or no limit with --wait`,
+    ),
+  },
+  json: {
+    shape: "{id, address, term}",
+    fields: [
+      ["id, address", "Node ID and network address of the leader"],
+      ["term", "The leader's current term"],
+    ],
+  },
+  examples: [
+    ["leader", "Show the current leader"],
+    [
+      "leader --wait --timeout 30s",
+      "Wait up to 30 seconds for a leader, for example at the start of a script",
+    ],
+    ["leader --json", "Print the leader as JSON"],
+  ],
+  exits: [3, 4, 130],
+  async run(args, context) {
+    const { terminal, clock, signal } = context;
+    const waits = args.on("wait");
+    const endMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
+    args.check();
+    // On a busy machine the first one may be too short.
+    for (let tryMs = CLIENT_TIMEOUT_MS; ; tryMs = Math.min(2 * tryMs, TRY_MS_MAX)) {
+      const leftMs = endMs - clock.monotonicMs();
+      // Not so that a moment would be left for the last try.
+      const isLast = !waits || leftMs < 2 * tryMs;
+      const timeoutMs = isLast ? leftMs : tryMs;
+      const saysWait = tryMs === CLIENT_TIMEOUT_MS;
+      const show = async ({ client }: ClientSession): Promise<ExitCode> => {
+        const leader = await client.leader(waits ? { wait: true, timeoutMs } : {});
+        const text = args.on("json") ? JSON.stringify(leaderJson(leader)) : renderLeader(leader);
+        await terminal.out(`${text}\n`);
+        return 0;
+      };
+      try {
+        // Each time anew: another cluster may be meant when its nodes have been started here.
+        return await withClient(args, context, show, { saysWait });
+      } catch (error) {
+        const isTooEarly = error instanceof CommandError && [3, 4].includes(error.exitCode);
+        if (!isTooEarly || isLast || signal.aborted) throw error;
+      }
+    }
+  },
+};
+
+export const transferCommand: RaftCommand = {
+  name: "transfer-leader",
+  summary: "Transfer leadership to another voter",
+  notes: [
+    "Without an ID, the leader chooses the reachable voter whose log is most up to date. Appends wait briefly during the transfer, and no entries are lost.",
+    "The command returns when the new leader has been elected, and prints its node ID, term and address.",
+  ],
+  words: { hint: "[ID]", min: 0, max: 1 },
+  args: CLIENT_FLAGS,
+  examples: [
+    ["transfer-leader", "Move leadership to another voter, for example before maintenance"],
+    ["transfer-leader 3", "Make node 3 the leader"],
+  ],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const to = args.word(args.words[0], parseNodeId);
+    return withClient(args, context, async ({ client }) => {
+      const leader = await client.transfer(to);
+      const when = leader.wasAlreadyLeader ? "already" : "now";
+      context.terminal.say(`Node ${leader.id} is ${when} the leader.`);
+      await context.terminal.out(`${renderLeader(leader)}\n`);
+      return 0;
+    });
+  },
+};
+
+/** "2  term 7, 10.0.0.5:7402" */
+function renderLeader({ id, address, term }: LeaderAnswer): string {
+  return `${id}  term ${term}${address === null ? "" : `, ${addressText(address)}`}`;
+}

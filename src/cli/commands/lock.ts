@@ -1,0 +1,440 @@
+/** `raft lock`, `raft once` and `raft consume`: a command runs on one machine at a time, once for a
+ *  key, or for every entry. Without a command each lists what there is. */
+
+import {
+  formatName,
+  hasUnknownOutcome,
+  isName,
+  NAME_RULE,
+  type NameKind,
+  type NameRow,
+  PERIOD_MS,
+  PERIOD_MS_MAX,
+} from "../../base/names.ts";
+import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
+import { publicLeaseKind } from "../../client/json.ts";
+import {
+  advice,
+  dayAndTime,
+  labeled,
+  momentOf,
+  roughSpanText,
+  shellQuote,
+  spanText,
+} from "../../explain/wording.ts";
+import { userAtHost } from "../../os/host.ts";
+import { entriesBetween } from "../../storage/directory/successor.ts";
+import { flagFor, FLAGS, parseDuration, parseIndex, type SettingsReader } from "../args/options.ts";
+import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import { clusterVariables, inheritedLock } from "../inherited-cluster.ts";
+import { type Column, left, renderTable, right } from "../output/table.ts";
+import { Guard, type Program, type Run } from "../supervisor/command-runner.ts";
+import { Holder, moveReader, runEach, runLocked, runOnce } from "../supervisor/lease-runner.ts";
+import { sinceBootMs } from "../supervisor/posix.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+import { silenceTeller } from "./log.ts";
+
+const JSON_FIELDS: JsonHelp = {
+  shape:
+    "{leases: [{name, kind, holder: {process, userHost}, ttlMs, token, offset, sinceMs, done: {exit, tookMs}, lastContactMs, waiting}]}",
+  fields: [
+    ["leases", "One object per lock, run-once job or consumer"],
+    ["kind", '"lock", "once" or "consumer"'],
+    [
+      "holder",
+      "Random ID and user@host of the process that holds the lease; null for a consumer that is not running",
+    ],
+    ["token", "Fencing token of the most recent holder"],
+    ["offset", "For a consumer: the index of the last processed entry"],
+    [
+      "sinceMs",
+      "Time at which the lease was acquired (or an idle consumer stopped), as Unix time in milliseconds",
+    ],
+    [
+      "done",
+      "For a finished run-once job: its exit code and duration, which are both null if the outcome is unknown",
+    ],
+    ["lastContactMs", "Time since the leader last heard from the holder"],
+    ["waiting", "Number of clients that are waiting for the lease"],
+  ],
+};
+
+const REQUEST_TIMEOUT_FLAG = flagFor(
+  "timeout",
+  "Time to wait for the cluster to respond to each request. It limits neither the wait before COMMAND starts nor the time for which COMMAND runs",
+);
+
+export const lockCommand: RaftCommand = {
+  name: "lock",
+  summary: "Run a command while holding a cluster-wide lock",
+  notes: [
+    "If you run `raft lock` with the same NAME on several machines, one machine runs COMMAND and the others wait. When COMMAND exits or its machine fails, a waiting machine acquires the lock and runs its own COMMAND.",
+    "Without arguments, `raft lock` lists the locks that are currently held.",
+    "The lock is a lease that raft renews while COMMAND runs. If raft cannot renew the lease, for example because it cannot reach a quorum, it terminates COMMAND before another machine can acquire the lock.",
+    "If COMMAND starts background processes, the lock is held until they have exited too.",
+    "`raft lock` exits with the exit code of COMMAND, or with 125 if the lock was lost. With --restart, it does not exit after losing the lock, but waits to acquire the lock again and restarts COMMAND. Use this for a long-running service. For details, see `raft help locks`.",
+  ],
+  words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
+  args: {
+    restart: FLAGS.restart,
+    "no-wait": FLAGS["no-wait"],
+    ttl: FLAGS.ttl,
+    json: flagFor("json", "Print the list of locks, or an error, as one JSON object"),
+    ...CLIENT_FLAGS,
+    timeout: REQUEST_TIMEOUT_FLAG,
+  },
+  json: JSON_FIELDS,
+  examples: [
+    ["lock api --restart -- python3 service.py", "Run a service on only one machine at a time"],
+    ["lock", "List the locks and their holders"],
+  ],
+  exits: [3, 4, 124, 125, 126, 127, 130],
+  changes: true,
+  async run(args, context) {
+    const [name, ...command] = args.words;
+    if (name === undefined) return list(args, context, "lock");
+    const periodMs = readPeriod(args);
+    const waits = !args.on("no-wait");
+    const restarts = args.on("restart");
+    if (restarts && !waits)
+      throw new UsageError("--restart waits for the lock, so it cannot be combined with --no-wait");
+    return withHolder(args, context, { name, isBound: true, command }, (holder) =>
+      runLocked(holder, name, { periodMs, waits, restarts }),
+    ).catch(throwWithOwnCode);
+  },
+};
+
+export const onceCommand: RaftCommand = {
+  name: "once",
+  summary: "Run a command at most once per key across the cluster",
+  notes: [
+    "KEY is a name that you choose for the job. If several machines run `raft once` with the same KEY, for example from their crontabs, only the first machine runs COMMAND. The others exit with code 0 without running it.",
+    "Without arguments, `raft once` lists the jobs and their results.",
+    "A job runs at most once. It is not retried if COMMAND fails or its machine crashes; to run it again, use a different KEY. On the machine that runs the job, `raft once` exits with the exit code of COMMAND.",
+    "The cluster remembers the KEYs of the last 10,000 finished jobs, which covers about a week at one job per minute. If you reuse an older KEY, its job runs again.",
+    "If the cluster has no leader, `raft once` waits up to ten minutes for one to be elected.",
+    "`raft once` prints progress messages only if standard error is a terminal or you add -v. Under cron, it therefore prints only errors and the output of COMMAND. For details, see `raft help locks`.",
+  ],
+  words: { hint: "[KEY -- COMMAND...]", min: 0, max: Infinity, programFor: "KEY" },
+  args: {
+    delete: {
+      ...FLAGS.delete,
+      description:
+        "Delete the unfinished job KEY if the process that ran it has stopped responding. A job with the same KEY can then run again",
+    },
+    json: flagFor("json", "Print the list of jobs, or an error, as one JSON object"),
+    ...CLIENT_FLAGS,
+    timeout: REQUEST_TIMEOUT_FLAG,
+    verbose: flagFor(
+      "verbose",
+      "Print progress even if standard error is not a terminal, and a stack trace after an internal error",
+    ),
+  },
+  json: JSON_FIELDS,
+  examples: [
+    ['once "backup 2026-12-24" -- /usr/local/bin/backup.sh', "Run the backup on only one machine"],
+    ["once", "List the jobs with their machines, durations and exit codes"],
+  ],
+  exits: [3, 4, 8, 125, 126, 127, 130],
+  changes: true,
+  async run(args, context) {
+    const [key, ...command] = args.words;
+    if (key === undefined) return list(args, context, "once");
+    if (args.on("delete")) return forget(args, context, key, "once");
+    const program = { name: key, isBound: false, command };
+    const run = (holder: Holder): Promise<number> => runOnce(holder, key);
+    return withHolder(args, context, program, run).catch(throwWithOwnCode);
+  },
+};
+
+export const eachCommand: RaftCommand = {
+  name: "consume",
+  summary: "Run a command for each entry, resuming from a saved offset",
+  notes: [
+    "COMMAND runs once for each log entry, in order. It receives the entry on standard input, and the index of the entry in the environment variable RAFT_INDEX.",
+    "An entry counts as processed when COMMAND has exited with code 0 and any background processes that it started have exited too. If COMMAND fails, raft retries the same entry after 1 s. The delay doubles after each failure, up to one minute.",
+    "NAME identifies the consumer. The cluster stores each consumer's offset (the index of the last processed entry), so a consumer can resume on any machine. If several machines run a consumer with the same NAME, one processes entries and the others wait to take over.",
+    "Without arguments, `raft consume` lists the consumers.",
+    "Delivery is at least once: after a crash, COMMAND can receive the most recent entries a second time, with the same indexes. For details, see `raft help locks`.",
+  ],
+  words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
+  args: {
+    from: {
+      ...FLAGS.from,
+      description: "Index of the next entry to process. An existing consumer can only skip forward",
+      defaultText:
+        "an existing consumer resumes after its saved offset, and a new consumer starts at the end of the log",
+    },
+    delete: FLAGS.delete,
+    ttl: FLAGS.ttl,
+    json: flagFor(
+      "json",
+      "Print errors as JSON. Without NAME, the command lists all consumers; print that list as one JSON object too",
+    ),
+    ...CLIENT_FLAGS,
+    timeout: REQUEST_TIMEOUT_FLAG,
+  },
+  json: JSON_FIELDS,
+  examples: [
+    ["consume mailer -- ./send-mail.py", "Process each entry that is appended from now on"],
+    [
+      "consume index --from 1 -- ./add-to-index.sh",
+      "Create a consumer that starts at the beginning of the log",
+    ],
+    ["consume", "List the consumers with their offsets and lag"],
+    [
+      "consume mailer --from 4108",
+      "Skip all entries before index 4108, even while the consumer is running",
+    ],
+  ],
+  exits: [3, 4, 8, 126, 127, 130],
+  changes: true,
+  async run(args, context) {
+    const [name, ...command] = args.words;
+    if (name === undefined) return list(args, context, "reader");
+    const periodMs = readPeriod(args);
+    const from = args.read("from", parseIndex, null);
+    if (args.on("delete")) return forget(args, context, name, "reader");
+    if (command.length > 0 || from === null)
+      return withHolder(args, context, { name, isBound: true, command }, (holder) =>
+        runEach(holder, name, { periodMs, from }),
+      );
+    return withClient(args, context, async ({ client }) => {
+      const next = await moveReader(client, name, from);
+      context.terminal.say(`Consumer "${name}" will continue at index ${next}.`);
+      return 0;
+    });
+  },
+};
+
+function forget(
+  args: SettingsReader,
+  context: CommandContext,
+  name: string,
+  kind: NameKind,
+): Promise<ExitCode> {
+  return withClient(args, context, async ({ client }) => {
+    const rows = kind === "once" ? await client.names(kind) : [];
+    const job = rows.find((row) => row.name === name);
+    if (job !== undefined && job.done === null && !isSilent(job))
+      throw new CommandError(
+        `cannot delete job "${name}": it is still running\nA job can only be deleted if it is unfinished and the process that runs it has stopped responding.`,
+        8,
+      );
+    await client.forget(name, kind);
+    context.terminal.say(`Deleted ${formatName({ kind, name })}.`);
+    return 0;
+  });
+}
+
+function readPeriod(args: SettingsReader): number {
+  return args.read("ttl", (text) => parseDuration(text, PERIOD_MS, PERIOD_MS_MAX), PERIOD_MS);
+}
+
+/** Codes below 124 are the command's own. */
+function throwWithOwnCode(error: unknown): never {
+  const isOurs = error instanceof CommandError && !(error instanceof UsageError);
+  if (!isOurs || error.exitCode >= 124) throw error;
+  throw new CommandError(error.message, 125, error.details);
+}
+
+async function withHolder(
+  args: SettingsReader,
+  context: CommandContext,
+  program: Program,
+  use: (holder: Holder) => Promise<number>,
+): Promise<number> {
+  const [file] = program.command;
+  const { executable, typed, machine, terminal, clock } = context;
+  args.check();
+  if (file === undefined)
+    throw new UsageError(
+      `missing the command to run\n${advice('Add it after "--":', `${executable} ${typed[0]} ${shellQuote(program.name)} -- COMMAND`)}`,
+    );
+  if (!isName(program.name)) throw new UsageError(NAME_RULE);
+  if (machine.platform === "win32")
+    throw new CommandError(
+      `"${typed[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
+      8,
+    );
+  // Who finds out later has the lock by then, or the key.
+  const guard = new Guard(program, context);
+  // A stopped or unread terminal must not keep this process from renewing the lease.
+  terminal.neverBlock();
+  const peers = args.text("peers");
+  // cron mails all output, so `once` reports progress only to a person.
+  const isQuiet = !program.isBound && !terminal.talkIsTerminal && !args.on("verbose");
+  const hold = async (session: ClientSession): Promise<number> => {
+    const { client, cluster } = session;
+    const held = inheritedLock(cluster, machine.environment);
+    if (held === program.name)
+      throw new CommandError(
+        `cannot acquire "${held}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
+        8,
+      );
+    // With these a raft inside means the same cluster.
+    const environment = (): Run["environment"] => ({
+      ...clusterVariables(cluster, client.clusterId, machine.environment),
+      ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
+      ...(peers !== null && { RAFT_PEERS: peers }),
+    });
+    const holder = new Holder({
+      client,
+      clock,
+      sinceBootMs,
+      userHost: userAtHost(),
+      file,
+      start: (run) =>
+        guard.start({ ...run, environment: { ...environment(), ...run.environment } }),
+      takeSignals: (handle) => guard.takeSignals(handle),
+      say: isQuiet ? () => {} : (line) => terminal.say(line),
+      command: (words) => session.hints.command(words),
+      onSilence: isQuiet ? () => {} : silenceTeller(session, context),
+    });
+    return use(holder).catch((error: unknown) => holder.exitCodeAfterSignal(error));
+  };
+  try {
+    return await withClient(args, context, hold, { saysWait: false });
+  } finally {
+    await guard.close();
+  }
+}
+
+// ---------------------------------------------------------------------------------------------
+// The lists.
+
+/** A name, and what it is compared with. */
+interface Shown {
+  readonly row: NameRow;
+  readonly nowMs: WallMs;
+  /** The first index that counts as lag. In a restored cluster it is the first retained index,
+   *  because index gaps before the start of the log may be unknown. */
+  readonly countFrom: LogIndex;
+  /** Index of the last users' entry; 0: there is none. */
+  readonly lastEntry: LogIndex;
+  /** The log that the cluster was restored or recovered from, which determines its index gaps. */
+  readonly parent: FoundingRecord["parent"];
+}
+
+const NAME = left<Shown>("NAME", ({ row }) => row.name);
+const HOLDER = left<Shown>("HOLDER", ({ row }) => row.holder?.userHost ?? "-");
+const HEARD = right<Shown>("LAST CONTACT", ({ row: { live } }) =>
+  live ? spanText(live.heardMs) : "-",
+);
+
+const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
+  lock: [
+    NAME,
+    HOLDER,
+    right("HELD FOR", ({ row, nowMs }) => roughSpanText(nowMs - row.sinceMs)),
+    right("TOKEN", ({ row }) => String(row.token)),
+    HEARD,
+    right("WAITING", ({ row }) => String(row.live?.waiting ?? 0)),
+  ],
+  once: [
+    { ...NAME, title: "KEY" },
+    { ...HOLDER, title: "RUN BY" },
+    right("STARTED", ({ row }) => dayAndTime(row.sinceMs)),
+    right("DURATION", jobTook),
+    left("EXIT CODE", jobEnd),
+  ],
+  reader: [
+    NAME,
+    HOLDER,
+    HEARD,
+    right("OFFSET", (shown) => String(doneUpTo(shown))),
+    right("LAG", (shown) => String(lagOf(shown))),
+  ],
+};
+
+function lagOf(shown: Shown): number {
+  const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
+  return Math.max(0, entriesBetween(shown.parent, after, shown.lastEntry));
+}
+
+/** Behind the last entry lie only the cluster's own. */
+function doneUpTo({ row, lastEntry }: Shown): LogIndex {
+  return Math.min(row.position ?? 0, lastEntry || Infinity);
+}
+
+/** Nobody knows how a job ended whose machine has died, or whether it still runs there. */
+function isSilent({ done, live, periodMs }: NameRow): boolean {
+  return done === null && (live?.heardMs ?? 0) >= periodMs;
+}
+
+function jobTook({ row, nowMs }: Shown): string {
+  return isSilent(row) || hasUnknownOutcome(row)
+    ? "-"
+    : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
+}
+
+function jobEnd({ row, nowMs }: Shown): string {
+  if (hasUnknownOutcome(row)) return "unknown";
+  if (row.done !== null) return String(row.done.exit);
+  if (!isSilent(row)) return "still running";
+  return `no contact since ${momentOf(nowMs - (row.live?.heardMs ?? 0), nowMs)}`;
+}
+
+const SILENT_JOBS = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
+
+const NOTHING: Readonly<Record<NameKind, string>> = {
+  lock: "No locks are held.",
+  once: "No jobs have run.",
+  reader: "There are no consumers.",
+};
+
+/** Returns a row with the field names of `--json`, which differ from those on the wire. */
+function leaseJson(row: NameRow): object {
+  const { name, kind, holder, periodMs, token, position, sinceMs, done, live } = row;
+  return {
+    name,
+    kind: publicLeaseKind(kind),
+    holder,
+    ttlMs: periodMs,
+    token,
+    offset: position,
+    sinceMs,
+    done: hasUnknownOutcome(row) ? { exit: null, tookMs: null } : done,
+    lastContactMs: live?.heardMs ?? null,
+    waiting: live?.waiting ?? null,
+  };
+}
+
+/** The names of a kind as a table. */
+export function renderNames(
+  kind: NameKind,
+  rows: readonly NameRow[],
+  common: Omit<Shown, "row">,
+): string {
+  const shown = rows.map((row) => ({ row, ...common }));
+  return renderTable(COLUMNS[kind], shown);
+}
+
+function list(args: SettingsReader, context: CommandContext, kind: NameKind): Promise<ExitCode> {
+  const { terminal, clock } = context;
+  return withClient(args, context, async ({ client, hints }) => {
+    const names = await client.names(kind);
+    if (args.on("json")) {
+      await terminal.out(`${JSON.stringify({ leases: names.map(leaseJson) })}\n`);
+    } else if (names.length === 0) terminal.say(NOTHING[kind]);
+    else {
+      let lastEntry = 0;
+      if (kind === "reader")
+        for await (const { index } of client.log({ last: 1 })) lastEntry = index;
+      const parent = client.founding?.parent ?? null;
+      // Unlike `client.kept`, a status is available even if only a follower is reachable.
+      const reports = kind === "reader" && parent !== null ? (await client.status()).reports : [];
+      const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
+      const now = { nowMs: clock.wallMs(), countFrom, lastEntry, parent };
+      const table = renderNames(kind, names, now);
+      await terminal.out(`${table}\n`);
+      if (kind === "once" && names.some(isSilent)) {
+        const rerun = "To run the job again, give it a different name (KEY), or first delete it:";
+        const command = hints.command("once KEY --delete");
+        terminal.say(labeled("note", `${SILENT_JOBS} ${advice(rerun, command)}`));
+      }
+    }
+    return 0;
+  });
+}

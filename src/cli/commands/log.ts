@@ -1,0 +1,157 @@
+/** `raft log`: what is in the log, up to date unless --stale. */
+
+import { printableJson } from "../../base/text.ts";
+import { entryJson } from "../../client/json.ts";
+import type { FollowOptions, LogEntry, LogPage, RaftError } from "../../client/types.ts";
+import { labeled } from "../../explain/wording.ts";
+import { timeOfDay } from "../../os/clock.ts";
+import { flagFor, flagsOf, parseIndex, parseNodeId, type SettingsReader } from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import type { ExitCode } from "../exit-codes.ts";
+import { type LogSelection, readOffline } from "../offline.ts";
+import { entryLine } from "../output/receipts.ts";
+import { sayByDay } from "../output/terminal.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
+
+/** Lines are gathered into writes of about this size. */
+const WRITE_BYTES = 64 * 1_024;
+
+export const logCommand: RaftCommand = {
+  name: "log",
+  summary: "Print or follow the log",
+  notes: [
+    "Each line shows the index of an entry and then its text. Control characters are escaped, unless you use --raw.",
+    "Reads are linearizable: the output includes every entry that was acknowledged before the command started. With --stale, a node answers from its own copy of the log, which works without a leader but may omit the newest entries.",
+    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader and membership changes. Use --all to show them.",
+    "Without --from, the output starts at the oldest entry that has not been trimmed (deleted). If your program needs every entry, pass --from 1. The command then fails with exit code 8 if any entries have been trimmed, instead of silently skipping them.",
+    "With --follow, the command exits with code 8 if entries are trimmed before it has read them. It also exits with code 8 if `raft restore` or `raft recover` replaces the cluster with a new one.",
+    "With --offline, the command reads a backup or the data directory of a stopped node instead of contacting the cluster. A stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read the entries after it, pass a later index to --from.",
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: {
+    ...flagsOf("from", "to", "tail", "follow", "all", "node", "stale", "offline", "raw"),
+    json: flagFor("json", "Print one JSON object per entry, or one for an error"),
+    ...CLIENT_FLAGS,
+  },
+  json: {
+    shape: "{index, term, timeMs, entry}",
+    fields: [
+      ["timeMs", "Time at which the entry was appended, as Unix time in milliseconds"],
+      ["entry", "Text of the entry"],
+      ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
+      [
+        "kind",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset",
+      ],
+      ["members", "For the kind configuration: the members of the cluster"],
+      ["firstEntry", "For the kind trim: the first index that is kept"],
+      ["retention", "For the kind retention: the new retention policy"],
+      ["format", "For the kind format: the new version of the log format"],
+      [
+        "change",
+        "For the kinds acquire, release, done and offset: the change to a lock, run-once job or consumer",
+      ],
+    ],
+  },
+  examples: [
+    ["log", "Print all entries"],
+    ["log -n 10 -f", "Print the last 10 entries, then follow new ones"],
+    ["log --from 45 --to 60 --json", "Print a range of entries as JSON"],
+    ["log --node 3 --stale", "Read from node 3, even if there is no leader"],
+    ["log --offline DIR -n 10", "Print the last 10 entries of a backup or a stopped node"],
+  ],
+  exits: [3, 4, 7, 8, 130],
+  async run(args, context) {
+    const options = readOptions(args);
+    const typed = args.text("offline");
+    args.check();
+    if (typed !== null) return print(readOffline(typed, options, context), args, context);
+    const show = (session: ClientSession): Promise<ExitCode> => {
+      const { client, timeoutMs } = session;
+      const onSilence = silenceTeller(session, context);
+      const from = options.from ?? "oldest";
+      const asked: FollowOptions = {
+        ...options,
+        from,
+        timeoutMs,
+        signal: context.signal,
+        onSilence,
+      };
+      return print(client.pages(asked, args.on("follow")), args, context);
+    };
+    return withClient(args, context, show, { wanted: options.node ?? null });
+  },
+};
+
+function readOptions(args: SettingsReader): LogSelection {
+  const from = args.read("from", parseIndex, undefined);
+  const to = args.read("to", parseIndex, undefined);
+  const last = args.whole("tail", "the number of entries", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
+  const node = args.read("node", parseNodeId, undefined);
+  if (from !== undefined && to !== undefined && from > to)
+    args.problems.push(`--from ${from} must not be greater than --to ${to}`);
+  if (last !== undefined && from !== undefined)
+    args.problems.push("--tail and --from cannot be used together");
+  if (args.on("raw") && args.on("json"))
+    args.problems.push("--raw and --json cannot be used together");
+  if (args.on("follow") && to !== undefined)
+    args.problems.push("--follow and --to cannot be used together");
+  const asking = (["follow", "node", "stale"] as const).find((name) => args.typed(name));
+  if (args.typed("offline") && asking !== undefined)
+    args.problems.push(
+      `--offline and --${asking} cannot be used together, because --${asking} requires a running cluster`,
+    );
+  return { from, to, last, node, all: args.on("all"), stale: args.on("stale") };
+}
+
+async function print(
+  pages: AsyncIterable<LogPage>,
+  args: SettingsReader,
+  { terminal, clock }: CommandContext,
+): Promise<ExitCode> {
+  const isRaw = args.on("raw");
+  const render = args.on("json")
+    ? (entry: LogEntry) => printableJson(entryJson(entry, args.on("all")))
+    : entryLine;
+  // Text becomes bytes when it leaves, many lines at once.
+  let text = "";
+  const write = async (lines: string | Uint8Array = text): Promise<void> => {
+    if (lines.length > 0) await terminal.out(lines);
+    text = "";
+    // A file takes everything at once: without this the network has no turn, and nodes say again
+    // what has arrived.
+    await new Promise<void>((resolve) => clock.soon(resolve));
+  };
+  try {
+    for await (const page of pages) {
+      if (isRaw) await write(page.lines());
+      for (const entry of isRaw ? [] : page.entries()) {
+        text += `${render(entry)}\n`;
+        if (text.length >= WRITE_BYTES) await write();
+      }
+      if (args.on("follow")) await write();
+    }
+  } finally {
+    await write();
+  }
+  return 0;
+}
+
+/** Whoever follows the log is told once that nothing new can come, and once that it can again. */
+export function silenceTeller(
+  { explain }: Pick<ClientSession, "explain">,
+  { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,
+): (reason: RaftError | null) => void {
+  const say = sayByDay(terminal, clock);
+  let isSilent = false;
+  return (reason) => {
+    if (isSilent === (reason !== null)) return;
+    isSilent = reason !== null;
+    const explained = reason === null ? null : explain(reason, false);
+    const text =
+      explained instanceof Error
+        ? labeled("warning", `waiting for the cluster: ${explained.message}`)
+        : "The cluster is available again.";
+    say(`${timeOfDay(clock.wallMs())}  ${text}`);
+  };
+}

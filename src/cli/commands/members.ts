@@ -1,0 +1,150 @@
+/** `raft members`: who belongs to the cluster, and changes of it, one voter at a time. */
+
+import { addressText } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import { publicRole } from "../../client/json.ts";
+import { STANDSTILL_MS } from "../../client/operator.ts";
+import type { ClusterStatus } from "../../client/types.ts";
+import type { JoiningFact } from "../../explain/facts.ts";
+import { advice, entriesText, spanText } from "../../explain/wording.ts";
+import { memberOf } from "../../raft/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
+import { flagFor, FLAGS, parseNodeId } from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
+import { statusText } from "./status.ts";
+
+const ACTIONS = ["add", "promote", "remove", "replace"] as const;
+type Action = (typeof ACTIONS)[number];
+
+export const membersCommand: RaftCommand = {
+  name: "members",
+  summary: "List, add, promote, remove or replace members",
+  notes: [
+    "`members list` shows the members in the same table as `raft status`. It is the default if you give no subcommand.",
+    "`members add ID` adds a node to the cluster. Start the node first. It copies the log as a joining member and becomes a voter automatically when it has caught up. With --learner, it receives the log but does not vote.",
+    "`members promote ID` turns a learner into a voter, once it has caught up.",
+    "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
+    "`members replace ID` lets a node rejoin the cluster after its data directory was lost, wiped or moved. First start the node again with its old ID, then run this command. The node takes the place of the old member with that ID and copies the log from the leader.",
+    "When `members add`, `members promote` or `members replace` makes a node a voter, the command waits until the node has caught up with the leader. If you interrupt the command, the node still continues to join. To resume waiting, run the same command again.",
+  ],
+  words: {
+    hint: "[list | add|promote|remove|replace ID]",
+    min: 0,
+    max: 2,
+    firstOf: ["list", ...ACTIONS],
+  },
+  args: {
+    learner: FLAGS.learner,
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+    timeout: flagFor(
+      "timeout",
+      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${STANDSTILL_MS / 1_000} s without progress`,
+    ),
+  },
+  json: {
+    shape: "{cluster, members: [{id, member, role, stopped, address, host}]}",
+    fields: [
+      ["member", 'Type of membership: "voter", "learner", "joining" or "none"'],
+      ["role", 'Current state of the node, such as "leader", "follower" or "unreachable"'],
+      ["stopped", "True if the node is unreachable because it was shut down gracefully"],
+    ],
+  },
+  examples: [
+    ["members list", "List the members"],
+    ["members add 4", "Add node 4, which is already running, as a voter"],
+    ["members add 5 --learner", "Add node 5 as a non-voting member"],
+    ["members remove 2", "Remove node 2 from the cluster"],
+    ["members replace 2", "Let node 2 rejoin after its data was wiped or moved"],
+  ],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const [action = "list", idText] = args.words;
+    const id = action === "list" ? null : args.word(idText, parseNodeId);
+    if (action === "list" && idText !== undefined)
+      args.problems.push("'members list' does not take a node ID");
+    if (action !== "list" && idText === undefined)
+      args.problems.push(
+        advice(
+          "missing node ID\nSpecify the node like this:",
+          `${context.executable} members ${action} ID`,
+        ),
+      );
+    if (args.on("learner") && action !== "add")
+      args.problems.push("--learner can be used only with 'members add'");
+    return withClient(args, context, async (session) => {
+      if (id !== null) {
+        const changed = await change(session, action as Action, id, args.on("learner"), context);
+        if (!args.on("json")) context.terminal.say(confirmation(action as Action, id, changed));
+      }
+      const status = await session.client.status();
+      const isJson = args.on("json");
+      const removed = action === "remove" ? id : null;
+      const text = isJson
+        ? membersJson(status)
+        : statusText(status, session, context, false, removed);
+      await context.terminal.out(`${text}\n`);
+      return 0;
+    });
+  },
+};
+
+async function change(
+  { client, timeoutMs, timeoutGiven }: ClientSession,
+  action: Action,
+  id: NodeId,
+  learner: boolean,
+  { terminal, clock, signal }: CommandContext,
+): Promise<Configuration> {
+  let first: { readonly entries: number; readonly atMs: number } | null = null;
+  const onJoining = (fact: JoiningFact): void => {
+    const nowMs = clock.monotonicMs();
+    first ??= { entries: fact.entries, atMs: nowMs };
+    terminal.progress(joiningLine(fact, fact.entries - first.entries, nowMs - first.atMs));
+  };
+  // Unless told otherwise a new voter may take as long as it needs to catch up.
+  const options = { onJoining, signal, ...(timeoutGiven ? { timeoutMs } : {}) };
+  try {
+    if (action === "remove") return await client.removeMember(id);
+    if (action === "add") return await client.addMember(id, { learner, ...options });
+    if (action === "promote") return await client.promoteMember(id, options);
+    return await client.replaceMember(id, options);
+  } finally {
+    terminal.progress("");
+  }
+}
+
+function confirmation(action: Action, id: NodeId, configuration: Configuration): string {
+  const role = memberOf(configuration, id)?.role === "learner" ? "learner" : "voter";
+  return {
+    add: `Added node ${id} as a ${role}.`,
+    promote: `Promoted node ${id} to a voter.`,
+    remove: `Removed node ${id} from the cluster.`,
+    replace: `Replaced node ${id}. It has rejoined the cluster as a ${role}.`,
+  }[action];
+}
+
+/** `copied`: so many of its entries in so many ms. */
+export function joiningLine(
+  { id, entries, of }: JoiningFact,
+  copied: number,
+  spentMs: number,
+): string {
+  const perMs = copied / Math.max(1, spentMs);
+  const left = `, ${Math.round(1_000 * perMs)}/s, ${spanText((of - entries) / perMs)} left`;
+  return `Node ${id} is joining: copied ${entries} of ${entriesText(of)}${copied > 0 ? left : ""} (Ctrl-C only stops waiting)`;
+}
+
+function membersJson(status: ClusterStatus): string {
+  const rows = status.rows.map(({ id, member, role, stopped, address, host }) => ({
+    id,
+    member,
+    role: publicRole(role),
+    stopped,
+    address: address === null ? null : addressText(address),
+    host,
+  }));
+  return JSON.stringify({ cluster: status.cluster, members: rows });
+}

@@ -1,0 +1,413 @@
+/** `raft recover`: what a node of this machine holds becomes a new cluster, when the majority of
+ *  the old one is lost for good. It shows what is left of that, and asks. */
+
+import { join } from "node:path";
+import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import { statusFacts } from "../../client/status.ts";
+import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import { corruptionText, isElsewhere } from "../../explain/refusals.ts";
+import { advice, dayAndTime, labeled, onHost, shellQuote, shortId } from "../../explain/wording.ts";
+import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
+import { randomId, systemEntropy } from "../../os/clock.ts";
+import { openRealDisk } from "../../os/file-system.ts";
+import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
+import type { NodeReport } from "../../protocol/requests.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { clusterIdOf, logIdOf } from "../../storage/directory/identity.ts";
+import { childStart } from "../../storage/directory/successor.ts";
+import { recover } from "../../storage/offline/backup.ts";
+import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
+import type { Identity } from "../../storage/types.ts";
+import { flagFor, FLAGS } from "../args/options.ts";
+import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import {
+  dataOf,
+  lockOn,
+  type NodeHere,
+  nodesHere,
+  nodesNear,
+  nodesRunning,
+  nodeSeenIn,
+  runningError,
+} from "../local-nodes.ts";
+import { orPlace } from "../offline.ts";
+import { factLines } from "../output/status-table.ts";
+import { absolutePath } from "../paths.ts";
+import { successorNotes } from "../successor-notes.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+import { stopNode } from "./stop.ts";
+
+const RETURN =
+  "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
+
+export const recoverCommand: RaftCommand = {
+  name: "recover",
+  summary:
+    "Create a new cluster from a surviving node after permanent loss of quorum (may lose acknowledged entries)",
+  notes: [
+    "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node. It shows the state of the remaining nodes and asks for confirmation.",
+    "The surviving node becomes the only member of a new cluster, and keeps its data directory and all of its entries. If this machine has several nodes, raft chooses the one with the most up-to-date log.",
+    "After the recovery, start the surviving node with `raft up`, then add other nodes with `raft members add`. For the full procedure, see `raft help operations`.",
+    "If this machine is not connected to the other members' network, they may seem lost although they are still running. `raft recover` therefore fails in that case, even with --yes. To skip this check, add --ignore-network.",
+    "The command first checks the surviving node's entire log. If it finds corrupt entries, it stops without changing anything. To recover anyway and lose the corrupt entries, add --discard-corrupt.",
+    RETURN,
+    ...successorNotes("recovered", "the surviving node's log"),
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: {
+    yes: FLAGS.yes,
+    "discard-corrupt": FLAGS["discard-corrupt"],
+    "ignore-network": FLAGS["ignore-network"],
+    ...CLIENT_FLAGS,
+    "data-dir": flagFor(
+      "data-dir",
+      "Data directory of the surviving node",
+      "the directory of the node on this machine that has the most up-to-date log",
+    ),
+  },
+  examples: [
+    ["recover", "Show the remaining nodes, and recover after confirmation"],
+    ["recover --data-dir DIR", "Recover from the node whose data directory is DIR"],
+  ],
+  exits: [4, 7, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const run = (session: ClientSession): Promise<ExitCode> =>
+      recoverHere(session, args.text("data-dir"), args.on("yes"), context, {
+        takesDamage: args.on("discard-corrupt"),
+        ignoresNetwork: args.on("ignore-network"),
+      });
+    return withClient(args, context, run, { saysWait: false });
+  },
+};
+
+interface Holder {
+  readonly node: NodeHere;
+  readonly identity: Identity;
+  readonly data: Inspection;
+}
+
+/** Opens no client of its own. Returns the exit code; throws CommandError. */
+export async function recoverHere(
+  session: ClientSession,
+  dataDir: string | null,
+  isSure: boolean,
+  context: CommandContext,
+  { takesDamage = false, ignoresNetwork = false } = {},
+): Promise<ExitCode> {
+  const { cluster, hints } = session;
+  const { terminal, executable, clock } = context;
+  let status = await statusUnlessLed(session);
+  const holders = holdersHere(cluster, dataDir, status, context);
+  const [best] = holders;
+  if (best === undefined) {
+    const lines = [
+      `cannot recover: no log of cluster "${cluster}" was found on this machine`,
+      "Run this command on the machine of a surviving node. If its data is not in the default location, add --data-dir DIR.",
+      advice("If you have only a backup, see:", `${executable} restore --help`),
+    ];
+    throw new CommandError(lines.join("\n"), 2);
+  }
+  const { node, identity, data } = best;
+  const next = advice("To start the node:", hints.up(node));
+  // It has not been started since it was founded anew: once more would be another cluster.
+  const { founding } = identity;
+  const isFounder = founding?.founders.some((each) => each.incarnation === identity.incarnation);
+  if (isFounder === true && founding?.parent?.index === data.lastIndex) {
+    await terminal.out(`${recoveredText(identity)}\n${next}\n`);
+    return 0;
+  }
+  if (!ignoresNetwork) checkNetwork(holders, status, context);
+  refuseToLose(best, status, session);
+  for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
+  checkDamage(node, takesDamage, session, context);
+  if (!isSure) {
+    const answer = await askPerson(`To recover, type the cluster name (${cluster}): `, context);
+    if (answer !== cluster) {
+      terminal.say("Nothing was changed.");
+      return 4;
+    }
+  }
+  // Minutes may have passed.
+  status = await statusUnlessLed(session);
+  context.signal.throwIfAborted();
+  if (!ignoresNetwork) checkNetwork(holders, status, context);
+  refuseToLose(best, status, session);
+  const around = { session, before: status, here: [node], context };
+  if (node.held !== null) await stopNode(node.id, false, around);
+  const lock = lockOn(node.directory, clock);
+  try {
+    const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
+    const disk = openRealDisk(node.directory, false);
+    const made = orPlace(node.directory, () => recover(disk, identity, born));
+    if ("ok" in made) {
+      const problem =
+        made.problem === "refused"
+          ? made.reason
+          : corruptionText(node.directory, made, made.reason);
+      throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
+    }
+    await terminal.out(`${recoveredText(made)}\n${next}\n`);
+    return 0;
+  } finally {
+    lock.release();
+  }
+}
+
+/** The most complete log first. Without a typed directory also those of nodes that run here with
+ *  their data elsewhere, as they say. */
+function holdersHere(
+  cluster: string,
+  dataDir: string | null,
+  status: ClusterStatus | null,
+  { machine, executable }: CommandContext,
+): readonly Holder[] {
+  const inUse = (usual: readonly NodeHere[]): readonly NodeHere[] => {
+    const told = status?.reports.flatMap((report) => report.dataDir ?? []);
+    const running = nodesRunning(nodesNear(machine, told), cluster);
+    return running.filter(({ directory }) => !usual.some((node) => node.directory === directory));
+  };
+  const usual = dataDir === null ? nodesHere(machine, cluster) : [];
+  const nodes =
+    dataDir === null
+      ? [...usual, ...inUse(usual)]
+      : [nodeSeenIn(absolutePath(machine, dataDir), { cluster, id: 1 })];
+  const holders = nodes.flatMap((node) => {
+    if (node === null || node.cluster !== cluster) return [];
+    const data = dataOf(node.directory);
+    const identity = data?.identity ?? null;
+    if (data === null || identity === null || identity.founding === null) return [];
+    const holder = node.held?.holder ?? null;
+    if (holder !== null && isElsewhere(holder)) throw runningError("recover", node, executable);
+    return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
+  });
+  return holders.toSorted((a, b) => mostFirst(a.data, b.data));
+}
+
+type LogEnd = Pick<Inspection, "lastTerm" | "lastIndex">;
+
+/** The most complete log first, as voters compare them (§5.4.1). */
+function mostFirst(a: LogEnd, b: LogEnd): number {
+  return (b.lastTerm ?? 0) - (a.lastTerm ?? 0) || (b.lastIndex ?? 0) - (a.lastIndex ?? 0);
+}
+
+function endText({ lastTerm, lastIndex }: LogEnd): string {
+  return `last index ${lastIndex}, term ${lastTerm}`;
+}
+
+/** Whoever leads may be of a new cluster that somebody else has just founded. Null: nobody
+ *  answers. */
+async function statusUnlessLed({ client, cluster }: ClientSession): Promise<ClusterStatus | null> {
+  const heard = await client.clusters();
+  const [leader] = heard.flatMap((one) => (one.cluster === cluster ? (one.leader ?? []) : []));
+  if (leader !== undefined) {
+    const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${leader.id}`;
+    throw new CommandError(text, 8);
+  }
+  return client.status().catch((error: unknown) => {
+    if (error instanceof RaftError) return null;
+    throw error;
+  });
+}
+
+/** Throws a CommandError if the other members may be unreachable only because this machine is not
+ *  connected to their network. */
+function checkNetwork(
+  holders: readonly Holder[],
+  status: ClusterStatus | null,
+  context: CommandContext,
+): void {
+  const own = ipv4Interfaces().map(({ address }) => address);
+  const isRemote = ({ host }: Address): boolean => !isLoopback(host) && !own.includes(host);
+  const responders = (status?.reports ?? []).filter(({ id }) => !isHolder(id, holders));
+  if (responders.some(({ address }) => isRemote(address))) return;
+  const known = [
+    ...Object.entries(holders[0]?.identity.addresses ?? {}).map(([id, text]) => ({
+      id: Number(id),
+      address: parseAddress(text),
+    })),
+    ...(status?.rows ?? []),
+  ];
+  const hosts = known.flatMap(({ id, address }) =>
+    address !== null && isRemote(address) && !isHolder(id, holders) ? address.host : [],
+  );
+  const interfaces = connectedInterfaces();
+  const isOnLink = (host: string): boolean =>
+    interfaces.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
+  if (hosts.length === 0 || hosts.some(isOnLink)) return;
+  const others = `the other members (${[...new Set(hosts)].join(", ")})`;
+  const addresses = interfaces.map(({ address }) => address).join(", ");
+  const problem =
+    interfaces.length === 0
+      ? `this machine has no network connection, so it cannot reach ${others}`
+      : `this machine (${addresses}) is not on the same network as ${others}`;
+  const lines = [
+    `cannot recover: ${problem}`,
+    "Nothing was changed. The other members may still be running. Recovering now would create a second cluster with the same name, and clients would refuse to use either one.",
+    "Check this machine's cable or Wi-Fi. When it is connected again, its node rejoins the cluster by itself.",
+    advice(
+      "If you have confirmed that the other members are permanently lost:",
+      `${typedCommand(context)} --ignore-network`,
+    ),
+  ];
+  throw new CommandError(lines.join("\n"), 8);
+}
+
+function isHolder(id: NodeId, holders: readonly Holder[]): boolean {
+  return holders.some(({ node }) => node.id === id);
+}
+
+/** Reports whether two IPv4 addresses are in the same subnet. */
+function isSameSubnet(one: string, other: string, netmask: string): boolean {
+  const mask = netmask.split(".").map(Number);
+  const subnetOf = (address: string): string =>
+    address
+      .split(".")
+      .map((octet, at) => Number(octet) & (mask[at] ?? 0))
+      .join(".");
+  return subnetOf(one) === subnetOf(other);
+}
+
+/** Voters that answer and are a majority elect somebody, be it after a while; but not where they
+ *  wait for a new cluster, which a person may take for a mistake. And whoever answers and holds
+ *  more, be it a copy without a vote, has what would be lost. */
+function refuseToLose(
+  { node, identity, data }: Holder,
+  status: ClusterStatus | null,
+  { cluster, hints }: ClientSession,
+): void {
+  if (status === null) return;
+  const { reachableVoters, voters } = status;
+  if (heirOf(identity.children) === undefined && reachableVoters >= majorityOf(voters)) {
+    const lines = [
+      `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
+      advice("To check whether they have elected one:", hints.command("status")),
+      "If they remain without a leader, stop them and run this command again.",
+    ];
+    throw new CommandError(lines.join("\n"), 8);
+  }
+  const [most] = answering(status, identity).toSorted(mostFirst);
+  if (most === undefined || mostFirst(most, data) >= 0) return;
+  const lines = [
+    `cannot recover from node ${node.id}: node ${most.id} has a more up-to-date log`,
+    `Node ${most.id}: ${endText(most)}. Node ${node.id}: ${endText(data)}.`,
+    advice(
+      `To recover from node ${most.id}, run this ${onHost(most, false)}:`,
+      hints.recover(most),
+    ),
+    `To recover from node ${node.id} anyway, and lose the entries that only node ${most.id} has, stop node ${most.id} and run this command again.`,
+  ];
+  throw new CommandError(lines.join("\n"), 8);
+}
+
+/** Reads the whole log, of which a start reads only the end. The new cluster takes no copy from a
+ *  node of the old one, and those compare only where their logs end before they advise a wipe. */
+function checkDamage(
+  node: NodeHere,
+  takesDamage: boolean,
+  { hints }: ClientSession,
+  context: CommandContext,
+): void {
+  const { terminal, executable } = context;
+  terminal.progress(`Checking the log of node ${node.id} for corruption...`);
+  const { files } = verifyDirectory(node.directory, node.held !== null);
+  terminal.progress("");
+  const damaged = files.filter(({ verdict }) => verdict === "damaged");
+  const last = damaged.at(-1);
+  if (last === undefined) return;
+  // Damage in a head, or in the newest segment, leaves it open where the log ends.
+  const newest = files.findLast(({ verdict, entries }) => verdict === "in use" || entries > 0);
+  const mayGoOn = last !== newest && damaged.every(({ lastIndex }) => lastIndex !== null);
+  const found = damaged.map(({ file, reason }) => `${join(node.directory, file)}: ${reason}`);
+  const corruption = [`the log of node ${node.id} is corrupt`, ...found].join("\n");
+  const intactFrom = (last.lastIndex ?? 0) + 1;
+  const price = advice(
+    `The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.\nNo node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${node.id}, delete all entries before index ${intactFrom}, including the intact ones:`,
+    hints.command(`trim --before ${intactFrom}`),
+  );
+  if (mayGoOn && takesDamage) return terminal.say(labeled("warning", `${corruption}\n${price}`));
+  const directory = shellQuote(node.directory);
+  const alternatives = mayGoOn
+    ? [
+        advice(
+          "Alternatively, start this node and another surviving node. They repair each other's logs, even without a quorum. Try the recovery again when the following command finds no corruption:",
+          `${executable} verify ${directory}`,
+        ),
+        advice(
+          "If this is the only copy of the log, you can recover without the corrupt entries:",
+          `${typedCommand(context)} --discard-corrupt`,
+        ),
+        price,
+      ]
+    : [
+        advice(
+          `Node ${node.id} cannot be used for recovery, because the corruption may hide where its log ends. To read its intact entries, stop the node and run:`,
+          `${executable} log --offline ${directory}`,
+        ),
+        "To read the entries after the corrupt ones, add --from INDEX.",
+      ];
+  const lines = [
+    `cannot recover: ${corruption}`,
+    advice(
+      "Nothing was changed. If another node still has its data, do not wipe anything, and recover from that node instead. Run this on its machine:",
+      hints.command("recover", " --data-dir DIR"),
+    ),
+    ...alternatives,
+  ];
+  throw new CommandError(lines.join("\n"), 7);
+}
+
+/** Whoever answers and has this log, or what a cluster that was founded on it made of it: the terms
+ *  of that one are higher. */
+function answering(status: ClusterStatus | null, { founding }: Identity): readonly NodeReport[] {
+  const own = founding === null ? null : logIdOf(founding);
+  return (status?.reports ?? []).filter(
+    ({ clusterId, parent, lastIndex }) => (parent?.clusterId ?? clusterId) === own && lastIndex > 0,
+  );
+}
+
+/** Everybody with what he holds or held, and what going on without the others means. */
+function whatIsLeft(
+  best: Holder,
+  holders: readonly Holder[],
+  status: ClusterStatus | null,
+  { cluster, hints }: ClientSession,
+): readonly string[] {
+  const here = holders.map(({ node: { id }, data }) => {
+    const used = data.lastUsedMs === null ? "" : `, last used ${dayAndTime(data.lastUsedMs)}`;
+    return `  Node ${id} (on this machine): ${endText(data)}${used}`;
+  });
+  const isHere = (id: NodeId): boolean => isHolder(id, holders);
+  const present = answering(status, best.identity)
+    .filter(({ id }) => !isHere(id))
+    .map((report) => `  Node ${report.id} (running ${onHost(report, false)}): ${endText(report)}`);
+  const silent = (status === null ? [] : statusFacts(status)).filter(
+    (fact) => fact.type === "silent" && !isHere(fact.peer.id),
+  );
+  return [
+    `Cluster "${cluster}" has no leader as seen from this machine. State of its nodes:`,
+    ...here,
+    ...present,
+    ...(status === null ? [] : factLines(silent, status, hints)),
+    "If you can start enough voters to form a quorum, start them instead of recovering, because recovery can lose entries.",
+    "Nodes that do not respond may still be running, cut off by a failed switch or a firewall. Check their machines before you recover.",
+    ...(heirOf(best.identity.children) === undefined
+      ? []
+      : [
+          advice(
+            "These nodes stopped voting because a restored or recovered cluster replaced theirs. If that cluster has been deleted, run this instead:",
+            hints.command("resume"),
+          ),
+        ]),
+    `Recovery makes node ${best.node.id} the only member of a new cluster. Any acknowledged entries that are not in its log will be lost.`,
+    RETURN,
+  ];
+}
+
+function recoveredText({ cluster, id, founding }: Identity): string {
+  const now = founding === null ? "" : shortId(clusterIdOf(founding));
+  const index = founding?.parent?.index ?? 0;
+  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${now}). New entries start at index ${childStart(index)}.`;
+}

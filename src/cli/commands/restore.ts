@@ -1,0 +1,290 @@
+/** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
+
+import type { NodeId } from "../../base/types.ts";
+import type { HeardCluster } from "../../client/types.ts";
+import type { Hints } from "../../explain/hints.ts";
+import {
+  advice,
+  firstFew,
+  labeled,
+  type PeerName,
+  peerText,
+  shellQuote,
+  shortId,
+} from "../../explain/wording.ts";
+import { randomId, systemEntropy } from "../../os/clock.ts";
+import { type Disk, orNull } from "../../os/disk.ts";
+import { openOfflineDisk, openRealDisk } from "../../os/file-system.ts";
+import { connectedInterfaces } from "../../os/host.ts";
+import { readClusterName } from "../../storage/backup-name.ts";
+import {
+  clusterIdOf,
+  finishWipe,
+  isVoid,
+  othersFile,
+  wipeDisk,
+} from "../../storage/directory/identity.ts";
+import { creationOf } from "../../storage/log/segment-header.ts";
+import { restore } from "../../storage/offline/backup.ts";
+import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
+import type { Identity } from "../../storage/types.ts";
+import {
+  DEFAULT_CLUSTER,
+  flagFor,
+  FLAGS,
+  parseClusterName,
+  parseNodeId,
+  type SettingsReader,
+} from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { dataOf, defaultDirectory, identityOf, lockOn } from "../local-nodes.ts";
+import { openOffline, orPlace } from "../offline.ts";
+import { absolutePath, isUsualDirectory } from "../paths.ts";
+import { successorNotes } from "../successor-notes.ts";
+import { installedClusters } from "../target.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+
+export const restoreCommand: RaftCommand = {
+  name: "restore",
+  summary: "Create a new cluster from a backup",
+  notes: [
+    "DIR is a backup, or the data directory of a stopped node. The command copies all of its entries into an empty data directory on this machine, and does not change DIR.",
+    "The restored cluster starts with one member, whose ID you choose with --id. Start that node with `raft up`. For each other node, delete its old data with `raft wipe`, start it, and add it with `raft members add`. For the full procedure, see `raft help operations`.",
+    ...successorNotes("restored", "the backup"),
+    "A backup also stores request IDs, including those of trimmed entries. If a client retries a request from before the backup, the restored cluster therefore does not append a duplicate.",
+    "After a restore, a retried request is appended a second time if its request ID is not in the backup. This happens if you deleted the backup file that contained the ID. It also happens if an older version of raft created the backup directory, and the entry had been trimmed before that first backup.",
+  ],
+  words: { hint: "DIR", min: 1, max: 1 },
+  args: {
+    id: flagFor("id", "Node ID of the first member of the new cluster", "required"),
+    "data-dir": flagFor(
+      "data-dir",
+      "Directory in which to store the restored node's data. It must be empty or not exist yet",
+      `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service`,
+    ),
+    ...CLIENT_FLAGS,
+    cluster: flagFor(
+      "cluster",
+      "Name of the new cluster",
+      `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, the original name if DIR records it, or else "${DEFAULT_CLUSTER}"`,
+    ),
+  },
+  examples: [
+    ["restore /mnt/nas/raft --id 1", "Restore a backup as node 1 of a new cluster"],
+    [
+      "restore /mnt/nas/raft --id 1 --cluster trial",
+      "Test a backup while the original cluster is running",
+    ],
+  ],
+  exits: [4, 7, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const id = args.read("id", parseNodeId, 1);
+    if (!args.typed("id"))
+      args.problems.push(
+        "--id is required: specify the ID of the restored node, for example --id 1",
+      );
+    const run = (session: ClientSession): Promise<ExitCode> =>
+      restoreHere(id, args, session, context);
+    const { machine } = context;
+    const original = originalName(absolutePath(machine, args.words[0] ?? ""));
+    // The name of an installed service takes precedence, because that service will run the node.
+    const running = original === null || installedClusters(machine).length === 1 ? [] : [original];
+    return withClient(args, context, run, { ofAllClusters: true, running });
+  },
+};
+
+async function restoreHere(
+  id: NodeId,
+  args: SettingsReader,
+  { client, cluster, keyPath, hints: defaultHints }: ClientSession,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { machine, clock, terminal } = context;
+  const [from = ""] = args.words;
+  const dataDir = args.text("data-dir");
+  const hints = defaultHints.namingCluster(cluster);
+  const heard = await client.clusters();
+  const namesakes = heard.filter((other) => other.cluster === cluster);
+  if (namesakes.length > 0) throw nameInUseError(cluster, namesakes, hints);
+  if (!args.loopbackOnly() && connectedInterfaces().length === 0)
+    terminal.say(
+      labeled(
+        "warning",
+        `this machine has no network connection, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
+      ),
+    );
+  const directory =
+    dataDir === null ? defaultDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const isUsual = dataDir === null && isUsualDirectory(machine, directory, cluster, id);
+  const node = { id, dataDir: isUsual ? null : directory };
+  const lock = lockOn(directory, clock);
+  let identity: Identity | null = null;
+  try {
+    const disk = openRealDisk(directory, false);
+    finishWipe(disk);
+    if (!isVoid(directory) || othersFile(disk) !== undefined)
+      throw notEmptyError(directory, disk, cluster, node, hints);
+    identity = await copyHere(from, disk, { cluster, id }, context);
+  } catch (error) {
+    if (!(error instanceof CommandError) || error.exitCode !== 7) throw error;
+    const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
+    const next = isBackup
+      ? corruptBackupAdvice(absolutePath(machine, from), context)
+      : advice(
+          "Restore from the data of another node, or check whether this data can be repaired:",
+          `${hints.executable} verify ${shellQuote(from)}`,
+        );
+    throw new CommandError(`${error.message}\nNothing was restored. ${next}`, 7);
+  } finally {
+    lock.release(identity === null);
+  }
+  const { founding } = identity;
+  const upTo = founding?.parent?.index ?? 0;
+  const name = founding === null ? "" : shortId(clusterIdOf(founding));
+  const access =
+    keyPath === null
+      ? "It has no authentication."
+      : `Nodes and clients authenticate with the key in ${keyPath}.`;
+  const start = advice("To start the node:", hints.up(node));
+  await terminal.out(
+    `Restored the log up to index ${upTo}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}\n${start}\n`,
+  );
+  if (keyPath === null) terminal.say(labeled("warning", formatMissingKey(cluster, hints)));
+  return 0;
+}
+
+/** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
+function originalName(directory: string): string | null {
+  const name =
+    identityOf(directory)?.cluster ?? orNull(() => readClusterName(openOfflineDisk(directory)));
+  return name !== null && parseClusterName(name).ok ? name : null;
+}
+
+function formatMissingKey(cluster: string, hints: Hints): string {
+  return [
+    `no cluster key was found, so anyone on the network will be able to read, write and stop cluster "${cluster}"`,
+    "A backup does not contain the key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
+    advice(
+      "If that key is lost, create a new one, and copy it to all nodes and clients:",
+      hints.command("key new"),
+    ),
+  ].join("\n");
+}
+
+/** Returns the error for nodes that already run under the name of the new cluster. */
+function nameInUseError(
+  cluster: string,
+  namesakes: readonly HeardCluster[],
+  hints: Hints,
+): CommandError {
+  const nodes = namesakes.flatMap((one) => one.nodes);
+  const names = nodes.map((node) => peerText({ ...node, dataDir: null }, true));
+  const listed = firstFew(names, `${hints.executable} clusters`).join(", ");
+  const [verb, them] = nodes.length === 1 ? ["is", "that node"] : ["are", "those nodes"];
+  const reason = namesakes.some(({ clusterId }) => clusterId !== null)
+    ? "Clients refuse to work if they discover two clusters with the same name."
+    : "That cluster has not been bootstrapped and has no entries, but if it were bootstrapped, there would be two clusters with the same name.";
+  return new CommandError(
+    `cannot restore: ${listed} ${verb} already running under the cluster name "${cluster}"\n${reason} Stop ${them}, or give the restored cluster a different name with --cluster NAME.`,
+    8,
+  );
+}
+
+/** Returns the error for a target directory that is not empty. It suggests a wipe only if that
+ *  loses no entries and leaves the directory empty. */
+function notEmptyError(
+  directory: string,
+  disk: Disk,
+  cluster: string,
+  node: Pick<PeerName, "id" | "dataDir">,
+  hints: Hints,
+): CommandError {
+  const { identity, entries } = dataOf(directory) ?? {};
+  const isOwn = identity?.cluster === cluster && identity.id === node.id;
+  const next =
+    isOwn && entries === 0 && othersFile(disk) === undefined
+      ? advice(
+          `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
+          hints.wipe(node),
+        )
+      : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
+  return new CommandError(
+    `cannot restore into ${directory}: the directory is not empty\n${next}`,
+    8,
+  );
+}
+
+/** Verifies a backup that could not be restored, and explains which parts of it are usable. */
+function corruptBackupAdvice(directory: string, { terminal, executable }: CommandContext): string {
+  terminal.progress("Checking which files of the backup are intact...");
+  const { files, ok } = verifyDirectory(directory);
+  terminal.progress("");
+  const lines = ["If you have an intact copy of that file, put it in the backup and try again."];
+  if (ok) return lines.join("\n");
+  const groups = intactGroups(files).map((group) => {
+    const [first, last] = [group[0]!, group.at(-1)!];
+    const names = first === last ? first.file : `${first.file} to ${last.file}`;
+    return `    ${names} (entries ${first.firstIndex} to ${last.lastIndex})`;
+  });
+  lines.push(
+    groups.length === 0
+      ? "Otherwise, this backup cannot be restored, because none of its files is intact."
+      : "Restore cannot use any part of a corrupt file. Without an intact copy, you can restore one range of consecutive intact files, and the restored cluster will have only that range. Copy the files of one range to an empty directory, and restore from that directory. The intact ranges are:",
+    ...groups,
+  );
+  const log = `    ${executable} log --offline ${shellQuote(directory)}`;
+  const commands = readableRanges(files).map((flag) => `${log} ${flag}`);
+  if (commands.length > 0)
+    lines.push("To read the entries before or after the corrupt ones:", ...commands);
+  return lines.join("\n");
+}
+
+/** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
+function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
+  const intact = files.filter(({ verdict }) => verdict === "good");
+  // Within a run, a file's number and its position in the list increase together.
+  return [...Map.groupBy(intact, ({ file }, at) => (creationOf(file) ?? 0) - at).values()];
+}
+
+/** Returns the flags of `raft log` that select the entries before and after all corrupt entries.
+ *  Returns none if a file is missing or has a corrupt header, because the log may not open then. */
+function readableRanges(files: readonly FileReport[]): readonly string[] {
+  const ranges = files
+    .filter(({ verdict }) => verdict === "damaged")
+    .map((file) => file.corruptRange);
+  const [first, last] = [ranges[0], ranges.at(-1)];
+  if (first === undefined || last === undefined || ranges.includes(undefined)) return [];
+  return [
+    ...(first.from > (files[0]?.firstIndex ?? Infinity) ? [`--to ${first.from - 1}`] : []),
+    ...(last.to < (files.at(-1)?.lastIndex ?? 0) ? [`--from ${last.to + 1}`] : []),
+  ];
+}
+
+/** Leaves the directory empty when it fails. */
+async function copyHere(
+  from: string,
+  disk: Disk,
+  node: { readonly cluster: string; readonly id: NodeId },
+  context: CommandContext,
+): Promise<Identity> {
+  const { clock, terminal, signal } = context;
+  const source = openOffline(from, context);
+  const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
+  const steps = restore(source.log, disk, { ...node, ...born });
+  try {
+    for (;;) {
+      const step = orPlace(source.directory, () => steps.next());
+      if (step.done === true) return step.value;
+      terminal.progress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
+      await new Promise<void>((resolve) => clock.soon(resolve));
+      signal.throwIfAborted();
+    }
+  } catch (thrown) {
+    wipeDisk(disk);
+    throw thrown;
+  } finally {
+    terminal.progress("");
+  }
+}

@@ -1,0 +1,180 @@
+/** `raft resume`: ends the wait of nodes whose cluster was replaced by a restored or recovered
+ *  cluster that no longer exists. */
+
+import { listOf, nodesText } from "../../base/lists.ts";
+import type { ClusterId } from "../../base/types.ts";
+import type { Survey, SurveyedNode } from "../../client/survey.ts";
+import { RaftError } from "../../client/types.ts";
+import { advice, labeled, shellQuote, shortId } from "../../explain/wording.ts";
+import { connectedInterfaces } from "../../os/host.ts";
+import type { Response } from "../../protocol/requests.ts";
+import { clusterIdOf } from "../../storage/directory/identity.ts";
+import { FLAGS } from "../args/options.ts";
+import { askPerson, type CommandContext, type RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { identityOf, nodesNear } from "../local-nodes.ts";
+import { pause } from "../output/terminal.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+
+/** How often a node is asked while it reports recent contact with the successor. It does so for 10
+ *  seconds after the successor was killed. */
+const ATTEMPTS_MAX = 24;
+const RETRY_INTERVAL_MS = 500;
+
+const RISKS = [
+  "Resume only if you are sure that the restored or recovered cluster will never run again. This command cannot tell whether that cluster was deleted or is only stopped or unreachable.",
+  "If you resume the original cluster and the restored or recovered cluster later runs again, both clusters will accept writes and grant the same locks to different clients (split brain). Their logs cannot be merged.",
+  "The original cluster continues from its own last entry. It does not get the entries that were appended to the restored or recovered cluster that had replaced it.",
+  "After you resume, locks get lower fencing tokens than the restored or recovered cluster issued, because tokens are log indexes. A resource that has seen one of the higher tokens will reject the new lock holders until you reset the highest token that it has stored.",
+];
+
+export const resumeCommand: RaftCommand = {
+  name: "resume",
+  summary: "Put the original cluster back into service after an unwanted restore or recovery",
+  notes: [
+    "`raft restore` and `raft recover` create a replacement cluster, which takes the place of the original cluster. If the original cluster has no leader and its nodes discover a replacement with the same name, they stop voting so that only one cluster accepts writes. Restarting them does not undo this.",
+    "If you created a replacement cluster by mistake and have deleted it, `raft resume` lets the nodes of the original cluster, which had stopped voting, elect a leader and accept writes again. It deletes nothing: the original cluster keeps its ID and every acknowledged entry.",
+    "Start the nodes of the original cluster before you run this command. The command fails if the replacement cluster (the one created by `raft restore` or `raft recover`) still responds or still has data on this machine.",
+    ...RISKS,
+  ],
+  words: { hint: "", min: 0, max: 0 },
+  args: { yes: FLAGS.yes, ...CLIENT_FLAGS },
+  examples: [["resume", "Show which cluster replaced this one, and resume after confirmation"]],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const run = (session: ClientSession): Promise<ExitCode> =>
+      resume(session, args.on("yes"), args.loopbackOnly(), context);
+    return withClient(args, context, run, { saysWait: false });
+  },
+};
+
+async function resume(
+  session: ClientSession,
+  isConfirmed: boolean,
+  isLoopbackOnly: boolean,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { client, cluster, hints } = session;
+  const { terminal } = context;
+  const { waiting, successors } = await client.survey(async (survey) => {
+    const nodes = await survey.nodes();
+    const ids = [...new Set(nodes.flatMap(awaitedBy))];
+    checkSuccessorsAreGone(ids, survey, session, context);
+    return { waiting: nodes.filter((node) => awaitedBy(node).length > 0), successors: ids };
+  });
+  if (waiting.length === 0) {
+    // Fails with the usual diagnosis if no node responds.
+    await client.status();
+    await terminal.out(
+      `Nothing to resume: no running node of cluster "${cluster}" has stopped voting because of a restored or recovered cluster.\n`,
+    );
+    return 0;
+  }
+  const names = listOf(successors.map(shortId));
+  const nodes = nodesText(waiting.map(({ hello }) => hello.id));
+  terminal.say(
+    `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${names}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
+  );
+  if (!isLoopbackOnly && connectedInterfaces().length === 0)
+    terminal.say(
+      labeled(
+        "warning",
+        "this machine has no network connection, so other machines were not checked",
+      ),
+    );
+  for (const risk of RISKS) terminal.say(`  ${risk}`);
+  if (
+    !isConfirmed &&
+    (await askPerson(`To resume, type the cluster name (${cluster}): `, context)) !== cluster
+  ) {
+    terminal.say("Nothing was changed.");
+    return 4;
+  }
+  // Look again, because the user may have taken minutes to answer.
+  await client.survey(async (survey) => {
+    const current = await survey.nodes();
+    checkSuccessorsAreGone(successors, survey, session, context);
+    await sendResume(current, successors, survey, context);
+  });
+  const leader = await client.leader({ wait: true }).catch((error: unknown) => {
+    if (error instanceof RaftError) return null;
+    throw error;
+  });
+  const state =
+    leader === null
+      ? advice("It has no leader yet. To see which nodes are unreachable:", hints.command("status"))
+      : `Node ${leader.id} is the leader.`;
+  await terminal.out(`Resumed cluster "${cluster}". ${state}\n`);
+  return 0;
+}
+
+/** Returns the successor clusters for which a node withholds its vote. */
+function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
+  return hello.children.filter(({ outlived }) => !outlived).map(({ clusterId }) => clusterId);
+}
+
+/** Throws a CommandError if a successor is running or has data on this machine. */
+function checkSuccessorsAreGone(
+  successors: readonly ClusterId[],
+  survey: Survey,
+  { hints }: ClientSession,
+  { machine }: CommandContext,
+): void {
+  const running = successors.find((id) => survey.hasDiscovered(id));
+  if (running !== undefined)
+    throw new CommandError(
+      `cannot resume: the new cluster that replaced this one (ID ${shortId(running)}) is still running\n` +
+        advice(
+          "To compare the two clusters and see how to remove one of them:",
+          hints.command("clusters"),
+        ),
+      8,
+    );
+  for (const node of nodesNear(machine)) {
+    const founding = identityOf(node.directory)?.founding ?? null;
+    if (founding === null || !successors.includes(clusterIdOf(founding))) continue;
+    const id = shortId(clusterIdOf(founding));
+    const lines = [
+      `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
+      advice(
+        "To save the new cluster's entries to a file and delete its data:",
+        `${hints.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
+        hints.wipe(node),
+      ),
+      "Then run this command again.",
+    ];
+    throw new CommandError(lines.join("\n"), 8);
+  }
+}
+
+/** Tells the waiting nodes to resume. One node is enough, because members share the decision. */
+async function sendResume(
+  nodes: readonly SurveyedNode[],
+  successors: readonly ClusterId[],
+  survey: Survey,
+  { signal }: CommandContext,
+): Promise<void> {
+  let failure: CommandError | null = null;
+  for (const node of nodes.filter((each) => awaitedBy(each).length > 0)) {
+    let response: Response | null = null;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      signal.throwIfAborted();
+      response = await survey.request(node.connection, { type: "resume", successors });
+      if (response?.type !== "refused" || response.code !== "busy") break;
+      await pause(RETRY_INTERVAL_MS, signal);
+    }
+    if (response?.type === "done") return;
+    const { id } = node.hello;
+    if (response?.type !== "refused")
+      throw new CommandError(
+        `node ${id} did not respond, so it is unknown whether the cluster has resumed\nIt is safe to run this command again.`,
+        5,
+      );
+    if (response.code !== "bad request")
+      throw new CommandError(`cannot resume: node ${id} rejected the request: ${response.text}`, 8);
+    const reason = `node ${id} runs an older version of raft\nUpgrade and restart one node of the original cluster, then run this command again.`;
+    failure = new CommandError(`cannot resume: ${reason}`, 8);
+  }
+  if (failure !== null) throw failure;
+}

@@ -1,0 +1,122 @@
+/** `raft retention`: shows or sets the retention policy. It asks before it deletes any entries. */
+
+import { wrong } from "../../base/text.ts";
+import type { KeepRule } from "../../base/types.ts";
+import { ageText, DAY_MS, HOUR_MS, labeled, sizeText } from "../../explain/wording.ts";
+import { FLAGS, type Parsed, type SettingsReader } from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+import { CLIENT_FLAGS, withClient } from "../with-client.ts";
+import {
+  confirmTrim,
+  entryFrom,
+  formatAfterChange,
+  formatRetained,
+  formatRetainedJson,
+  type Retained,
+  RETAINED_JSON_HELP,
+  TRIMMED_ENTRIES_NOTE,
+} from "./trim.ts";
+
+const ALL: KeepRule = { bytes: null, ageMs: null };
+const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
+const AGES: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
+
+export const keepCommand: RaftCommand = {
+  name: "retention",
+  summary: "Show or set the retention policy",
+  notes: [
+    "The retention policy limits the size of the log, the age of its entries, or both. The leader trims the oldest entries when either limit is exceeded. The default policy is unlimited: entries are never trimmed automatically.",
+    "You need to set the retention policy only once. It is stored in the log and applies to all current and future members.",
+    "Setting a policy replaces both limits. For example, `raft retention 30GB` sets a size limit and removes any earlier age limit. If the new policy would delete entries immediately, the command asks for confirmation.",
+    "SIZE is a number with the unit MB, GB or TB. The log can exceed this limit by up to 32 MB, because it is stored in files of up to 32 MB and only whole files are deleted.",
+    "AGE is a number with the unit h (hours) or d (days). Entries older than AGE are trimmed, even if the cluster is idle. Trimming can be late by about 1% of AGE, for example by 15 minutes if AGE is 1d.",
+    "After the leader's process starts or the system clock jumps, the leader waits up to an hour before it trims entries by age, because a wrong clock could make it delete entries too early. `raft status` reports this delay. To trim the expired entries immediately, set the same retention policy again.",
+    TRIMMED_ENTRIES_NOTE,
+    "To delete old entries once without changing the policy, use `raft trim`.",
+  ],
+  words: { hint: "[SIZE] [AGE] | unlimited", min: 0, max: 2 },
+  args: { yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
+  json: RETAINED_JSON_HELP,
+  examples: [
+    ["retention", "Show the policy and the size of the log"],
+    ["retention 30GB", "Keep the newest 30 GB of the log"],
+    ["retention 30d --yes", "Keep the last 30 days, without a prompt"],
+    ["retention 30GB 30d", "Apply both limits"],
+    ["retention unlimited", "Remove all limits"],
+  ],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const rule = readRule(args);
+    return withClient(args, context, async ({ client, cluster }) => {
+      const before = await client.kept();
+      let after: Retained = before;
+      if (rule !== null) {
+        const dropped = formatDroppedLimit(before.rule, rule);
+        if (dropped !== null) context.terminal.say(labeled("note", dropped));
+        const planned = await client.keep(rule, { isTrial: true });
+        const plan = await confirmTrim(client, before, planned, args.on("yes"), context);
+        if (plan === "declined") return 4;
+        const firstIndex = await client.keep(rule);
+        after = { ...before, firstIndex, rule, bytes: plan === "deletes" ? null : before.bytes };
+      }
+      const describeLog = async (): Promise<string> =>
+        rule === null
+          ? formatRetained(after, await entryFrom(client, after.firstIndex))
+          : formatAfterChange(client, after);
+      const text = args.on("json")
+        ? formatRetainedJson(cluster, after)
+        : `${formatPolicy(after.rule)}\n${await describeLog()}`;
+      await context.terminal.out(`${text}\n`);
+      return 0;
+    });
+  },
+};
+
+/** Returns a message if setting one limit removes the other one, which is easy to overlook. */
+function formatDroppedLimit(before: KeepRule, after: KeepRule): string | null {
+  const message = (limit: string): string =>
+    `the new policy removes the current ${limit}\nTo keep both limits, give a size and an age in the same command.`;
+  if (before.bytes !== null && after.bytes === null && after.ageMs !== null)
+    return message(`size limit of ${sizeText(before.bytes)}`);
+  if (before.ageMs !== null && after.ageMs === null && after.bytes !== null)
+    return message(`age limit of ${ageText(before.ageMs)}`);
+  return null;
+}
+
+/** null: nothing was typed. */
+function readRule(args: SettingsReader): KeepRule | null {
+  const parts = args.words.flatMap((word) => args.word(word, parseKept) ?? []);
+  const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
+  if (parts.length === 2 && kinds.size < 2)
+    args.problems.push(
+      `invalid retention policy "${args.words.join(" ")}": specify a size, an age, one of each, or "unlimited"`,
+    );
+  if (parts.length === 0) return null;
+  return parts.reduce<KeepRule>((rule, part) => ({ ...rule, ...part }), ALL);
+}
+
+/** `30GB`, `12h`, `unlimited`. */
+export function parseKept(text: string): Parsed<Partial<KeepRule>> {
+  if (text === "unlimited") return { ok: true, value: {} };
+  const [, digits = "", typed = ""] = /^(\d{1,6}(?:\.\d{1,3})?)([a-z]+)$/i.exec(text) ?? [];
+  const unit = typed.toUpperCase();
+  const bytes = Math.round(Number(digits) * (SIZES[unit] ?? 0));
+  const ageMs = Math.round(Number(digits) * (AGES[unit] ?? 0));
+  if (bytes > 0) return { ok: true, value: { bytes } };
+  if (ageMs > 0) return { ok: true, value: { ageMs } };
+  return wrong(
+    'expected a size (such as 500MB or 30GB), an age (such as 12h or 30d), or "unlimited"',
+  );
+}
+
+/** Describes a retention policy in one sentence. */
+export function formatPolicy({ bytes, ageMs }: KeepRule): string {
+  const limits = [
+    ...(bytes === null ? [] : [sizeText(bytes)]),
+    ...(ageMs === null ? [] : [ageText(ageMs)]),
+  ];
+  if (limits.length === 0) return "Retention policy: unlimited (no automatic trimming).";
+  const whichever = limits.length > 1 ? ", whichever limit is reached first" : "";
+  return `Retention policy: keep up to ${limits.join(" or ")}${whichever}.`;
+}

@@ -1,0 +1,201 @@
+/** `raft send`: adds entries, each argument one, or one a line from standard input. */
+
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { LOCK_LOST_ADVICE } from "../../client/failures.ts";
+import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
+import { advice, shellQuote } from "../../explain/wording.ts";
+import {
+  flagFor,
+  flagsOf,
+  parseWhole,
+  SEND_TIMEOUT_FLAG,
+  SEND_TIMEOUT_MS,
+  type SettingsReader,
+} from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import { inheritedLock } from "../inherited-cluster.ts";
+import { receiptText } from "../output/receipts.ts";
+import { absolutePath, type Machine } from "../paths.ts";
+import { type InputSession, InputSending } from "../send-input.ts";
+import { readNamedFile } from "../target.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+
+/** What a shell's bytes become when they are not UTF-8. */
+const REPLACEMENT = "\uFFFD";
+
+export const sendCommand: RaftCommand = {
+  name: "send",
+  summary: "Append entries to the log",
+  notes: [
+    "Each argument is one entry. Several entries are appended atomically, at consecutive indexes. Once a quorum of voters has synced the entries to disk, the command prints one line per entry, starting with its index.",
+    "`raft send -` reads standard input and appends each line as one entry, including empty lines. Lines may end in LF or CRLF.",
+    "With --file, the whole file is one entry, byte for byte. To read it back, followed by a newline, use `raft log --raw --from INDEX --to INDEX`.",
+    "If you pass entries as arguments or with --file, exit codes 3 and 4 mean that nothing was appended, so it is safe to run the command again. Exit code 5 means that the entries may or may not be in the log. In that case, the error message shows a command with --request-id that retries without creating duplicates.",
+    "To make `raft send -` (append from standard input) safe to retry, add --request-id with an ID of your choice. If you run the command again with the same input and the same ID, it appends only the lines that are still missing.",
+    "Do not use --request-id when standard input is a slow stream. With that option, `raft send -` holds lines back until it has a full batch (2,048 lines or 256 KiB) or the input ends.",
+    "If `raft send -` fails and you did not use --request-id, do not send the whole input again, because that can create duplicates. The error message says which lines were appended and which have an unknown outcome.",
+  ],
+  words: {
+    hint: "ENTRY... | - | --file FILE",
+    min: 1,
+    max: Number.POSITIVE_INFINITY,
+    freeText: {
+      insteadOf: "file",
+      missing: 'With "-", each line of standard input is appended as one entry.',
+    },
+  },
+  args: {
+    ...flagsOf("file", "if-last", "request-id", "quiet"),
+    json: flagFor("json", "Print one JSON object per appended entry, or one for an error"),
+    ...CLIENT_FLAGS,
+    timeout: SEND_TIMEOUT_FLAG,
+  },
+  json: {
+    shape: "{index, term, timeMs, duplicate}",
+    fields: [
+      ["timeMs", "Time at which the entry was appended, as Unix time in milliseconds"],
+      [
+        "duplicate",
+        "True if an earlier attempt had already appended the entry. With `raft send -`, the other fields are null for a duplicate whose index is no longer known",
+      ],
+      ["error, lastIndex", "Printed instead of the usual fields if the --if-last condition fails"],
+      [
+        "error, requestId",
+        "Printed instead of the usual fields if the outcome is unknown (exit code 5)",
+      ],
+    ],
+  },
+  examples: [
+    ['send "hello"', "Append one entry"],
+    ['send -- "-5 degrees"', "Append an entry that starts with a dash"],
+    ["send - < FILE", "Append each line of a file as an entry"],
+    ["send --file FILE", "Append a whole file as one entry"],
+    ['send --if-last 41 "mine"', "Append only if the last entry is still at index 41"],
+  ],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const { words } = args;
+    const ifLast = args.whole("if-last", "an index", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
+    const requestId = args.text("request-id") ?? undefined;
+    const file = args.text("file");
+    const isInput = words.length === 1 && words[0] === "-";
+    if (requestId === "") args.problems.push("--request-id must not be empty");
+    if (file === "") args.problems.push("--file requires a file name");
+    if (!isInput) args.problems.push(...entryProblems(words, context.executable));
+    else if (ifLast !== undefined)
+      args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
+    args.check();
+    const entries = file === null ? words : readEntry(file, context.machine);
+    const add = (session: ClientSession): Promise<ExitCode> => {
+      const bound = boundToLock(session, context.machine);
+      return isInput
+        ? new InputSending(bound, args, context, requestId).run()
+        : sendEntries(bound, entries, { ifLast, requestId }, args, context);
+    };
+    return withClient(args, context, add, {
+      usualTimeoutMs: SEND_TIMEOUT_MS,
+      saysWait: !isInput,
+    });
+  },
+};
+
+/** Inside `raft lock` an entry is added only while that lock is held. In another cluster it has no
+ *  meaning. */
+function boundToLock(session: ClientSession, { environment }: Machine): InputSession {
+  const name = inheritedLock(session.cluster, environment);
+  if (name === null) return session;
+  const { RAFT_LOCK_TOKEN: text = "" } = environment;
+  const token = parseWhole(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
+  if (!token.ok)
+    throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
+  const lock = { name, token: token.value };
+  const send: InputSession["client"]["send"] = (entries, options) =>
+    session.client.send(entries, { ...options, lock }).catch((error: unknown) => {
+      if (!(error instanceof RaftError) || !error.isLockLost) throw error;
+      const why = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
+      const details = { isLockLost: true, advice: LOCK_LOST_ADVICE };
+      throw new RaftError(`${error.what}\n${why}`, error.exitCode, details);
+    });
+  return { ...session, client: { send } };
+}
+
+function entryProblems(entries: readonly string[], executable: string): readonly string[] {
+  // It would add two short entries, which nobody wants.
+  if (entries[0] === "-")
+    return [
+      advice(
+        "- cannot be combined with other entries\nTo append each line of standard input:",
+        `${executable} send - < FILE`,
+      ),
+    ];
+  return entries.flatMap((entry, at) => {
+    const which = entries.length === 1 ? "the entry" : `entry ${at + 1}`;
+    if (entry === "")
+      return [
+        advice(
+          `${which} is empty\nAn entry on the command line must have at least one byte. To append an empty entry, send an empty line on standard input:`,
+          `echo | ${executable} send -`,
+        ),
+      ];
+    const bytes = Buffer.byteLength(entry);
+    if (bytes > ENTRY_BYTES_MAX)
+      return [`${which} has ${bytes} bytes, but the limit is ${ENTRY_BYTES_MAX} bytes`];
+    if (entry.includes(REPLACEMENT))
+      return [
+        advice(
+          `${which} is not valid UTF-8\nTo append binary data, put it in a file and run:`,
+          `${executable} send --file FILE`,
+        ),
+      ];
+    return [];
+  });
+}
+
+async function sendEntries(
+  { client, timeoutMs, hints }: InputSession,
+  entries: readonly string[] | Uint8Array,
+  options: SendOptions,
+  args: SettingsReader,
+  { terminal, signal }: CommandContext,
+): Promise<ExitCode> {
+  let receipt: Receipt;
+  try {
+    receipt = await client.send(entries, { ...options, timeoutMs, signal });
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    const isUndone = error.exitCode === 3 || error.exitCode === 4;
+    if (isUndone && signal.aborted)
+      throw new CommandError("interrupted: this command appended nothing", error.exitCode);
+    const { requestId } = error;
+    if (error.exitCode !== 5 || requestId === null) throw error;
+    if (error.isClusterReplaced) {
+      const message = advice(
+        `${error.what}\nThe old cluster may have committed the append. Check whether the new cluster has it before you send it again:`,
+        hints.command("log -n 20"),
+      );
+      throw new CommandError(message, 5, { requestId, clusterReplaced: true });
+    }
+    const file = args.text("file");
+    const again = file === null ? ["--", ...args.words] : ["--file", file];
+    const typed = ["--request-id", requestId, ...again].map(shellQuote).join(" ");
+    const message = advice(
+      `${error.what}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
+      `${hints.command("send")} ${typed}`,
+    );
+    throw new CommandError(message, 5, { requestId });
+  }
+  if (args.on("quiet")) return 0;
+  await terminal.out(receiptText(receipt, args.on("json"), args.words));
+  return 0;
+}
+
+/** `--file`: the file's bytes as they are. Throws a UsageError when it is no file, is empty, or is
+ *  larger than an entry may be. */
+function readEntry(typed: string, machine: Machine): Uint8Array {
+  const file = readNamedFile("the file", absolutePath(machine, typed), ENTRY_BYTES_MAX);
+  if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);
+  if (file.bytes.length > 0) return file.bytes;
+  throw new UsageError(`the file "${typed}" is empty, so there is nothing to append`, false);
+}

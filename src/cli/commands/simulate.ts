@@ -1,0 +1,149 @@
+/** `raft simulate`: a cluster on virtual time in this process, told line by line. No second machine
+ *  is needed to see an election, a partition or a lost datagram. */
+
+import { demonstrate, type Demonstration, type Wish } from "../../sim/demonstration.ts";
+import { flagsOf, parsePart, type SettingsReader, SIMULATE } from "../args/options.ts";
+import { type RaftCommand, typedCommand } from "../command.ts";
+
+export const simulateCommand: RaftCommand = {
+  name: "simulate",
+  summary: "Run a deterministic simulation with injected faults",
+  words: { hint: "", min: 0, max: 0 },
+  args: flagsOf(
+    ...(["seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash"] as const),
+    ...(["partition", "trace", "json", "verbose"] as const),
+  ),
+  json: {
+    shape:
+      "{seed, nodes, entries, crashes, partitions, loss, duplicate, reorder, violations, acknowledged, unknown, leaders, lastIndex, faults: {crashes, partitions, lost, duplicated, delayed, blocked}, fingerprint, events, finished, simulatedMs, safe}",
+    fields: [
+      ["violations", "Descriptions of the safety violations that were found"],
+      ["unknown", "Number of appends whose outcome the client never learned"],
+      ["leaders", "Number of terms that had a leader"],
+      [
+        "faults",
+        "Number of crashes and partitions that occurred, and of datagrams that were lost, duplicated, delayed or blocked by a partition",
+      ],
+      ["fingerprint", "Hash of the run; identical runs have the same hash"],
+      ["finished", "False if the simulation was interrupted"],
+      ["trace", "Only with --trace: the lines of the trace"],
+    ],
+  },
+  examples: [
+    ["simulate", "Bootstrap three nodes, elect a leader and append ten entries"],
+    ["simulate --trace --entries 1", "Show the Raft messages for one election and one entry"],
+    ["simulate --crash 2 --partition 2 --loss 10%", "Watch the cluster recover from faults"],
+    ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
+  ],
+  notes: [
+    "The simulation runs the real node and client code in one process, with a simulated clock, network and disks. It does not need or affect a running cluster. Each line of output starts with the simulated time in seconds.",
+    "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. For example, `1 -> 2` marks a message from node 1 to node 2, entries=[2] means that it carries the entry at index 2, and entries=[8..12] the entries at indexes 8 to 12.",
+    "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one.",
+    "Unlike in Figure 2 of the Raft paper, a node sends PreVote before an election, to ask whether it could win (section 9.6 of Ongaro's dissertation).",
+    "Unlike in the Raft paper, a heartbeat has no prevLogIndex, and its reply has no success field. As in etcd, a heartbeat only maintains leadership and passes on the commit index, so the follower does not check that its log matches the leader's. The leader therefore never sends a leaderCommit above that follower's matchIndex in a heartbeat.",
+    "A follower that rejects AppendEntries returns two fields that are not in the Raft paper: hintIndex and hintTerm. They identify the follower's last entry that could still match the leader's log, so that the leader can retry from there.",
+    "After every event, the simulator checks the five safety properties from Figure 3 of the Raft paper: Election Safety, Leader Append-Only, Log Matching, Leader Completeness and State Machine Safety. If one is violated, the exit code is 1.",
+  ],
+  exits: [130],
+  endsItself: true,
+  async run(args, context) {
+    const { terminal, signal } = context;
+    const wish = readWish(args, context.clock.wallMs());
+    const json = args.on("json");
+    const trace = args.on("trace");
+    args.check();
+    const trail: string[] = [];
+    const waiting: string[] = [];
+    const verdict = await demonstrate(wish, {
+      tell(nowMs, line, detail) {
+        if (!detail || trace) waiting.push(`${seconds(nowMs)}  ${line}`);
+      },
+      // Between two slices of the run Ctrl-C is heard, and a slow reader waited for.
+      async breathe() {
+        const lines = waiting.splice(0);
+        if (json) trail.push(...lines);
+        else await terminal.out(lines.map((line) => `${line}\n`).join(""));
+        await new Promise<void>((resolve) => context.clock.soon(resolve));
+      },
+      isOver: () => signal.aborted,
+    });
+    const seed = args.typed("seed") ? "" : ` --seed ${wish.seed}`;
+    const text = json
+      ? JSON.stringify(asJson(wish, verdict, trace ? trail : null))
+      : `\n${renderVerdict(wish, verdict)}\nTo repeat this run:\n    ${typedCommand(context)}${seed}`;
+    await terminal.out(`${text}\n`);
+    if (verdict.violations.length > 0) return 1;
+    return verdict.finished ? 0 : 130;
+  },
+};
+
+/** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
+export function readWish(args: SettingsReader, wallMs: number): Wish {
+  const part = (name: "loss" | "duplicate" | "reorder"): number => args.read(name, parsePart, 0);
+  const wish = {
+    seed: args.whole("seed", "the seed", 0, SIMULATE.seedMax) ?? Math.floor(wallMs) % 100_000,
+    nodes: args.whole("nodes", "the number of nodes", 1, SIMULATE.nodesMax) ?? SIMULATE.nodes,
+    entries:
+      args.whole("entries", "the number of entries", 0, SIMULATE.entriesMax) ?? SIMULATE.entries,
+    crashes: args.whole("crash", "the number of crashes", 0, SIMULATE.faultsMax) ?? 0,
+    partitions: args.whole("partition", "the number of partitions", 0, SIMULATE.faultsMax) ?? 0,
+    loss: part("loss"),
+    duplicate: part("duplicate"),
+    reorder: part("reorder"),
+  };
+  if (wish.nodes === 1 && wish.partitions > 0)
+    args.problems.push("--partition requires at least two nodes");
+  return wish;
+}
+
+/** "   1.612": seconds of the simulated world. */
+function seconds(nowMs: number): string {
+  return (nowMs / 1_000).toFixed(3).padStart(8);
+}
+
+/** What came of it, in a few sentences. */
+function renderVerdict(wish: Wish, verdict: Demonstration): string {
+  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, worldMs } =
+    verdict;
+  const counts = Object.entries(FAULT_LABELS).flatMap(([fault, label]) => {
+    const count = faults[fault as keyof typeof faults];
+    return count === 0 ? [] : [`${label}: ${count}`];
+  });
+  return [
+    `Entries acknowledged: ${acknowledged} of ${wish.entries}`,
+    ...(unknown === 0 ? [] : [`Entries whose outcome the client never learned: ${unknown}`]),
+    `Leaders elected: ${leaders}`,
+    ...counts,
+    `Simulated time: ${(worldMs / 1_000).toFixed(1)} s (${events} events)`,
+    "",
+    ...(verdict.finished ? [] : ["The run was interrupted."]),
+    lastIndex === null
+      ? "The nodes did not have the same committed log when the run ended."
+      : `All nodes have the same log, committed up to index ${lastIndex}.`,
+    ...violations.map((violation) => `VIOLATION: ${violation}`),
+    violations.length === 0
+      ? "No safety property was violated."
+      : "This is a bug in raft. Please report it, and include the command below.",
+  ].join("\n");
+}
+
+const FAULT_LABELS: Readonly<Record<keyof Demonstration["faults"], string>> = {
+  crashes: "Node crashes",
+  partitions: "Partitions",
+  blocked: "Datagrams dropped by partitions",
+  lost: "Datagrams dropped by packet loss",
+  duplicated: "Datagrams duplicated",
+  delayed: "Datagrams delayed",
+};
+
+function asJson(wish: Wish, verdict: Demonstration, lines: readonly string[] | null): object {
+  const { worldMs, ...results } = verdict;
+  const trace = lines === null ? {} : { trace: lines.map((line) => line.trimStart()) };
+  return {
+    ...wish,
+    ...results,
+    simulatedMs: worldMs,
+    safe: verdict.violations.length === 0,
+    ...trace,
+  };
+}

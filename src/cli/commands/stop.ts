@@ -1,0 +1,320 @@
+/** `raft stop`: ends a node, after handing over if it leads; --kill ends it at once, as a crash
+ *  would. */
+
+import { nodesText } from "../../base/lists.ts";
+import type { NodeId, WallMs } from "../../base/types.ts";
+import { nameOf, statusFacts } from "../../client/status.ts";
+import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import type { Fact } from "../../explain/facts.ts";
+import type { Hints } from "../../explain/hints.ts";
+import { suspendedText } from "../../explain/refusals.ts";
+import { advice, asParagraph, labeled } from "../../explain/wording.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { flagFor, FLAGS, parseIdOr } from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import {
+  hasEnded,
+  heldBy,
+  identityOf,
+  nodesNear,
+  nodesRunning,
+  type NodeHere,
+  signalNode,
+} from "../local-nodes.ts";
+import { factLines, votersThere } from "../output/status-table.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
+
+/** Nodes of this machine answer within this time, or not at all. */
+const NEAR_MS = 2_000;
+
+export const stopCommand: RaftCommand = {
+  name: "stop",
+  summary: "Stop a node",
+  notes: [
+    "Without an argument, the command stops the node that runs on this machine. `stop ID` stops the node with that ID and `stop leader` stops the current leader, even on another machine. `stop all` stops all of your nodes of this cluster on this machine; nodes on other machines keep running.",
+    "A leader transfers leadership before it shuts down, so the cluster does not have to wait for an election timeout. With --kill, the node exits immediately, as in a crash. Acknowledged entries are not lost in either case.",
+    "If the node runs on this machine, the command waits until its process has exited. If the node does not respond to the stop request, the command sends its process a signal instead.",
+    "If stopping a node leaves too few voters for a quorum, the command prints a warning but still stops the node. The cluster then accepts no appends until enough voters are running again.",
+  ],
+  words: { hint: "[ID | leader | all]", min: 0, max: 1 },
+  args: {
+    kill: FLAGS.kill,
+    json: FLAGS.json,
+    ...CLIENT_FLAGS,
+    timeout: flagFor(
+      "timeout",
+      "Time to wait for the node to respond and, if it runs on this machine, for its process to exit",
+    ),
+  },
+  json: {
+    shape: "{id, ids, killed, remainingVoters, quorum, quorumLost}",
+    fields: [
+      ["id", "ID of the stopped node; null unless exactly one node was stopped"],
+      ["ids", "IDs of all stopped nodes"],
+      ["killed", "True if --kill was given"],
+      ["remainingVoters", "Number of voters that are still running; null if unknown"],
+      ["quorum", "Number of voters that the cluster needs; null if unknown"],
+      ["quorumLost", "True if this command left too few voters for a quorum; null if unknown"],
+    ],
+  },
+  examples: [
+    ["stop", "Stop the node on this machine"],
+    ["stop 2", "Stop node 2, on whichever machine it runs"],
+    ["stop all", "Stop all of your nodes of this cluster on this machine"],
+    ["stop leader --kill", "Crash the leader to watch a failover"],
+  ],
+  exits: [3, 4, 5, 8, 130],
+  changes: true,
+  async run(args, context) {
+    const typed = args.word(args.words[0], parseIdOr("leader", "all"));
+    const kill = args.on("kill");
+    const { machine, terminal, clock } = context;
+    const near = nodesNear(machine);
+    const stop = async (session: ClientSession): Promise<ExitCode> => {
+      const { client, cluster, hints, explain } = session;
+      const all = typed === "all";
+      const isHere =
+        typed === null || all || nodesRunning(near, cluster).some(({ id }) => id === typed);
+      const answer = await statusBefore(session, isHere);
+      const before = answer instanceof RaftError ? null : answer;
+      const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+      const here = nodesRunning(nodesNear(machine, [...told, ...client.dataDirs]), cluster);
+      const ids: readonly (NodeId | "leader")[] =
+        typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
+      const isFound = here.some(({ id }) => ids.includes(id));
+      if (!isFound && answer instanceof RaftError && (!all || hidesNodes(answer))) throw answer;
+      const stopped: NodeId[] = [];
+      const failures: CommandError[] = [];
+      for (const [at, id] of ids.entries()) {
+        // Of two under one id only their locks tell which is which.
+        const isTwin = ids.indexOf(id) !== ids.lastIndexOf(id);
+        const which = isTwin ? { before: null, here: here.slice(at) } : { before, here };
+        try {
+          stopped.push(await stopNode(id, kill, { session, context, ...which }));
+        } catch (thrown) {
+          if (!all) throw thrown;
+          const error = explain(thrown);
+          if (!(error instanceof CommandError)) throw error;
+          failures.push(error);
+        }
+      }
+      const { votersLeft, votersNeeded, takesMajority } = leftWithout(before, stopped);
+      const result = {
+        id: stopped.length === 1 ? stopped[0] : null,
+        ids: stopped,
+        killed: kill,
+        remainingVoters: votersLeft,
+        quorum: votersNeeded,
+        quorumLost: takesMajority,
+      };
+      if (!args.on("json")) {
+        if (stopped.length > 0) terminal.say(stoppedText(stopped, typed === "leader", kill));
+        if (ids.length === 0)
+          terminal.say(`No node of cluster "${cluster}" is running on this machine.`);
+        if (before !== null && takesMajority === true)
+          terminal.say(labeled("warning", quorumLostText(before, stopped, hints, clock.wallMs())));
+      }
+      const [failure, ...others] = failures;
+      if (failure !== undefined) {
+        const messages = [failure.message, ...others.map(({ message }) => asParagraph(message))];
+        throw new CommandError(messages.join("\n"), failure.exitCode, result);
+      }
+      if (args.on("json")) await terminal.out(`${JSON.stringify(result)}\n`);
+      return 0;
+    };
+    const wanted = typeof typed === "number" ? typed : null;
+    // Whoever names a node means the cluster that every other command would ask.
+    const isNamed = typed !== null && typed !== "all";
+    const running = near.flatMap(({ held, cluster }) => (held === null ? [] : cluster));
+    const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
+      stop(session).catch((error: unknown) => {
+        throw typed === "leader" ? error : withOtherClusters(error, wanted, near, session);
+      });
+    return withClient(args, context, stopOrRedirect, {
+      wanted,
+      running: isNamed ? undefined : running,
+    });
+  },
+};
+
+/**
+ * Extends a failure to stop a node, if that node runs on this machine under another cluster name.
+ * This happens when a key file, which sets the default name, is added after the node has started.
+ *
+ * @param id - The node to stop, or null for any node on this machine.
+ */
+function withOtherClusters(
+  error: unknown,
+  id: NodeId | null,
+  near: readonly NodeHere[],
+  { cluster, hints, explain }: ClientSession,
+): unknown {
+  const running = [...new Set(near.map((node) => node.cluster))]
+    .flatMap((name) => nodesRunning(near, name))
+    .filter((node) => (id ?? node.id) === node.id);
+  if (running.length === 0 || running.some((node) => node.cluster === cluster)) return error;
+  // Omit "It is safe to retry", because a retry would fail again, unless the outcome is unknown.
+  const failure = explain(error, error instanceof RaftError && error.exitCode === 5);
+  if (!(failure instanceof CommandError)) return failure;
+  const others = running.map((node) =>
+    advice(
+      `This command applies to cluster "${cluster}", but a node ${node.id} of cluster "${node.cluster}" is running on this machine. To stop that node:`,
+      `${hints.executable} stop ${node.id} --cluster ${node.cluster}`,
+    ),
+  );
+  const message = [failure.message, ...others].join("\n");
+  return new CommandError(message, failure.exitCode, failure.details);
+}
+
+/** That nobody answers, or two clusters do, is no failure when nodes of this machine are meant:
+ *  their locks tell of them. */
+async function statusBefore(
+  { client, timeoutMs }: ClientSession,
+  isHere: boolean,
+): Promise<ClusterStatus | RaftError> {
+  const options = isHere ? { timeoutMs: Math.min(timeoutMs, NEAR_MS) } : {};
+  return client.status(options).catch((error: unknown) => {
+    if (error instanceof RaftError) return error;
+    throw error;
+  });
+}
+
+/** Nodes of this machine are heard that have another key: they may run where nobody looks. */
+function hidesNodes({ nobody }: RaftError): boolean {
+  return (nobody?.facts ?? []).some(
+    (fact) => fact.type === "other key" && nobody?.interfaces.includes(fact.host),
+  );
+}
+
+interface StopAround {
+  readonly session: ClientSession;
+  readonly before: ClusterStatus | null;
+  /** The nodes of the cluster that run on this machine. */
+  readonly here: readonly NodeHere[];
+  readonly context: CommandContext;
+}
+
+/** Returns whom it has stopped: on this machine when the process has ended, so that the next one
+ *  can start. There a node that does not answer is ended as well. */
+export async function stopNode(
+  target: NodeId | "leader",
+  kill: boolean,
+  { session: { client, timeoutMs }, before, here, context }: StopAround,
+): Promise<NodeId> {
+  // The node that responds under this ID may be another one, for example of a restored cluster.
+  const identities = here
+    .filter((node) => node.id === target)
+    .flatMap((node) => identityOf(node.directory) ?? []);
+  const answers = (before?.reports ?? []).some(
+    ({ id, incarnation }) =>
+      id === target &&
+      (identities.length === 0 || identities.some((one) => one.incarnation === incarnation)),
+  );
+  const silent = answers ? undefined : here.find((node) => node.id === target);
+  if (silent !== undefined) {
+    const suspended = kill ? null : suspendedText(silent.held?.holder ?? null);
+    if (suspended !== null)
+      throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
+    signalNode(silent, kill);
+  } else if (target !== "leader") {
+    await client.stop(target, { kill }).catch((error: unknown) => {
+      // A second cluster of the same name may be discovered only after `before` was fetched.
+      const isConflict = error instanceof RaftError && error.fact?.type === "two clusters";
+      const local = here.find((node) => node.id === target);
+      if (!isConflict || local === undefined) throw error;
+      signalNode(local, kill);
+    });
+  }
+  const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
+  const node = here.find((each) => each.id === id);
+  if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
+  const pid = heldBy(node.directory)?.holder?.pid ?? null;
+  const heading = `node ${id} was asked to stop, but its process is still running`;
+  const message =
+    pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
+  throw new CommandError(message, 4);
+}
+
+/** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or
+ *  several. */
+function idsMeant(
+  here: readonly NodeHere[],
+  cluster: string,
+  hints: Hints,
+  all: boolean,
+): readonly NodeId[] {
+  const running = here.map((node) => node.id);
+  if (all || running.length === 1) return running;
+  if (running.length === 0)
+    throw new UsageError(
+      advice(
+        `you are not running a node of cluster "${cluster}" on this machine\nTo stop a node on another machine, specify its ID:`,
+        hints.command("stop ID"),
+      ),
+      false,
+    );
+  const commands = [...running, "all"].map((word) => hints.command(`stop ${word}`));
+  throw new UsageError(
+    advice(
+      `${nodesText(running)} of cluster "${cluster}" are running on this machine\nChoose which to stop with one of these commands:`,
+      ...commands,
+    ),
+    false,
+  );
+}
+
+function stoppedText(ids: readonly NodeId[], led: boolean, kill: boolean): string {
+  return `${kill ? "Killed" : "Stopped"} ${nodesText(ids)}${led ? " (the leader)" : ""}.`;
+}
+
+/** What a cluster is left with when nodes of it stop, for programs; nulls: it was not founded, or
+ *  nobody knows. */
+export interface Left {
+  /** Those that go on. */
+  readonly votersLeft: readonly NodeId[] | null;
+  /** So many add an entry or elect a leader. */
+  readonly votersNeeded: number | null;
+  /** There was a leader with a majority, and now there are too few. */
+  readonly takesMajority: boolean | null;
+}
+
+/** A voter that cannot vote helps a leader that stays, and elects none. A stalled voter does not
+ *  count at all. */
+export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
+  if (before === null || !before.founded)
+    return { votersLeft: null, votersNeeded: null, takesMajority: null };
+  const there = votersThere(before);
+  const rest = there.filter((row) => !ids.includes(row.id));
+  const leaderStays = before.leader !== null && !ids.includes(before.leader);
+  const left = rest
+    .filter(({ mute, stalledMs }) => stalledMs === null && (mute === null || leaderStays))
+    .map(({ id }) => id);
+  const needed = majorityOf(before.voters);
+  const hadMajority = before.leader !== null && there.length >= needed;
+  return {
+    votersLeft: left,
+    votersNeeded: needed,
+    takesMajority: hadMajority && left.length < needed,
+  };
+}
+
+/** Formats the warning that stopping `ids` has cost the cluster its quorum, with the commands that
+ *  start the missing voters again. */
+function quorumLostText(
+  before: ClusterStatus,
+  ids: readonly NodeId[],
+  hints: Hints,
+  nowMs: WallMs,
+): string {
+  const silence = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
+  const gone = before.rows.filter(({ id, member }) => ids.includes(id) && member === "voter");
+  const facts = gone.map((row): Fact => ({ type: "silent", peer: nameOf(row), ...silence }));
+  for (const fact of statusFacts(before))
+    if (fact.type === "silent" && !ids.includes(fact.peer.id)) facts.push(fact);
+  return [
+    "the cluster has lost its quorum",
+    "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
+    ...factLines(facts, before, hints),
+  ].join("\n");
+}

@@ -1,0 +1,361 @@
+/** `raft up`: one node in the foreground until it is stopped, in the background with -d, or N
+ *  with --local. */
+
+import { spawn } from "node:child_process";
+import { addressText } from "../../base/hosts.ts";
+import { printable, shellQuote } from "../../base/text.ts";
+import { Hints, serviceNameOf } from "../../explain/hints.ts";
+import { reasonAt, unusableSentence } from "../../explain/refusals.ts";
+import { advice } from "../../explain/wording.ts";
+import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
+import { startNode } from "../../node/start.ts";
+import { type NodeOptions, type RunningNode, StartError } from "../../node/types.ts";
+import {
+  checkAccess,
+  checkRoom,
+  closeDescriptor,
+  fileBytes,
+  makeDirectory,
+  openAppend,
+  readEnd,
+} from "../../os/file-system.ts";
+import { DETACHED_VARIABLE } from "../../os/signals.ts";
+import { LOCAL_CLUSTER, parseNodeId } from "../args/options.ts";
+import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import {
+  foundersIn,
+  heldBy,
+  identityOf,
+  nodeSeenIn,
+  nodesNear,
+  takenError,
+} from "../local-nodes.ts";
+import { createNarrator } from "../output/event-messages.ts";
+import {
+  dropLinesIfBlocked,
+  type Logger,
+  type LoggerOptions,
+  openLogger,
+  readLogSettings,
+  shortenPlainLine,
+} from "../output/logger.ts";
+import { pause } from "../output/terminal.ts";
+import { isUsualDirectory, pathRules, placeWithoutSudo } from "../paths.ts";
+import { GatewayProcess } from "../up/gateway-process.ts";
+import { runLocal, withoutDuplicates } from "../up/local-cluster.ts";
+import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
+import { printUnit } from "../up/service-setup.ts";
+
+export const upCommand: RaftCommand = {
+  name: "up",
+  summary: "Start a node",
+  notes: [
+    "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
+    "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
+    "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
+    "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
+  ],
+  words: {
+    hint: "--id N | --local N",
+    min: 0,
+    max: 0,
+    meantBy: (word) => (parseNodeId(word).ok ? `--id ${word}` : null),
+  },
+  args: UP_FLAGS,
+  examples: [
+    ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
+    ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
+    ["up --id 1 -d", "Start the node in the background"],
+    [
+      "up --id 1 --print-systemd-unit",
+      "Print a systemd unit for the node; see `raft help operations`",
+    ],
+    [
+      "up --id 2 --peers 10.0.0.7",
+      "Contact the node at 10.0.0.7 directly if multicast is blocked; start that node with --peers and this machine's address",
+    ],
+    ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
+    ["up --id 1 --log-format json", "Log one JSON object per line"],
+  ],
+  exits: [7, 8, 130],
+  changes: true,
+  endsItself: true,
+  async run(args, context) {
+    const logging = readLogSettings(args);
+    const format = isLocalChild(context.machine) ? "json" : logging.format;
+    // A program that reads JSON must also be able to read why the node did not start.
+    if (format === "json" && !args.on("print-systemd-unit"))
+      openLogger({ ...logging, format, node: null, cluster: null }, context);
+    const settings = readUpSettings(args, logging, context);
+    if (args.on("print-systemd-unit")) return printUnit(args, settings, context);
+    const { nodes, isParent } = settings;
+    const [{ id, key }] = nodes;
+    const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
+    const options: LoggerOptions = { ...logging, format, ...source };
+    const log = openLogger(options, context);
+    refuseSudo(settings, context);
+    if (args.on("detach")) return detach(settings, log, context);
+    dropLinesIfBlocked(options, context);
+    if (!isParent) return runNode(settings, log, context);
+    const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
+    return runLocal(settings, localLog, context);
+  },
+};
+
+/** Under sudo, a node whose data the user has would begin anew beside it, in root's home: a second
+ *  cluster of that name. Throws a CommandError (exit 8). */
+function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
+  const { machine } = context;
+  for (const { id, dataDir, key } of nodes) {
+    const { cluster } = key;
+    const theirs = placeWithoutSudo(machine, cluster, id);
+    const isNew = isUsualDirectory(machine, dataDir, cluster, id) && identityOf(dataDir) === null;
+    if (theirs === null || !isNew || identityOf(theirs.directory) === null) continue;
+    throw new CommandError(
+      advice(
+        `cannot start node ${id} of cluster "${cluster}" with sudo, because its data belongs to user ${theirs.user}\n` +
+          `The data is in ${theirs.directory}. With sudo, the node would start with an empty data directory. Run it as ${theirs.user}, without sudo:`,
+        typedCommand(context),
+      ),
+      8,
+    );
+  }
+}
+
+/** A node that begins empty in the usual place, while its data lies where the person works, was
+ *  probably meant to go on with that. */
+function warnOfOtherData(
+  { nodes, hints }: UpSettings,
+  log: Logger,
+  { machine }: CommandContext,
+): void {
+  const [{ id, key, dataDir, dataDirTyped }] = nodes;
+  if (dataDirTyped !== null || identityOf(dataDir) !== null) return;
+  const other = nodesNear(machine).find(
+    (near) => near.id === id && near.cluster === key.cluster && near.directory !== dataDir,
+  );
+  if (other === undefined) return;
+  const message = advice(
+    `starting with an empty data directory, although ${other.directory} contains data of node ${id} of cluster "${key.cluster}"\n` +
+      "To use that data, stop this node and run:",
+    hints.up(other),
+  );
+  log({ event: "storage.other_data_found", message, fields: { dataDir: other.directory } });
+}
+
+/** Warns if a node without a log starts while this machine has a log for the same node ID under
+ *  another cluster name. Adding or removing a key file changes the default name. */
+function warnOfOtherClusters(
+  { nodes }: UpSettings,
+  log: Logger,
+  { machine, executable }: CommandContext,
+): void {
+  const [{ id, key, dataDir, dataDirTyped }] = nodes;
+  if (dataDirTyped !== null || foundersIn(dataDir) !== null) return;
+  for (const other of nodesNear(machine)) {
+    const { cluster, directory, held } = other;
+    if (other.id !== id || cluster === key.cluster || held !== null) continue;
+    // It is normal to try `raft up --local` before starting a real cluster.
+    if (cluster === LOCAL_CLUSTER || foundersIn(directory) === null) continue;
+    const message = advice(
+      `starting node ${id} of cluster "${key.cluster}" with an empty log, although ${directory} contains data of node ${id} of cluster "${cluster}"\n` +
+        "If you meant to use that data, stop this node and run:",
+      new Hints(executable).namingCluster(cluster).up(other),
+    );
+    log({ event: "storage.other_data_found", message, fields: { dataDir: directory } });
+  }
+}
+
+/** Starts the node, tells what happens to it, and ends when it has ended. */
+async function runNode(
+  settings: UpSettings,
+  log: Logger,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { nodes, hints, gatewayArgs, isChild, logLevel } = settings;
+  if (hints.local === null) {
+    warnOfOtherData(settings, log, context);
+    warnOfOtherClusters(settings, log, context);
+  }
+  const { terminal, signal, clock } = context;
+  const [options] = nodes;
+  const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
+  const service = serviceNameOf(options.dataDir);
+  const stopService = service === null ? undefined : `sudo systemctl stop ${service}`;
+  const ending = isDetached ? hints.command(`stop ${options.id}`) : stopService;
+  const narrate = createNarrator(options.id, options.key.cluster, hints, ending);
+  let isReported = !isDetached;
+  const logEvent: NodeEventListener = (event, wallMs) => {
+    const records = narrate(event, wallMs);
+    for (const record of records) log(record);
+    if (isReported || records.length === 0 || BEGINNING.includes(event.type)) return;
+    isReported = true;
+    void terminal.out(`${event.type}\n`);
+  };
+  let gateway: GatewayProcess | null = null;
+  const onEvent: NodeEventListener = (event, wallMs) => {
+    if (event.type !== "ready" || gateway === null) return logEvent(event, wallMs);
+    // Scripts send their first HTTP request when they see this line.
+    void gateway.started.then(() => logEvent(event, clock.wallMs()));
+  };
+  const beforeStop = gatewayArgs === null ? undefined : async () => gateway?.stop();
+  const node = await startOrExplain({ ...options, onEvent, beforeStop }, context);
+  if (gatewayArgs !== null) {
+    const { peers, listen, loopbackOnly } = options;
+    const own = addressText({ host: listen ?? "127.0.0.1", port: node.address.port });
+    const args = [...gatewayArgs, `--peers=${[own, ...peers].join(",")}`];
+    gateway = new GatewayProcess({ args, loopbackOnly, logLevel }, node, context, log);
+  }
+  const stop = (): void => void node.stop();
+  if (signal.aborted) stop();
+  signal.addEventListener("abort", stop, { once: true });
+  // However the parent ends, the pipe to this process ends then.
+  if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
+  const end = await node.ended;
+  if (end.type !== "killed") await gateway?.stop();
+  return exitCodeOf(end);
+}
+
+/** A node that cannot start says why in a sentence of its own. */
+async function startOrExplain(options: NodeOptions, context: CommandContext): Promise<RunningNode> {
+  try {
+    return await startNode(options);
+  } catch (error) {
+    if (!(error instanceof StartError)) throw error;
+    throw new CommandError(`${error.message}${asOwnerText(error.cause, context)}`, error.exitCode);
+  }
+}
+
+function exitCodeOf(end: NodeEnd): ExitCode {
+  switch (end.type) {
+    case "stopped":
+    case "killed":
+      return 0;
+    case "id in use":
+      // The node has said so, with what to type.
+      throw new CommandError("", 8);
+    case "disk":
+      throw new CommandError(end.text, 7);
+    case "bug":
+      throw new Error(end.text);
+  }
+}
+
+// ---------------------------------------------------------------------------------------------
+// `raft up -d`: the same command in the background, its log beside the data, its process id
+// printed. A line on its stdout says that a node takes part.
+
+/** What a node says before it is a member that knows the leader, or waits for others. */
+const BEGINNING: readonly NodeEvent["type"][] = [
+  ...(["opened", "unclean shutdown", "note", "trace", "met", "founded", "leads"] as const),
+];
+
+/** A node that has begun to wait hears within this time that its id is in use. */
+const CLASH_MS = 500;
+/** One that reads a long log, or cannot tell how it stands, is left to itself after this time. */
+const START_MS = 30_000;
+/** As much of the log is shown then. */
+const LAST_WORDS_LINES = 30;
+const LAST_WORDS_BYTES = 16_384;
+
+/** Starts this command again without -d and outside this terminal. */
+async function detach(
+  settings: UpSettings,
+  log: Logger,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { terminal, machine } = context;
+  const { dirname, join } = pathRules(machine);
+  const { nodes, hints, isParent } = settings;
+  const [{ id, key, dataDir: directory }] = nodes;
+  const logFile = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
+  // A start that is bound to be refused leaves the running node's log alone.
+  if (isParent) {
+    const allRun = nodes.every(({ dataDir }) => heldBy(dataDir) !== null);
+    if (allRun) return runLocal(settings, log, context);
+  } else {
+    const wanted = { cluster: key.cluster, id };
+    const held = heldBy(directory);
+    const here = nodeSeenIn(directory, wanted) ?? { ...wanted, directory, dataDir: null, held };
+    if (here.held !== null) throw takenError(here, context.executable, wanted);
+  }
+  const { file, before } = openLog(logFile, directory, context);
+  const [command = "", ...first] = context.selfCommand;
+  const child = spawn(command, [...first, ...withoutDetach(context.typed)], {
+    argv0: process.argv0,
+    windowsHide: true,
+    detached: true,
+    stdio: ["ignore", "pipe", file],
+    env: { ...machine.environment, [DETACHED_VARIABLE]: "1" },
+  });
+  const exited = new Promise<number | null>((resolve) => {
+    child.on("error", () => resolve(1));
+    child.on("exit", (code) => resolve(code));
+  });
+  closeDescriptor(file);
+  context.signal.addEventListener("abort", () => child.kill(), { once: true });
+  const takesPart = new Promise((resolve) => child.stdout?.once("data", resolve));
+  const early = await Promise.race([
+    exited,
+    takesPart.then(() => pause(CLASH_MS, context.signal)).then(() => "running" as const),
+    pause(START_MS, new AbortController().signal).then(() => "running" as const),
+  ]);
+  for (const line of lastWords(readEnd(logFile, before, LAST_WORDS_BYTES)))
+    terminal.writeLine(terminal.talkIsTerminal ? shortenPlainLine(line) : line);
+  const location = `Log file: ${shellQuote(logFile, machine.platform)}`;
+  if (early !== "running") {
+    const outcome = early === null ? "was killed by a signal" : `exited with code ${early}`;
+    const message = `the background process ${outcome} during startup\n${location}`;
+    throw new CommandError(message, (early ?? 1) as ExitCode);
+  }
+  const { pid } = child;
+  await terminal.out(`${pid}\n`);
+  const next = isParent
+    ? advice("To stop all nodes:", hints.command("stop all"))
+    : advice("To stop the node:", hints.command(`stop ${id}`));
+  const message = `running in the background as process ${pid}\n${location}\n${next}`;
+  log({ event: "node.detached", message, fields: { pid, logFile } });
+  return 0;
+}
+
+/** The log beside that data directory, open to be written to, and how many bytes it has. What is in
+ *  the way of the data is said as a start in the foreground says it. */
+function openLog(
+  log: string,
+  directory: string,
+  context: CommandContext,
+): { readonly file: number; readonly before: number } {
+  try {
+    makeDirectory(directory);
+    checkAccess(directory, true);
+    // Else nothing that it says would be in the log.
+    checkRoom(directory);
+  } catch (error) {
+    throw new CommandError(
+      `${unusableSentence(directory, error)}${asOwnerText(error, context)}`,
+      8,
+    );
+  }
+  try {
+    return { before: fileBytes(log), file: openAppend(log) };
+  } catch (error) {
+    const text = `cannot write the log file ${log}`;
+    throw new CommandError(`${text}: ${reasonAt(log, error)}${asOwnerText(error, context)}`, 8);
+  }
+}
+
+/** The last lines of a log that begins anywhere. */
+export function lastWords(bytes: Uint8Array): readonly string[] {
+  const text = new TextDecoder().decode(bytes).trimEnd();
+  // If the log was longer, the first line may be incomplete.
+  const lines = text === "" ? [] : text.split("\n").slice(bytes.length < LAST_WORDS_BYTES ? 0 : 1);
+  return lines.slice(-LAST_WORDS_LINES).map(printable);
+}
+
+/** What was typed, without -d and --detach (`-dv` is `-v`). */
+export function withoutDetach(typed: readonly string[]): readonly string[] {
+  return typed
+    .map((word) => (/^-[dv]+$/.test(word) ? word.replaceAll("d", "") : word))
+    .filter((word) => word !== "-" && word !== "--detach");
+}

@@ -1,0 +1,240 @@
+/** `raft verify`: reads everything that stopped nodes of this machine hold, and what running ones
+ *  no longer write to, and says whether it is sound. */
+
+import { join } from "node:path";
+import { shellQuote } from "../../base/text.ts";
+import type { NodeId } from "../../base/types.ts";
+import { clusterFlag, Hints } from "../../explain/hints.ts";
+import { rejoinAdvice, UNSUPPORTED_FORMAT_ADVICE } from "../../explain/refusals.ts";
+import { advice } from "../../explain/wording.ts";
+import { isDirectory, listDirectories } from "../../os/file-system.ts";
+import { DAMAGE_FILE } from "../../storage/directory/hard-state.ts";
+import {
+  type DirectoryReport,
+  type FileReport,
+  verifyDirectory,
+} from "../../storage/offline/inspect.ts";
+import { DEFAULT_CLUSTER, flagFor } from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+import { CommandError } from "../exit-codes.ts";
+import { dataOf, nodeSeenIn, nodesHere, refuseHidden, type NodeHere } from "../local-nodes.ts";
+import { type Column, left, renderTable } from "../output/table.ts";
+import { absolutePath, isUsualDirectory, type Machine, maybeStateDirectory } from "../paths.ts";
+import { readNamedCluster, TARGET_FLAGS } from "../target.ts";
+
+export const verifyCommand: RaftCommand = {
+  name: "verify",
+  summary: "Check a data directory or backup for corruption",
+  notes: [
+    "This command reads the files on this machine and verifies their checksums. It changes nothing. It exits with code 7 if it finds corruption.",
+    "If a node is running, the command skips the log file that the node is still writing to. It checks the older log files and the file that stores the identity of the node.",
+    "A running node also checks its own log and repairs any corruption that it finds. It reads all entries once a day, and checks the headers of its log files continuously. `raft status` reports the repairs.",
+    "`raft restore` accepts only a backup or data directory in which `raft verify` finds no corruption.",
+  ],
+  words: { hint: "[DIR]", min: 0, max: 1 },
+  args: {
+    ...TARGET_FLAGS,
+    cluster: flagFor(
+      "cluster",
+      "Check only the data of this cluster",
+      "the cluster named in the key file; without a key file, all clusters",
+    ),
+    "data-dir": flagFor(
+      "data-dir",
+      "Directory to check; the same as the argument DIR",
+      "the data directories of all nodes on this machine",
+    ),
+  },
+  examples: [
+    ["verify", "Check every node that has data on this machine"],
+    [
+      "verify DIR",
+      "Check DIR, which can be a data directory, a backup, or a directory that contains several of them",
+    ],
+  ],
+  exits: [7, 8, 130],
+  async run(args, context) {
+    const { terminal, machine } = context;
+    const [word] = args.words;
+    if (word !== undefined && args.typed("data-dir"))
+      args.problems.push(
+        "specify the directory either as an argument or with --data-dir, not both",
+      );
+    const cluster = readNamedCluster(args, context);
+    const typed = word ?? args.text("data-dir");
+    let isSound = true;
+    for (const node of nodesWithData(typed, cluster, machine)) {
+      const report = verifyDirectory(node.directory, node.held !== null);
+      isSound &&= report.ok;
+      const text = renderReport(node, report, context.executable, dataFlag(node, machine));
+      await terminal.out(`${text}\n`);
+    }
+    return isSound ? 0 : 7;
+  },
+};
+
+/** The node or the backup in a directory, or those below it; null: the nodes in the usual places.
+ *  Throws a CommandError: 2 when there is none, 8 where another release wrote one. */
+export function nodesWithData(
+  typed: string | null,
+  cluster: string | null,
+  machine: Machine,
+): readonly NodeHere[] {
+  const place = typed === null ? null : absolutePath(machine, typed);
+  const found = place === null ? nodesHere(machine, cluster) : nodesUnder(place, cluster);
+  const nodes = found.filter((node) => (cluster ?? node.cluster) === node.cluster);
+  for (const { directory } of nodes) {
+    const need = dataOf(directory)?.need ?? null;
+    if (need !== null)
+      throw new CommandError(`cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
+  }
+  if (nodes.length > 0) return nodes;
+  const looked = place ?? usualPlace(machine, cluster);
+  if (looked !== null) refuseHidden(looked, 2);
+  if (place !== null && !isDirectory(place))
+    throw new CommandError(`directory "${typed}" does not exist`, 2);
+  const what = cluster === null ? "" : ` of cluster "${cluster}"`;
+  const where =
+    typed === null
+      ? "on this machine\nIf the data is not in the default location, specify its directory."
+      : `in ${typed}`;
+  throw new CommandError(`no node data or backup${what} was found ${where}`, 2);
+}
+
+/** Where the data of a cluster, or of all, lies unless another place is named; null: this account
+ *  has none. */
+function usualPlace(machine: Machine, cluster: string | null): string | null {
+  const state = maybeStateDirectory(machine);
+  return state === null || cluster === null ? state : join(state, cluster);
+}
+
+/** The node in a directory, or those in the directories of a cluster or of all clusters. */
+export function nodesUnder(directory: string, cluster: string | null, levels = 2): NodeHere[] {
+  const node = nodeSeenIn(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: 1 });
+  if (node !== null) return [node];
+  if (levels === 0) return [];
+  return listDirectories(directory).flatMap((name) =>
+    nodesUnder(join(directory, name), cluster, levels - 1),
+  );
+}
+
+/** What a command needs to mean this directory: nothing where it would look anyway. */
+function dataFlag({ cluster, id, directory }: NodeHere, machine: Machine): string {
+  if (isUsualDirectory(machine, directory, cluster, id)) return "";
+  return ` --data-dir ${shellQuote(directory, machine.platform)}`;
+}
+
+const STATUS_NAMES: Readonly<Record<FileReport["verdict"], string>> = {
+  good: "intact",
+  torn: "incomplete",
+  prepared: "preallocated",
+  replaced: "obsolete",
+  "in use": "in use",
+  damaged: "corrupt",
+};
+
+/** Explanations of the statuses that have no reason of their own. */
+const STATUS_LEGEND = [
+  ["prepared", "A preallocated file is empty and reserves disk space for future entries."],
+  ["replaced", "An obsolete file is no longer part of the log. The node deletes it by itself."],
+] as const;
+
+const COLUMNS: readonly Column<FileReport>[] = [
+  left("FILE", ({ file }) => file),
+  left("STATUS", ({ verdict }) => STATUS_NAMES[verdict]),
+  left("ENTRIES", entriesOf),
+];
+
+function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
+  if (firstIndex === null || lastIndex === null || entries <= 0) return "-";
+  return `${firstIndex} to ${lastIndex}`;
+}
+
+/** A heading, a table of files, one line for each file that is not whole, and the verdict; of a
+ *  node that runs as far as it can be checked. `flag`: names its directory in commands. */
+export function renderReport(
+  { id, cluster, directory, held }: NodeHere,
+  report: DirectoryReport,
+  executable: string,
+  flag = "",
+): string {
+  const { identity, isBackup, files, ok } = report;
+  const state = held === null ? "" : " (running)";
+  const isKnown = held !== null || identity !== null;
+  const name = isKnown ? `Node ${id} of cluster "${cluster}"${state}` : "Unidentified node";
+  const head = `${isBackup ? "Backup" : name} in ${directory}`;
+  if (files.every(({ verdict }) => verdict === "in use" || verdict === "prepared"))
+    return `${head}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
+  const reasons = files.flatMap(({ file, offset, reason }) => {
+    const place = offset === null ? "" : ` at byte ${offset}`;
+    return reason === null ? [] : `  ${file}${place}: ${reason}`;
+  });
+  for (const [status, meaning] of STATUS_LEGEND)
+    if (files.some(({ verdict }) => verdict === status)) reasons.push(`  ${meaning}`);
+  const sound =
+    held === null
+      ? "No corruption found."
+      : "No corruption found. Files that are in use were not checked.";
+  const hints = new Hints(executable, clusterFlag(cluster));
+  const damaged = held === null ? damagedText(report, hints, flag) : damageIn(id, report, hints);
+  return [head, renderTable(COLUMNS, files), ...reasons, ok ? sound : damaged].join("\n");
+}
+
+/** Of a node that runs. */
+function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints): string {
+  if (problem === null && hasOnlyRepairableHeaders(files))
+    return "Corruption found in a segment header. No action is needed: the node checks its headers regularly and will repair this one from a spare copy.";
+  return problem === null
+    ? advice(
+        "Corruption found in log entries. The node repairs them from another member when it reads them from disk. If they are recent entries, restart the node first, because it serves those from memory. To make it read the log:",
+        hints.command(`log --node ${id}`),
+      )
+    : advice(
+        "Corruption found in the identity file. The node cannot restart until the file is repaired. It rewrites the file by itself within a few seconds, and also when you shut it down gracefully:",
+        hints.command(`stop ${id}`),
+      );
+}
+
+function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
+  return files.every((file) => file.verdict !== "damaged" || file.isHeaderRepairable === true);
+}
+
+/** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
+ *  have let its entries go. */
+export const BACKUP_MENDED =
+  "Replace the corrupt file with an intact copy if you have one. Otherwise, keep this directory and start a new backup in another one.";
+
+/** Entries come back from another member's copy when they are read; without identity, hard state or
+ *  a segment's head a node does not start. */
+function damagedText(
+  { identity, isBackup, files }: DirectoryReport,
+  hints: Hints,
+  flag: string,
+): string {
+  if (isBackup) return `Corruption found. ${BACKUP_MENDED}`;
+  const id = identity?.id ?? "ID";
+  const refused = files.some(
+    ({ file, verdict, firstIndex, isHeaderRepairable }) =>
+      verdict === "damaged" &&
+      firstIndex === null &&
+      file !== DAMAGE_FILE &&
+      isHeaderRepairable !== true,
+  );
+  const up = hints.command(`up --id ${id}`, flag);
+  if (hasOnlyRepairableHeaders(files))
+    return advice(
+      "Corruption found in a segment header. To repair it from its spare copy, start the node:",
+      up,
+    );
+  const wipe = hints.command(`wipe ${id}`, flag);
+  const replace = hints.command(`members replace ${id}`);
+  if (refused)
+    return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(wipe, up, replace)}`;
+  return [
+    advice(
+      "Corruption found in log entries. The node repairs them from another member when it reads them. Start the node:",
+      up,
+    ),
+    advice("Then make it read its log:", hints.command(`log --node ${id}`)),
+  ].join("\n");
+}

@@ -1,0 +1,37 @@
+/** `raft version`: which executable this is. */
+
+import { FLAGS } from "../args/options.ts";
+import type { RaftCommand } from "../command.ts";
+
+/** Compiled in by the build; not there when run from source. */
+declare const RAFT_COMMIT: string | undefined;
+
+export const versionCommand: RaftCommand = {
+  name: "version",
+  summary: "Print version information",
+  notes: ["`raft --version` is the same as `raft version`."],
+  words: { hint: "", min: 0, max: 0 },
+  args: { json: FLAGS.json },
+  json: {
+    shape: "{version, commit, platform, arch, bun}",
+    fields: [
+      ["commit", "Git commit from which the executable was built"],
+      ["platform, arch", "Operating system and CPU architecture"],
+      ["bun", "Version of the Bun runtime in the executable"],
+    ],
+  },
+  examples: [
+    ["version", "Print the version, commit and platform"],
+    ["version --json", "Print the same information as JSON"],
+  ],
+  exits: [],
+  async run(args, { terminal, version, machine: { platform } }) {
+    const commit = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
+    const { arch } = process;
+    const text = args.on("json")
+      ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
+      : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
+    await terminal.out(`${text}\n`);
+    return 0;
+  },
+};

@@ -1,0 +1,173 @@
+/** `raft wipe`: makes stopped nodes of this machine new again. It asks, and shows what would be
+ *  lost. */
+
+import { listOf, nodesText } from "../../base/lists.ts";
+import type { NodeId } from "../../base/types.ts";
+import { clusterFlag } from "../../explain/hints.ts";
+import { advice, dayAndTime, entriesText } from "../../explain/wording.ts";
+import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
+import { checkAccess } from "../../os/file-system.ts";
+import { wipeDirectory } from "../../storage/directory/identity.ts";
+import { DEFAULT_CLUSTER, flagFor, FLAGS, parseIdOr } from "../args/options.ts";
+import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import { CommandError, UsageError } from "../exit-codes.ts";
+import {
+  dataOf,
+  lockOn,
+  nodeSeenIn,
+  nodesHere,
+  nodesRunning,
+  runningError,
+  type NodeHere,
+} from "../local-nodes.ts";
+import { absolutePath } from "../paths.ts";
+import { onlyCluster, readNamedCluster, TARGET_FLAGS } from "../target.ts";
+
+export const wipeCommand: RaftCommand = {
+  name: "wipe",
+  summary: "Delete the data of a stopped node",
+  notes: [
+    "This permanently deletes the node's copy of the log, its term and vote, and its identity. It affects only data on this machine; the other nodes keep their copies. If there is no other copy, the entries are lost. The command shows what it will delete and asks for confirmation.",
+    "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",
+  ],
+  words: { hint: "[ID | all]", min: 0, max: 1 },
+  args: {
+    yes: FLAGS.yes,
+    ...TARGET_FLAGS,
+    cluster: flagFor(
+      "cluster",
+      "Cluster that the node belongs to",
+      "the cluster named in the key file; without a key file, the only cluster that has data for the node on this machine",
+    ),
+    "data-dir": flagFor(
+      "data-dir",
+      "Data directory to delete",
+      "the data directory of the node whose ID you give; without an ID, that of the only node on this machine",
+    ),
+  },
+  examples: [
+    ["wipe 1", "Delete the data of node 1, after confirmation"],
+    ["wipe 1 --yes", "Delete the data of node 1 without a prompt"],
+    ["wipe all", "Delete the data of every node of the cluster on this machine"],
+  ],
+  exits: [4, 7, 8, 130],
+  async run(args, context) {
+    const typed = args.word(args.words[0], parseIdOr("all"));
+    const cluster = readNamedCluster(args, context);
+    const dataDir = args.text("data-dir");
+    const nodes =
+      dataDir === null
+        ? chooseNodes(nodesHere(context.machine, cluster), cluster, typed, context.executable)
+        : [nodeOf(absolutePath(context.machine, dataDir), typed, cluster)];
+    const running = nodes.find(({ held }) => held !== null);
+    if (running !== undefined) {
+      const ids = nodesRunning(nodes, running.cluster).map(({ id }) => id);
+      if (ids.length < 2) throw runningError("wipe the data", running, context.executable);
+      const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
+      throw new CommandError(
+        `cannot wipe: ${nodesText(ids)} are running on this machine\n${advice("Stop them first:", stop)}`,
+        8,
+      );
+    }
+    if (!args.on("yes")) {
+      for (const line of nodes.flatMap((node) => describeNode(node, context.executable)))
+        context.terminal.say(line);
+      if (!(await agrees("Delete this data?", "Nothing was deleted.", context))) return 4;
+    }
+    for (const node of nodes) wipe(node, context);
+    return 0;
+  },
+};
+
+/** null: the only one there is. */
+type WipeTarget = NodeId | "all" | null;
+
+/** The node in a typed directory, even when the file that says whose it is cannot be read. */
+function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): NodeHere {
+  const id = typed === "all" ? null : typed;
+  checkAccess(directory, false);
+  const node = nodeSeenIn(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
+  if (node === null) throw new CommandError(`${directory} is not a raft data directory`, 2);
+  if (dataOf(directory)?.isBackup === true)
+    throw new CommandError(
+      `cannot wipe ${directory}: it is a backup, not the data directory of a node\nNothing was deleted.`,
+      8,
+    );
+  if ((id ?? node.id) === node.id && (cluster ?? node.cluster) === node.cluster) return node;
+  throw new UsageError(
+    `${directory} belongs to node ${node.id} of cluster "${node.cluster}", not to the node that you specified\nNothing was deleted.`,
+    false,
+  );
+}
+
+/** The only node on this machine that was meant, or all of one cluster. Throws with the choice when
+ *  there are none or several. */
+export function chooseNodes(
+  here: readonly NodeHere[],
+  cluster: string | null,
+  typed: WipeTarget,
+  executable: string,
+): readonly NodeHere[] {
+  const id = typed === "all" ? null : typed;
+  const matching = here.filter(
+    (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
+  );
+  if (matching.length === 0) {
+    const which = id === null ? "any node" : `node ${id}`;
+    const meant = cluster === null ? which : `${which} of cluster "${cluster}"`;
+    const others = here.map((node) => `node ${node.id} of cluster "${node.cluster}"`);
+    const found = others.length === 0 ? "" : `\nThis machine has data for ${listOf(others)}.`;
+    throw new CommandError(
+      `no data for ${meant} was found on this machine${found}\nIf the data is not in the default location, add --data-dir DIR.`,
+      2,
+    );
+  }
+  const of = onlyCluster(matching.map((node) => node.cluster));
+  if (matching.length === 1 || typed === "all") return matching;
+  const words = [...matching.map((node) => node.id), "all"];
+  const commands = words.map((word) => `${executable} wipe ${word}${clusterFlag(of)}`);
+  throw new UsageError(
+    `several nodes have data on this machine\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
+    false,
+  );
+}
+
+/** What would be lost. */
+function describeNode(node: NodeHere, executable: string): readonly string[] {
+  const data = dataOf(node.directory);
+  const lines = [
+    `This will permanently delete the data of node ${node.id} of cluster "${node.cluster}":`,
+    `  Directory: ${node.directory}`,
+  ];
+  if (data === null) return [...lines, "  Log:       unreadable"];
+  const { identity, entries, lastUsedMs } = data;
+  const createdMs = identity?.foundedMs ?? null;
+  lines.push(`  Log:       ${entries === null ? "unreadable" : entriesText(entries)}`);
+  if (identity !== null)
+    lines.push(
+      `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${dayAndTime(createdMs)}`}`,
+    );
+  if (lastUsedMs !== null) lines.push(`  Last used: ${dayAndTime(lastUsedMs)}`);
+  // A node whose cluster has been replaced is not a member of the new cluster.
+  if (identity?.member === true && heirOf(identity.children) === undefined) {
+    lines.push(
+      advice(
+        `Node ${node.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`,
+        `${executable} members replace ${node.id}${clusterFlag(node.cluster)}`,
+      ),
+    );
+  }
+  return lines;
+}
+
+function wipe(node: NodeHere, { terminal, clock }: CommandContext): void {
+  const lock = lockOn(node.directory, clock);
+  try {
+    wipeDirectory(node.directory);
+  } finally {
+    lock.release();
+  }
+  terminal.say(
+    `Wiped node ${node.id} of cluster "${node.cluster}". If you start it again, it will be a new, empty node.`,
+  );
+}

@@ -1,0 +1,522 @@
+/** Turns the events of a node into log records: a stable name, a message and structured fields. */
+
+import { addressText, isLoopback } from "../../base/hosts.ts";
+import { listOf, nodesText } from "../../base/lists.ts";
+import type { ClusterId, FoundingRecord, KeepRule, NodeId, WallMs } from "../../base/types.ts";
+import { publicAuth } from "../../client/json.ts";
+import { commandVoice, endOf, type Fact, sentenceOf, type Voice } from "../../explain/facts.ts";
+import { clusterFlag, type Hints } from "../../explain/hints.ts";
+import {
+  advice,
+  dayAndTime,
+  entriesText,
+  numberWord,
+  type PeerName,
+  peerText,
+  remoteName,
+  retentionText,
+  shortId,
+  waitedText,
+} from "../../explain/wording.ts";
+import type { Caller, NodeEvent, NoteTopic } from "../../node/events.ts";
+import type { AdminRequest } from "../../protocol/requests.ts";
+import { childStart } from "../../storage/directory/successor.ts";
+import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
+import type { LogRecord } from "./logger.ts";
+
+/** Returns the records for one event. The list is empty if the event has just been logged. */
+export type Narrator = (event: NodeEvent, wallMs: WallMs) => readonly LogRecord[];
+
+/** The time for which a diagnostic or a note is not repeated. Several peers can cause the same. */
+const REPEAT_INTERVAL_MS = 5_000;
+/** The number of messages that are remembered in order to detect repetitions. */
+const RECENT_MESSAGES_MAX = 64;
+/** The number of rejected administrative requests that are logged per interval. A client needs no
+ *  permission to cause them. */
+const REJECTIONS_MAX = 20;
+const REJECTIONS_INTERVAL_MS = 10_000;
+
+/** The events of these types. */
+type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly type: Type }>;
+
+/**
+ * Creates the narrator of node `self`.
+ *
+ * @param ending - "Ctrl-C", or the command that stops the node if it has no terminal.
+ */
+export function createNarrator(
+  self: NodeId,
+  cluster: string,
+  hints: Hints,
+  ending = "Ctrl-C",
+): Narrator {
+  const voice = { ...commandVoice(cluster, hints), self, ending };
+  const recentMs = new Map<string, WallMs>();
+  const isNew = ({ message }: LogRecord, wallMs: WallMs): boolean => {
+    if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
+    if (recentMs.size >= RECENT_MESSAGES_MAX) recentMs.clear();
+    recentMs.set(message, wallMs);
+    return true;
+  };
+  const limitRejections = createRejectionLimit();
+  return (event, timeMs) => {
+    if (hints.local !== null && isExpected(event)) return [];
+    const described =
+      event.type === "opened" ? describeStart(event, hints) : describe(event, voice);
+    const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
+    if (event.type === "fact" || event.type === "note")
+      return records.filter((record) => isNew(record, timeMs));
+    if (event.type === "admin" && event.outcome.type === "rejected")
+      return records.flatMap((record) => limitRejections(record, timeMs));
+    // A problem that returns after a recovery is logged again, however soon.
+    if (event.type === "quorum restored" || event.type === "peer back") recentMs.clear();
+    return records;
+  };
+}
+
+/** Returns a filter that passes a limited number of records per interval, and marks the last
+ *  one. */
+function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly LogRecord[] {
+  let [sinceMs, count] = [-Infinity, 0];
+  return (record, wallMs) => {
+    if (Math.abs(wallMs - sinceMs) >= REJECTIONS_INTERVAL_MS) [sinceMs, count] = [wallMs, 0];
+    count += 1;
+    if (count !== REJECTIONS_MAX) return count < REJECTIONS_MAX ? [record] : [];
+    const notice = `Many requests are being rejected, so further rejections are not logged for up to ${REJECTIONS_INTERVAL_MS / 1_000} s.`;
+    return [{ ...record, message: `${record.message}\n${notice}` }];
+  };
+}
+
+/** Nodes that are started together meet in a moment. */
+function isExpected(event: NodeEvent): boolean {
+  const waits = event.type === "fact" && event.fact.type === "not founded" && event.seconds === 0;
+  return event.type === "met" || waits;
+}
+
+const NOTE_EVENTS: Readonly<Record<NoteTopic, EventName>> = {
+  "unsafe sync": "disk.sync_unsafe",
+  "network down": "network.down",
+  "network up": "network.up",
+  "option ignored": "node.option_ignored",
+  paused: "node.paused",
+  recovery: "storage.recovery",
+  "message rejected": "peer.message_rejected",
+};
+
+const OWN_ROLES = {
+  voter: "this node is now a voter",
+  joining: "this node is joining the cluster and becomes a voter once it has copied the log",
+  learner: "this node is now a learner, which receives the log but does not vote",
+} as const;
+
+function record(event: EventName, message: string, fields: LogRecord["fields"] = {}): LogRecord {
+  return { event, message, fields };
+}
+
+function describe(event: Exclude<NodeEvent, EventOf<"opened">>, voice: Voice): LogRecord | null {
+  switch (event.type) {
+    case "note":
+      return record(NOTE_EVENTS[event.topic], event.text);
+    case "trace":
+      return record(event.of === "message" ? "raft.message" : "raft.state", event.text);
+    case "fact":
+      return record(diagnosticName(event.fact), sentenceOf(event.fact, voice, event.seconds), {
+        ...diagnosticFields(event.fact),
+        durationMs: diagnosticDurationMs(event),
+      });
+    case "over":
+      return describeDiagnosticEnd(event.fact, voice);
+    case "unclean shutdown":
+      return describeUncleanShutdown(event);
+    case "met":
+      return record(
+        "peer.connected",
+        `connected to ${peerText(event.peer, true)}`,
+        peerFields(event.peer),
+      );
+    case "founded":
+      return describeBootstrap(event, voice);
+    case "admitted":
+      return record("member.role_changed", OWN_ROLES[event.role], { role: event.role });
+    case "members changed":
+      return describeMembers(event);
+    case "ready":
+      return record("node.ready", formatReady(voice));
+    case "stopping":
+      return describeShutdown(event);
+    case "stopped by":
+      return describeStopRequest(event, voice.self);
+    case "admin":
+      return describeAdminRequest(event);
+    case "trimmed":
+      return record(
+        "retention.trimmed",
+        `trimmed the entries before index ${event.firstIndex}, as the retention policy requires`,
+        { firstIndex: event.firstIndex },
+      );
+    case "peer back":
+      return record(
+        "peer.recovered",
+        `node ${event.peer.id} is reachable again and has caught up (${event.votersHere} of ${event.voters} voters are reachable)`,
+        { ...peerFields(event.peer), reachableVoters: event.votersHere, voters: event.voters },
+      );
+    default:
+      return describeLeadership(event);
+  }
+}
+
+function describeLeadership(
+  event: EventOf<"leads" | "leader silent" | "leadership lost" | "transfer" | "quorum restored">,
+): LogRecord {
+  const { term } = event;
+  switch (event.type) {
+    case "leads": {
+      const { leader, votes } = event;
+      const elected =
+        votes.length === 0 ? "" : ` (elected by ${nodesText(votes.toSorted((a, b) => a - b))})`;
+      const fields = { term, leader, ...(votes.length > 0 && { votes }) };
+      return record(
+        votes.length > 0 ? "leader.elected" : "leader.following",
+        `node ${leader} is the leader in term ${term}${elected}`,
+        fields,
+      );
+    }
+    case "leader silent": {
+      const lastContactMs = Math.round(event.seconds * 1_000);
+      return record(
+        "leader.unreachable",
+        `the leader, node ${event.leader}, has not responded for ${waitedText(lastContactMs)}; trying to elect a new leader`,
+        { term, leader: event.leader, lastContactMs },
+      );
+    }
+    case "leadership lost":
+      return record(
+        "leader.stepped_down",
+        `this node is no longer the leader: ${event.reason}\nNo acknowledged entry is lost.`,
+        { term, reason: event.reason },
+      );
+    case "transfer": {
+      const fields = { term, peer: event.to };
+      if (event.outcome === "ordered")
+        return record(
+          "leader.transfer_started",
+          `transferring leadership to node ${event.to}`,
+          fields,
+        );
+      const message = `the leadership transfer to node ${event.to} timed out, so this node remains the leader`;
+      return record("leader.transfer_failed", message, fields);
+    }
+    case "quorum restored":
+      return record(
+        "quorum.restored",
+        `this node is part of a quorum again; it had no leader for ${waitedText(event.outageMs)}`,
+        { term, leader: event.leader, durationMs: Math.round(event.outageMs) },
+      );
+  }
+}
+
+// ---------------------------------------------------------------------------------------------
+// Diagnostics.
+
+function diagnosticName(fact: Fact): EventName {
+  if (fact.type === "silent" && fact.stopped) return "peer.stopped";
+  if (fact.type === "rot" && fact.left === 0) return "storage.repaired";
+  return DIAGNOSTIC_EVENTS[fact.type][0];
+}
+
+function diagnosticDurationMs({ fact, seconds }: EventOf<"fact">): number {
+  // A peer has already been silent for some time when the node detects it.
+  if (fact.type === "silent" && fact.sinceMs !== null) return Math.round(fact.silentMs);
+  return seconds * 1_000;
+}
+
+function diagnosticFields(fact: Fact): LogRecord["fields"] {
+  if (fact.type === "no majority")
+    return { unreachable: fact.ids, quorum: fact.needed, voters: fact.voters };
+  if (fact.type === "rot") return { corruptEntries: fact.left, repairedEntries: fact.repaired };
+  if (fact.type === "silent")
+    return {
+      ...peerFields(fact.peer),
+      lastContactAt: fact.sinceMs === null ? null : formatTime(fact.sinceMs),
+      ...(fact.left !== null && { reachableVoters: fact.left.here, voters: fact.left.of }),
+    };
+  if ("peer" in fact) return peerFields(fact.peer);
+  if ("peers" in fact) return { peers: fact.peers.map(({ id }) => id) };
+  if ("ids" in fact) return { peers: fact.ids };
+  return "host" in fact ? { peerAddress: fact.host } : {};
+}
+
+function describeDiagnosticEnd(fact: Fact, voice: Voice): LogRecord | null {
+  const [, event] = DIAGNOSTIC_EVENTS[fact.type];
+  if (event === null) return null;
+  const [summary] = sentenceOf(fact, voice).split("\n");
+  const message = endOf(fact) ?? `this node no longer detects the following problem: ${summary}`;
+  return record(event, message, { diagnostic: diagnosticName(fact), ...diagnosticFields(fact) });
+}
+
+function peerFields({ id, address }: PeerName): LogRecord["fields"] {
+  return { peer: id, peerAddress: address === null ? null : addressText(address) };
+}
+
+function formatTime(wallMs: WallMs): string | null {
+  // Unlike toISOString, toJSON does not throw if a file or a peer supplied an impossible time.
+  return new Date(wallMs).toJSON();
+}
+
+// ---------------------------------------------------------------------------------------------
+// Start and shutdown.
+
+function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogRecord[] {
+  const { version, id, cluster, clusterId, parent, dataDir, past, portTaken } = event;
+  const address = addressText(event.address);
+  // The nodes of `--local` produce identical text, so that their terminal shows it once.
+  const [subject, directory] =
+    hints.local === null
+      ? [`node ${id} of cluster "${cluster}" on ${address}`, dataDir]
+      : [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")];
+  const lines = [
+    `starting ${subject} (raft ${version})`,
+    `Data directory: ${directory} (${formatExistingData(event, hints)})`,
+    formatAuthentication(event, hints),
+  ];
+  const records = [
+    record("node.started", lines.join("\n"), {
+      version,
+      clusterId,
+      address,
+      dataDir,
+      auth: publicAuth(event.auth),
+      entries: past?.entries ?? 0,
+    }),
+  ];
+  if (clusterId !== null && parent !== null) records.push(describeOrigin(clusterId, parent));
+  if (portTaken !== null && hints.local === null) {
+    const { port } = event.address;
+    const message = `UDP port ${portTaken} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
+    records.push(record("network.port_in_use", message, { port }));
+  }
+  if (event.networkDisk) {
+    const message =
+      "the data directory is on a network file system\nThis node's data is only as durable as that file system, and all nodes that share it can fail together.";
+    records.push(record("disk.network_mount", message));
+  }
+  return records;
+}
+
+function describeOrigin(
+  clusterId: ClusterId,
+  parent: NonNullable<FoundingRecord["parent"]>,
+): LogRecord {
+  const original = `cluster ${shortId(parent.clusterId)}`;
+  // Only the ID of the first cluster is stored, not those of the clusters in between.
+  const source =
+    parent.earlier.length === 0 ? original : `an earlier restored or recovered copy of ${original}`;
+  return record(
+    "cluster.origin",
+    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${parent.index}\nNew entries start at index ${childStart(parent.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
+    { clusterId, originalClusterId: parent.clusterId, lastInheritedIndex: parent.index },
+  );
+}
+
+function formatExistingData({ past }: EventOf<"opened">, hints: Hints): string {
+  if (past === null) return "new";
+  const created =
+    past.foundedMs === null
+      ? "cluster not bootstrapped yet"
+      : `cluster created ${dayAndTime(past.foundedMs)}`;
+  if (hints.local !== null) return created;
+  return `${entriesText(past.entries)}, ${created}, last used ${dayAndTime(past.lastUsedMs)}`;
+}
+
+function formatAuthentication({ auth, address, cluster }: EventOf<"opened">, hints: Hints): string {
+  if (auth === "key") return "Nodes and clients authenticate with a key.";
+  const where = isLoopback(address.host) ? "machine" : "network";
+  const risk = `No authentication: anyone on this ${where} can read, write or falsify the log and stop the cluster.`;
+  const command = `${hints.executable} key new${clusterFlag(cluster)}`;
+  if (hints.local !== null) return advice(`${risk} To create a cluster key:`, command);
+  return advice(
+    `${risk} If your other nodes already have a key, copy their raft.key next to the raft executable and restart this node. Only if no node has a key yet, create one:`,
+    command,
+  );
+}
+
+function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord {
+  const { startedMs, rebooted } = event;
+  const cause = rebooted
+    ? "The machine has restarted since then, so the likely cause is a power loss or a system crash."
+    : "The process crashed or was killed, or the machine lost power.";
+  return record(
+    "node.unclean_shutdown",
+    `the previous run of this node (started ${dayAndTime(startedMs)}) did not shut down cleanly\n${cause} The node recovers automatically.`,
+    { previousStartAt: formatTime(startedMs), rebooted },
+  );
+}
+
+function describeBootstrap(event: EventOf<"founded">, { hints, self }: Voice): LogRecord {
+  const { cluster, clusterId, founders, canLose } = event;
+  const voters = founders.map(({ id }) => id);
+  const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
+  const fields = { clusterId, members: voters };
+  if (event.mixed) {
+    const message = advice(
+      `${heading} nodes that were started by different users: ${listOf(founders.map((peer) => peerText(peer)))}\n` +
+        "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
+      hints.upInCluster(self, "NAME"),
+    );
+    return record("bootstrap.mixed_users", message, fields);
+  }
+  const tolerance =
+    canLose === 0
+      ? "it cannot tolerate the failure of any node"
+      : `it tolerates the failure of any ${numberWord(canLose)} ${canLose === 1 ? "node" : "nodes"}`;
+  return record("bootstrap.completed", `${heading} ${nodesText(voters)}; ${tolerance}`, fields);
+}
+
+/** Scripts wait for a message that starts with "ready:". */
+function formatReady({ hints, ending }: Voice): string {
+  const commands = [`${hints.command("send")} "hello"`, hints.command("status")];
+  const subject = hints.local === null ? "this node" : "the cluster";
+  const heading = `ready: ${subject} accepts requests`;
+  if (ending === "Ctrl-C")
+    return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
+  const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
+  if (hints.local !== null || ending === null) return usage;
+  return `${usage}\n${advice("To stop this node:", ending)}`;
+}
+
+function describeShutdown({ leader, handedOverMs }: EventOf<"stopping">): LogRecord {
+  if (leader === null || handedOverMs === null) return record("node.stopping", "shutting down");
+  const durationMs = Math.round(handedOverMs);
+  const message = `shutting down after transferring leadership to node ${leader} in ${durationMs} ms`;
+  return record("node.stopping", message, { leader, durationMs });
+}
+
+// ---------------------------------------------------------------------------------------------
+// Membership and administrative requests.
+
+function describeMembers({
+  configuration: { index, members },
+}: EventOf<"members changed">): LogRecord {
+  const named = members.map(({ id, role }) => `node ${id} (${role})`);
+  return record("member.list_changed", `the members of the cluster are now ${listOf(named)}`, {
+    index,
+    members: members.map(({ id, role }) => ({ id, role })),
+  });
+}
+
+function describeStopRequest(event: EventOf<"stopped by">, self: NodeId): LogRecord {
+  const { kill } = event;
+  const caller = { userHost: event.by, address: event.address, via: null };
+  const command = `raft stop ${event.asLeader ? "leader" : self}${kill ? " --kill" : ""}`;
+  const message = `${formatCaller(caller)} asked this node to stop (${command})`;
+  return record("node.stop_requested", message, { ...callerFields(caller), kill });
+}
+
+interface ActionText {
+  /** The event that reports success. */
+  readonly event: EventName;
+  /** The action as it follows "asked to", and as it follows the name of the caller. */
+  readonly request: string;
+  readonly result: string;
+  readonly fields?: LogRecord["fields"];
+}
+
+function describeAdminRequest({
+  action,
+  caller,
+  outcome,
+  previousRule,
+}: EventOf<"admin">): LogRecord {
+  const { event, request, result, fields: details } = describeAction(action, previousRule);
+  const who = formatCaller(caller);
+  const fields = { ...callerFields(caller), ...details };
+  if (outcome.type === "done") {
+    const { firstIndex } = outcome;
+    if (firstIndex === null) return record(event, `${who} ${result}`, fields);
+    const isImplied = action.type === "trim" && action.firstEntry === firstIndex;
+    const start = isImplied ? "" : `; the log now starts at index ${firstIndex}`;
+    return record(event, `${who} ${result}${start}`, { ...fields, firstIndex });
+  }
+  const { reason } = outcome;
+  const failure = { ...fields, action: event, reason };
+  if (outcome.type === "rejected")
+    return record(
+      "admin.rejected",
+      `rejected a request from ${who} to ${request}: ${reason}`,
+      failure,
+    );
+  const message = `a request from ${who} to ${request} may or may not take effect: ${reason}`;
+  return record("admin.outcome_unknown", message, failure);
+}
+
+const MEMBER_ACTIONS = {
+  add: ["member.added", "add", "added", " to the cluster"],
+  addLearner: ["member.added", "add", "added", " to the cluster as a learner"],
+  promote: ["member.promoted", "promote", "promoted", " from learner to voter"],
+  demote: ["member.demoted", "demote", "demoted", " from voter to learner"],
+  remove: ["member.removed", "remove", "removed", " from the cluster"],
+  replace: ["member.replaced", "replace", "replaced", " with a new node that has the same ID"],
+} as const;
+
+function describeAction(action: AdminRequest, previousRule?: KeepRule): ActionText {
+  const text = (event: EventName, verb: string, past: string, rest: string, fields = {}) => ({
+    event,
+    fields,
+    request: `${verb} ${rest}`,
+    result: `${past} ${rest}`,
+  });
+  switch (action.type) {
+    case "members": {
+      const { type, id } = action.change;
+      const [event, verb, past, rest] = MEMBER_ACTIONS[type];
+      return text(event, verb, past, `node ${id}${rest}`, { member: id });
+    }
+    case "transfer": {
+      const { to, term } = action;
+      const rest = `leadership to ${to === null ? "another voter" : `node ${to}`}`;
+      const fields = { term, peer: to };
+      return text("leader.transfer_requested", "transfer", "asked to transfer", rest, fields);
+    }
+    case "keep": {
+      const { rule } = action;
+      const fields = { maxBytes: rule.bytes, maxAgeMs: rule.ageMs };
+      const rest = `the retention policy to "${retentionText(rule)}"`;
+      if (previousRule === undefined) return text("retention.changed", "set", "set", rest, fields);
+      const change = `${rest} (previously "${retentionText(previousRule)}")`;
+      const previous = {
+        previousMaxBytes: previousRule.bytes,
+        previousMaxAgeMs: previousRule.ageMs,
+      };
+      return text("retention.changed", "set", "set", change, { ...fields, ...previous });
+    }
+    case "trim": {
+      const before = action.firstEntry;
+      return text("log.trimmed", "trim", "trimmed", `the entries before index ${before}`, {
+        before,
+      });
+    }
+    case "resume": {
+      const rest = `this cluster back into service after it had been replaced by ${listOf(action.successors.map((id) => `cluster ${shortId(id)}`))}`;
+      return text("cluster.resumed", "put", "put", rest, { replacedBy: action.successors });
+    }
+    case "stop":
+      return text("node.stop_requested", "stop", "stopped", "this node");
+  }
+}
+
+function formatCaller({ userHost, address, via }: Caller): string {
+  const origin = [
+    ...(address === null ? [] : [address.host]),
+    ...(via === null ? [] : [`via node ${via}`]),
+  ];
+  const name = userHost === null ? "an unnamed client" : remoteName(userHost, "client");
+  return `${name} (${origin.join(", ")})`;
+}
+
+function callerFields({ userHost, address, via }: Caller): LogRecord["fields"] {
+  return {
+    by: userHost,
+    byAddress: address === null ? null : addressText(address),
+    ...(via !== null && { via }),
+  };
+}

@@ -1,0 +1,180 @@
+/** The name and level of everything that a node or an HTTP gateway logs. Operators filter and alert
+ *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
+
+import type { Fact } from "../../explain/facts.ts";
+
+/** The log levels, from the most severe to the least. */
+export const LOG_LEVELS = ["error", "warn", "info", "debug"] as const;
+/** A value of `--log-level`. */
+export type LogLevel = (typeof LOG_LEVELS)[number];
+
+/** The log formats. The layout of "text" depends on whether the output is a terminal. */
+export const LOG_FORMATS = ["text", "json"] as const;
+/** A value of `--log-format`. */
+export type LogFormat = (typeof LOG_FORMATS)[number];
+
+/** The level of each event. */
+export const EVENT_LEVELS = {
+  "node.started": "info",
+  "node.ready": "info",
+  "node.detached": "info",
+  "node.already_running": "info",
+  "node.stop_requested": "info",
+  "node.stopping": "info",
+  "node.unclean_shutdown": "warn",
+  "node.paused": "warn",
+  "node.option_ignored": "warn",
+  "node.id_in_use": "error",
+  "process.failed": "error",
+  "process.output": "warn",
+  "process.lines_dropped": "warn",
+
+  "bootstrap.waiting": "info",
+  "bootstrap.completed": "info",
+  "bootstrap.mixed_users": "warn",
+  "bootstrap.not_initial_member": "warn",
+  "bootstrap.members_mismatch": "error",
+  "bootstrap.conflict": "error",
+
+  "leader.elected": "info",
+  "leader.following": "info",
+  "leader.unreachable": "warn",
+  "leader.stepped_down": "info",
+  "leader.transfer_requested": "info",
+  "leader.transfer_started": "info",
+  "leader.transfer_failed": "warn",
+  "quorum.lost": "error",
+  "quorum.restored": "info",
+  "quorum.data_lost": "error",
+
+  "member.added": "info",
+  "member.promoted": "info",
+  "member.demoted": "info",
+  "member.removed": "info",
+  "member.replaced": "info",
+  "member.list_changed": "info",
+  "member.role_changed": "info",
+  "member.joining": "info",
+  "member.not_member": "warn",
+  "member.data_mismatch": "warn",
+  "member.data_copied": "warn",
+  "member.not_voting": "warn",
+  "admin.rejected": "warn",
+  "admin.outcome_unknown": "warn",
+
+  "peer.connected": "info",
+  "peer.stopped": "info",
+  "peer.unreachable": "warn",
+  "peer.recovered": "info",
+  "peer.undiscovered": "warn",
+  "peer.duplicate_id": "warn",
+  "peer.version_mismatch": "warn",
+  "peer.key_mismatch": "warn",
+  "peer.timing_mismatch": "warn",
+  "peer.other_cluster": "warn",
+  "peer.message_rejected": "warn",
+  "peer.stalled": "warn",
+  "peer.problem": "warn",
+
+  "network.down": "warn",
+  "network.up": "info",
+  "network.port_in_use": "warn",
+  "network.multicast_blocked": "warn",
+  "network.discovery_failed": "warn",
+  "network.peer_blocked": "warn",
+  "network.leader_link_down": "warn",
+  "network.follower_link_down": "warn",
+
+  "retention.changed": "info",
+  "retention.trimmed": "info",
+  "retention.delayed": "info",
+  "retention.clock_skew": "warn",
+  "log.trimmed": "info",
+  "log.read_trimmed": "warn",
+
+  "storage.recovery": "warn",
+  "storage.corrupt": "error",
+  "storage.corrupt_header": "error",
+  "storage.repaired": "warn",
+  "storage.header_repaired": "warn",
+  "storage.other_data_found": "warn",
+  "disk.network_mount": "warn",
+  "disk.sync_unsafe": "warn",
+  "disk.filling": "warn",
+  "disk.full": "error",
+  "disk.space_available": "info",
+
+  "cluster.origin": "info",
+  "cluster.resumed": "info",
+  "cluster.too_few_voters": "warn",
+  "cluster.old_data": "warn",
+  "cluster.replaced": "error",
+  "cluster.replacement_unreachable": "error",
+  "cluster.member_moved": "warn",
+  "cluster.name_conflict": "error",
+
+  "http.listening": "info",
+  "http.insecure": "warn",
+  "http.cluster_unavailable": "warn",
+  "http.failed": "error",
+  "http.restarting": "warn",
+
+  "diagnostic.cleared": "info",
+  "raft.message": "debug",
+  "raft.state": "debug",
+} as const satisfies Record<string, LogLevel>;
+
+/** The stable name of a logged event, such as "quorum.lost". */
+export type EventName = keyof typeof EVENT_LEVELS;
+
+/**
+ * The events that report each diagnostic and its end.
+ *
+ * The end is null if another event reports it more precisely. For example, a follower stops
+ * reporting an unreachable peer as soon as there is a leader, even if that peer is still down.
+ */
+export const DIAGNOSTIC_EVENTS: Readonly<
+  Record<Fact["type"], readonly [start: EventName, end: EventName | null]>
+> = {
+  "other version": ["peer.version_mismatch", "diagnostic.cleared"],
+  "other key": ["peer.key_mismatch", "diagnostic.cleared"],
+  "own multicast unheard": ["network.multicast_blocked", "diagnostic.cleared"],
+  problem: ["network.discovery_failed", "diagnostic.cleared"],
+  "not between them": ["network.peer_blocked", "diagnostic.cleared"],
+  "not founded": ["bootstrap.waiting", null],
+  "other founders": ["bootstrap.members_mismatch", "diagnostic.cleared"],
+  "other timings": ["peer.timing_mismatch", "diagnostic.cleared"],
+  "other clusters": ["peer.other_cluster", null],
+  unheard: ["peer.undiscovered", null],
+  "no majority": ["quorum.lost", null],
+  silent: ["peer.unreachable", null],
+  "cut off": ["network.leader_link_down", "diagnostic.cleared"],
+  "broken link": ["network.follower_link_down", "diagnostic.cleared"],
+  joining: ["member.joining", null],
+  "fewer voters": ["cluster.too_few_voters", "diagnostic.cleared"],
+  "clocks apart": ["retention.clock_skew", "diagnostic.cleared"],
+  "retention delayed": ["retention.delayed", null],
+  rot: ["storage.corrupt", "diagnostic.cleared"],
+  "let go": ["log.read_trimmed", null],
+  "disk full": ["disk.full", "disk.space_available"],
+  "disk fills": ["disk.filling", "diagnostic.cleared"],
+  "does not vote": ["member.not_voting", "diagnostic.cleared"],
+  stalled: ["peer.stalled", "diagnostic.cleared"],
+  "corrupt log": ["storage.corrupt", "diagnostic.cleared"],
+  "corrupt header": ["storage.corrupt_header", "diagnostic.cleared"],
+  "headers repaired": ["storage.header_repaired", null],
+  "data gone": ["quorum.data_lost", "diagnostic.cleared"],
+  trouble: ["peer.problem", "diagnostic.cleared"],
+  "second node": ["peer.duplicate_id", null],
+  "id in use": ["node.id_in_use", null],
+  "not a founder": ["bootstrap.not_initial_member", null],
+  outside: ["member.not_member", null],
+  fenced: ["member.data_mismatch", null],
+  copied: ["member.data_copied", null],
+  "older cluster": ["cluster.old_data", "diagnostic.cleared"],
+  "left behind": ["cluster.replaced", "diagnostic.cleared"],
+  "successor missing": ["cluster.replacement_unreachable", "diagnostic.cleared"],
+  "moved to successor": ["cluster.member_moved", "diagnostic.cleared"],
+  "two clusters": ["cluster.name_conflict", "diagnostic.cleared"],
+  "two foundings": ["bootstrap.conflict", "diagnostic.cleared"],
+};

@@ -1,0 +1,207 @@
+/**
+ * The logger of `raft up` and `raft http`. consola filters the events by level and passes them to
+ * one of three reporters:
+ *
+ *     terminal   14:05:02  warning: MESSAGE
+ *     plain      2026-11-14T14:05:02.318+01:00 WARN  [peer.unreachable] MESSAGE
+ *     JSON       {"time":"2026-11-14T13:05:02.318Z","level":"warn","event":"peer.unreachable",...}
+ *
+ * A child process always logs JSON. Its parent parses each line and logs it again in its own
+ * format.
+ */
+
+import { type ConsolaReporter, createConsola, LogLevels, type LogObject } from "consola/core";
+import { listOf } from "../../base/lists.ts";
+import { type Parsed, wrong } from "../../base/text.ts";
+import type { NodeId, WallMs } from "../../base/types.ts";
+import { labeled } from "../../explain/wording.ts";
+import { timeOfDay } from "../../os/clock.ts";
+import type { SettingsReader } from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
+import {
+  EVENT_LEVELS,
+  type EventName,
+  LOG_FORMATS,
+  LOG_LEVELS,
+  type LogFormat,
+  type LogLevel,
+} from "./log-events.ts";
+import { droppedText, sayByDay } from "./terminal.ts";
+
+/** One event, ready to be logged. */
+export interface LogRecord {
+  readonly event: EventName;
+  /** The text for people. It may have several lines. */
+  readonly message: string;
+  /** Additional fields for the JSON format. `node` and `cluster` override those of the logger. */
+  readonly fields?: Readonly<Record<string, unknown>>;
+  /** The time of the event. The default is the time at which it is logged. */
+  readonly timeMs?: WallMs;
+}
+
+/** Logs a record, unless the level of its event is below the configured level. */
+export type Logger = (record: LogRecord) => void;
+
+/** The logging options that the user chose. */
+export interface LogSettings {
+  readonly level: LogLevel;
+  readonly format: LogFormat;
+}
+
+/** The logging options, and the origin of the events. */
+export interface LoggerOptions extends LogSettings {
+  /** Null for a process that runs no node itself. */
+  readonly node: NodeId | null;
+  /** Null if the process failed before it determined the cluster. */
+  readonly cluster: string | null;
+  /** Whether a line of text names its node, because several nodes share the output. */
+  readonly showsNode?: boolean;
+}
+
+/** Reads `--log-level`, `--log-format` and `--verbose`. Adds invalid values to the reader's
+ *  problems. */
+export function readLogSettings(reader: SettingsReader): LogSettings {
+  const level = reader.read("log-level", parseChoice(LOG_LEVELS), "info" as const);
+  const format = reader.read("log-format", parseChoice(LOG_FORMATS), "text" as const);
+  return { level: reader.on("verbose") ? "debug" : level, format };
+}
+
+function parseChoice<Word extends string>(words: readonly Word[]): (text: string) => Parsed<Word> {
+  return (text) => {
+    const word = words.find((each) => each === text);
+    return word === undefined
+      ? wrong(`expected ${listOf(words, "or")}`)
+      : { ok: true, value: word };
+  };
+}
+
+/** Creates a logger that writes to standard error. From now on, it also logs the error that ends
+ *  the command. */
+export function openLogger(options: LoggerOptions, context: CommandContext): Logger {
+  const { terminal, clock } = context;
+  const isForTerminal = options.format === "text" && terminal.talkIsTerminal;
+  const write = isForTerminal ? sayByDay(terminal, clock) : terminal.writeLine;
+  const format = chooseFormat(options, context);
+  const reporter: ConsolaReporter = { log: (entry) => write(format(toLine(entry), options)) };
+  // Repetitions are limited where the events arise. consola's throttle would delay and reword them.
+  const consola = createConsola({
+    level: LogLevels[options.level],
+    throttle: 0,
+    reporters: [reporter],
+  });
+  const log: Logger = ({ event, message, fields = {}, timeMs = clock.wallMs() }) =>
+    consola[EVENT_LEVELS[event]]({ tag: event, date: new Date(timeMs), args: [message, fields] });
+  context.takeFailures(({ message, exitCode }, stack) => {
+    if (message !== "") log({ event: "process.failed", message, fields: { exitCode, stack } });
+  });
+  return log;
+}
+
+/** Prevents a blocked output from stalling this process. Lines that do not fit the buffer are
+ *  dropped, and a line in the logger's format reports their number at any log level. */
+export function dropLinesIfBlocked(options: LoggerOptions, context: CommandContext): void {
+  const format = chooseFormat(options, context);
+  const event = "process.lines_dropped";
+  context.terminal.neverBlock((count) => {
+    const message = droppedText(count);
+    const timeMs = context.clock.wallMs();
+    return format(
+      { timeMs, level: EVENT_LEVELS[event], event, message, fields: { count } },
+      options,
+    );
+  });
+}
+
+/** Parses a line from the standard error of a child process. A line that the child's logger did not
+ *  write, such as a crash report of the runtime, becomes a `process.output` event. */
+export function parseChildLine(line: string): LogRecord {
+  try {
+    const {
+      time,
+      level: _,
+      event,
+      message,
+      ...fields
+    } = JSON.parse(line) as Record<string, unknown>;
+    const timeMs = Date.parse(String(time));
+    if (isEventName(event) && typeof message === "string" && Number.isFinite(timeMs))
+      return { event, message, fields, timeMs };
+  } catch {
+    // The line is not a JSON object.
+  }
+  return { event: "process.output", message: line };
+}
+
+function isEventName(value: unknown): value is EventName {
+  return typeof value === "string" && Object.hasOwn(EVENT_LEVELS, value);
+}
+
+// ---------------------------------------------------------------------------------------------
+// The formats.
+
+/** An event that has passed the level filter. */
+interface Line {
+  readonly timeMs: WallMs;
+  readonly level: string;
+  readonly event: string;
+  readonly message: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+type Format = (line: Line, options: LoggerOptions) => string;
+
+function toLine({ date, type, tag, args }: LogObject): Line {
+  const [message, fields] = args as [string, Line["fields"]];
+  return { timeMs: date.getTime(), level: type, event: tag, message, fields };
+}
+
+function chooseFormat({ format }: LogSettings, { terminal }: CommandContext): Format {
+  if (format === "json") return formatJson;
+  return terminal.talkIsTerminal ? formatForTerminal : formatPlain;
+}
+
+const formatJson: Format = ({ timeMs, level, event, message, fields }, { node, cluster }) => {
+  const time = new Date(timeMs).toISOString();
+  return JSON.stringify({ time, level, event, node, cluster, message, ...fields });
+};
+
+const formatPlain: Format = (line, options) => {
+  const level = line.level.toUpperCase().padEnd("ERROR".length);
+  const prefix = `${formatTimestamp(line.timeMs)} ${level} [${line.event}] ${nodeLabel(line, options)}`;
+  const [first, ...rest] = line.message.split("\n").filter((text) => text !== "");
+  return [`${prefix}${first ?? ""}`, ...rest.map((text) => `${prefix}  ${text}`)].join("\n");
+};
+
+const formatForTerminal: Format = (line, options) => {
+  const { level, message } = line;
+  const prefix = `${nodeLabel(line, options)}${timeOfDay(line.timeMs)}  `;
+  const label = level === "warn" ? "warning" : level === "error" ? level : null;
+  const text = label === null ? message.replaceAll("\n", "\n  ") : labeled(label, message);
+  return prefix + text.replaceAll("\n", `\n${" ".repeat(prefix.length)}`);
+};
+
+function nodeLabel({ fields: { node } }: Line, { showsNode }: LoggerOptions): string {
+  return showsNode === true && typeof node === "number" ? `node ${node} | ` : "";
+}
+
+/** Formats an RFC 3339 timestamp in the local time zone, which the times inside messages also
+ *  use. */
+function formatTimestamp(timeMs: WallMs): string {
+  const offsetMs = -new Date(timeMs).getTimezoneOffset() * 60_000;
+  const local = new Date(timeMs + offsetMs).toISOString();
+  if (offsetMs === 0) return local;
+  const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, 16);
+  return local.replace("Z", `${offsetMs < 0 ? "-" : "+"}${offset}`);
+}
+
+const PLAIN_LINE = /^\d{4}-\d\d-\d\dT(\d\d:\d\d:\d\d)\S+ ([A-Z]+) +\[[\w.]+\] (node \d+ \| )?(.*)$/;
+
+/** Converts a line of the plain format to the terminal format. Other lines are returned
+ *  unchanged. */
+export function shortenPlainLine(line: string): string {
+  const [, time, level, node = "", text = ""] = PLAIN_LINE.exec(line) ?? [];
+  if (time === undefined) return line;
+  const prefix = `${node}${time}  `;
+  if (text.startsWith("  ")) return " ".repeat(prefix.length) + text;
+  return `${prefix}${level === "WARN" ? "warning: " : level === "ERROR" ? "error: " : ""}${text}`;
+}

@@ -1,0 +1,187 @@
+/** Compares running clusters that have the same name, and explains how to keep only one of them.
+ *  Performs no I/O. */
+
+import { outerAddress } from "../../base/hosts.ts";
+import { listOf } from "../../base/lists.ts";
+import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../../base/types.ts";
+import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
+import type { SurveyedNode } from "../../client/survey.ts";
+import { clusterFlag, type Hints } from "../../explain/hints.ts";
+import { hostText, type PeerName, shellQuote, shortId } from "../../explain/wording.ts";
+import type { NodeReport } from "../../protocol/requests.ts";
+import { votersOf } from "../../raft/membership.ts";
+import { clusterIdOf, logIdOf } from "../../storage/directory/identity.ts";
+import { isChildOf } from "../../storage/directory/successor.ts";
+import { type Column, left, renderTable, right } from "./table.ts";
+
+/** What the running nodes of one cluster report about it. */
+export interface ClusterSummary {
+  readonly clusterId: ClusterId;
+  readonly founding: FoundingRecord;
+  readonly voters: readonly NodeId[];
+  /** The IDs of all members, including learners. */
+  readonly members: readonly NodeId[];
+  readonly leader: NodeId | null;
+  readonly lastIndex: LogIndex;
+  /** Whether its nodes withhold their votes because another cluster has replaced it. */
+  readonly isSuperseded: boolean;
+  /** The reports of its running nodes, with the most complete log first. */
+  readonly reports: readonly NodeReport[];
+}
+
+/** Groups the nodes that have a log by cluster ID. Predecessors come before their successors. */
+export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly ClusterSummary[] {
+  const withLog = nodes.filter(({ hello, report }) => hello.founding && report.configuration);
+  const groups = Map.groupBy(withLog, ({ hello }) => clusterIdOf(hello.founding!));
+  const summaries = [...groups].map(([clusterId, group]): ClusterSummary => {
+    const reports = group
+      .map(({ report, hello, connection }) => {
+        // A node that started without a network may still report its loopback address.
+        return { ...report, address: outerAddress(connection.remote.address, hello.addresses) };
+      })
+      .toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
+    const { configuration, lastIndex } = reports[0]!;
+    return {
+      clusterId,
+      founding: group[0]!.hello.founding!,
+      voters: votersOf(configuration!).map(({ id }) => id),
+      members: configuration!.members.map(({ id }) => id),
+      leader: reports.find(({ role }) => role === "leader")?.id ?? null,
+      lastIndex,
+      isSuperseded: group.some(({ connection }) => isNodeSuperseded(connection)),
+      reports,
+    };
+  });
+  const origin = ({ founding }: ClusterSummary): LogIndex => founding.parent?.index ?? 0;
+  return summaries.toSorted((a, b) => origin(a) - origin(b));
+}
+
+const COLUMNS: readonly Column<ClusterSummary>[] = [
+  left("CLUSTER ID", ({ clusterId }) => shortId(clusterId)),
+  left("VOTERS", ({ voters }) => voters.join(",")),
+  left("LEADER", ({ leader }) => String(leader ?? "none")),
+  right("LAST INDEX", ({ lastIndex }) => String(lastIndex)),
+  left("RUNNING NODES", ({ reports }) =>
+    byId(reports)
+      .map(({ id, userHost }) => `${id} (${userHost})`)
+      .join(", "),
+  ),
+];
+
+/** Formats a table of two or more clusters named `name`, followed by the ways to resolve that. */
+export function formatNameConflict(
+  name: string,
+  clusters: readonly ClusterSummary[],
+  hints: Hints,
+): string {
+  const count = clusters.length === 2 ? "two" : clusters.length;
+  const isBlocked = clusters.filter(({ isSuperseded }) => !isSuperseded).length > 1;
+  const effect = isBlocked
+    ? " A client that reaches more than one of them refuses to use any."
+    : "";
+  const lines = [
+    `${count} clusters are named "${name}"`,
+    `Their logs are separate and cannot be merged.${effect}`,
+    "",
+    renderTable(COLUMNS, clusters),
+    "",
+    ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
+  ];
+  if (new Set(clusters.map(({ founding }) => logIdOf(founding))).size > 1) {
+    // The key needs a file of its own, because raft.key may already hold the key that both use.
+    const keyFile = `--key-file ${name}-separate.key`;
+    lines.push(
+      `To run unrelated clusters on one network, give one of them a key of its own: create a key file, copy it to all machines of that cluster, and use ${keyFile} for its nodes and clients. To create the file:`,
+      `    ${hints.executable} key new${clusterFlag(name)} ${keyFile}`,
+    );
+  }
+  for (const kept of clusters) {
+    const removed = clusters.filter((cluster) => cluster !== kept);
+    lines.push("", ...formatRemoval(kept, removed, hints));
+  }
+  return lines.join("\n").replaceAll("\n\n\n", "\n\n");
+}
+
+function formatOrigin(
+  { clusterId, founding, isSuperseded }: ClusterSummary,
+  all: readonly ClusterSummary[],
+): readonly string[] {
+  const lines: string[] = [];
+  const id = shortId(clusterId);
+  if (isSuperseded) lines.push(`Cluster ${id} has been replaced, so its nodes do not vote.`);
+  if (founding.parent === null) return lines;
+  const source = all.findLast((other) => isChildOf(founding, other.founding));
+  const from = source === undefined ? "" : ` from cluster ${shortId(source.clusterId)}`;
+  return [
+    ...lines,
+    `Cluster ${id} was restored or recovered${from} at index ${founding.parent.index}.`,
+  ];
+}
+
+/** Formats the steps that delete the `removed` clusters and move their nodes to `kept`. */
+function formatRemoval(
+  kept: ClusterSummary,
+  removed: readonly ClusterSummary[],
+  hints: Hints,
+): readonly string[] {
+  const keptId = shortId(kept.clusterId);
+  const removedIds = listOf(removed.map(({ clusterId }) => shortId(clusterId)));
+  const lines = [
+    `To keep cluster ${keptId} and permanently delete ${removed.length === 1 ? "cluster" : "clusters"} ${removedIds}:`,
+  ];
+  const step = (site: PeerName, action: string, ...commands: string[]): void =>
+    void lines.push(
+      `  On ${hostText(site)}, ${action}:`,
+      ...commands.map((command) => `      ${command}`),
+    );
+  for (const { clusterId, reports, members } of removed) {
+    for (const report of reports) {
+      const { id, address, dataPath, dataDir } = report;
+      const directory = shellQuote(dataPath ?? dataDir ?? "DATA-DIR");
+      // Save every node's whole log. The logs may differ even before the index of the recovery, and
+      // the remaining nodes can accept entries until they are stopped too.
+      const save = `${hints.executable} log --offline ${directory} --json > ${shortId(clusterId)}-${id}.jsonl`;
+      const isAmbiguous = kept.reports.some(
+        (other) => other.id === id && other.address.host === address.host,
+      );
+      const target = isAmbiguous ? `the process that uses ${directory}` : `node ${id}`;
+      const stop = isAmbiguous ? [] : [hints.command(`stop ${id}`)];
+      step(
+        report,
+        `stop ${target}, save its log to a file, and delete its data`,
+        ...stop,
+        save,
+        hints.wipe(report),
+      );
+    }
+    const running = [...reports, ...kept.reports].map(({ id }) => id);
+    for (const id of members.filter((member) => !running.includes(member)))
+      lines.push(`  Do not start node ${id} of cluster ${shortId(clusterId)} again.`);
+  }
+  const keptNode = kept.reports[0]!;
+  if (kept.isSuperseded)
+    step(keptNode, `put cluster ${keptId} back into service`, hints.command("resume"));
+  // One node at a time, because a full set of new nodes would bootstrap yet another cluster.
+  for (const node of rejoining(kept, removed)) {
+    const action = kept.members.includes(node.id) ? "replace" : "add";
+    step(node, `start node ${node.id} again with an empty data directory`, hints.up(node));
+    step(
+      keptNode,
+      `make node ${node.id} a member of cluster ${keptId}`,
+      hints.command(`members ${action} ${node.id}`),
+    );
+  }
+  return lines;
+}
+
+/** Returns the nodes of related clusters whose IDs no running node of `kept` uses. */
+function rejoining(kept: ClusterSummary, removed: readonly ClusterSummary[]): readonly PeerName[] {
+  const related = removed.filter(({ founding }) => logIdOf(founding) === logIdOf(kept.founding));
+  const nodes = new Map(related.flatMap(({ reports }) => reports.map((one) => [one.id, one])));
+  for (const { id } of kept.reports) nodes.delete(id);
+  return byId([...nodes.values()]);
+}
+
+function byId(reports: readonly NodeReport[]): readonly NodeReport[] {
+  return reports.toSorted((a, b) => a.id - b.id);
+}

@@ -1,0 +1,121 @@
+/** What `send` and `log` print: receipts, the summary of a long input, entries. Pure. */
+
+import { nodesText } from "../../base/lists.ts";
+import { type NameChange, UNKNOWN_OUTCOME } from "../../base/names.ts";
+import { printable } from "../../base/text.ts";
+import { textOf } from "../../client/json.ts";
+import type { LogEntry, Receipt } from "../../client/types.ts";
+import {
+  cutText,
+  entriesText,
+  retentionText,
+  tookText,
+  waitedText,
+} from "../../explain/wording.ts";
+import { releaseText } from "../../protocol/format.ts";
+
+/** How much of an entry a receipt repeats. */
+const ECHO_COLUMNS_MAX = 40;
+
+/** Formats one line per entry, as JSON or as "42  term 2, committed in 1.4ms, stored on nodes 1 and
+ *  3". If there are several `entries`, each line ends with its entry, so that the user notices
+ *  missing shell quotes. */
+export function receiptText(
+  receipt: Receipt,
+  asJson: boolean,
+  entries: readonly string[] = [],
+): string {
+  const { index, count, term, timeMs, duplicate } = receipt;
+  const what = duplicate
+    ? "already committed by an earlier attempt"
+    : `committed in ${tookText(receipt.tookMs)}, stored on ${holdersText(receipt)}`;
+  const lineOf = (at: number): string => {
+    if (asJson) return JSON.stringify({ index: index + at, term, timeMs, duplicate });
+    const entry = entries.length > 1 ? entries[at] : undefined;
+    const echo = entry === undefined ? "" : `  "${cutText(printable(entry), ECHO_COLUMNS_MAX)}"`;
+    return `${index + at}  term ${term}, ${what}${echo}`;
+  };
+  return Array.from({ length: count }, (_, at) => `${lineOf(at)}\n`).join("");
+}
+
+/** The line for an entry that was added before, nobody knows where any more. */
+export function placelessReceipt(asJson: boolean): string {
+  const unknown = { index: null, term: null, timeMs: null, duplicate: true };
+  return `${asJson ? JSON.stringify(unknown) : "-  already committed by an earlier attempt, index unknown"}\n`;
+}
+
+function holdersText({ holders }: Receipt): string {
+  return holders.length === 0 ? "a quorum of voters" : nodesText(holders);
+}
+
+/** Formats the result of `send -`. Other clients' entries may lie between the two indexes. */
+export function summaryLine(
+  { entries, firstIndex, lastIndex }: Record<"entries" | "firstIndex" | "lastIndex", number>,
+  tookMs: number,
+): string {
+  if (entries === 0) return "Appended nothing, because the input was empty.";
+  const span = entries === 1 ? `index ${firstIndex}` : `indexes ${firstIndex} to ${lastIndex}`;
+  const between = lastIndex - firstIndex + 1 > entries ? " Other entries lie between them." : "";
+  return `Appended ${entriesText(entries)} at ${span} in ${waitedText(tookMs)}.${between}`;
+}
+
+/** One line of `raft log`: the index and the entry, harmless for a terminal. */
+export function entryLine(entry: LogEntry): string {
+  return `${entry.index}  ${entryBody(entry)}`;
+}
+
+function entryBody(entry: LogEntry): string {
+  switch (entry.kind) {
+    case "noop":
+      return `(no-op: a new leader started term ${entry.term})`;
+    case "configuration":
+      return `(membership: ${membersText(entry)})`;
+    case "trim":
+      return `(trim: entries before index ${entry.firstEntry} are deleted)`;
+    case "keep":
+      return `(retention policy: ${retentionText(entry.keep ?? { bytes: null, ageMs: null })})`;
+    case "claim":
+    case "release":
+    case "done":
+    case "position":
+      return `(${entry.change === undefined ? "lease change" : changeText(entry.change)})`;
+    case "format":
+      return `(log format: later entries require raft ${releaseText(entry.format ?? 0)} or newer)`;
+    case "entry": {
+      const text = textOf(entry.bytes);
+      return text === null ? escapedBytes(entry.bytes) : printable(text);
+    }
+  }
+}
+
+function membersText(entry: LogEntry): string {
+  const members = entry.configuration?.members ?? [];
+  return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
+}
+
+function changeText(change: NameChange): string {
+  const name = `"${change.name}"`;
+  switch (change.type) {
+    case "claim": {
+      const { userHost } = change.holder;
+      if (change.kind === "lock") return `lock ${name} acquired by ${userHost}`;
+      return `${change.kind === "once" ? "run-once job" : "consumer"} ${name} started by ${userHost}`;
+    }
+    case "release":
+      return `lease ${name} ${change.forgets ? "deleted" : "released"}, fencing token ${change.token}`;
+    case "done":
+      return change.tookMs === UNKNOWN_OUTCOME.tookMs
+        ? `run-once job ${name} closed with an unknown outcome`
+        : `run-once job ${name} finished with exit code ${change.exit}`;
+    case "position":
+      return `consumer ${name} saved offset ${change.position}`;
+  }
+}
+
+/** Bytes that are not text: ASCII as it is, the rest as \xNN. */
+function escapedBytes(bytes: Uint8Array): string {
+  const escaped = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
+  return Array.from(bytes, (byte) =>
+    byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : escaped(byte),
+  ).join("");
+}

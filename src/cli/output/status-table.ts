@@ -1,0 +1,226 @@
+/** `raft status`: one row per configured member, always; then strangers; then the verdict; then
+ *  what is amiss, and what to do. Pure. */
+
+import { addressText, isLoopback } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import { publicRole } from "../../client/json.ts";
+import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts";
+import type { ClusterStatus, StatusRow } from "../../client/types.ts";
+import { commandVoice, type Fact, sentenceOf } from "../../explain/facts.ts";
+import type { Hints } from "../../explain/hints.ts";
+import {
+  advice,
+  asParagraph,
+  countText,
+  durationText,
+  MAY_HAVE_LEADER,
+  spanText,
+  tookText,
+} from "../../explain/wording.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { LOCAL_CLUSTER } from "../args/options.ts";
+import type { ExitCode } from "../exit-codes.ts";
+import { type Column, left, renderTable, right } from "./table.ts";
+import { styleText } from "node:util";
+
+/** The maximum width of the table, which has more columns than any other. */
+const TABLE_WIDTH_MAX = 110;
+
+/** The five things that can be said of a cluster; the fifth is that nobody answers
+ *  (with-client.ts). */
+export type Verdict = "healthy" | "degraded" | "no leader" | "not founded";
+
+/** What to say of a cluster in one word. */
+export function verdictOf(status: ClusterStatus): Verdict {
+  if (!status.founded) return "not founded";
+  if (status.leader === null || !hasQuorum(status)) return "no leader";
+  return status.healthy ? "healthy" : "degraded";
+}
+
+/** A leader that is left alone needs a moment to find out; whoever asks can tell at once. */
+function hasQuorum(status: ClusterStatus): boolean {
+  return votersThere(status).length >= majorityOf(status.voters);
+}
+
+/** The voters that answer, or that another node heard just now. */
+export function votersThere({ rows }: ClusterStatus): readonly StatusRow[] {
+  return rows.filter(({ member, there }) => member === "voter" && there);
+}
+
+/** What `status --check` exits with. */
+export function checkExitCode(status: ClusterStatus): ExitCode {
+  const codes = { healthy: 0, degraded: 6, "no leader": 4, "not founded": 4 } as const;
+  return codes[verdictOf(status)];
+}
+
+/** The whole screen, without a final newline. `suspended`: nodes that are suspended on this
+ *  machine, each with how it is woken. `removed` is a node that this command has just removed. */
+export function renderStatus(
+  status: ClusterStatus,
+  hints: Hints,
+  terminalColumns?: number,
+  suspended: ReadonlyMap<NodeId, string> = new Map(),
+  removed: NodeId | null = null,
+): string {
+  const facts = statusFacts(status, suspended).map((fact) =>
+    fact.type === "outside" && fact.id === removed ? { ...fact, wasRemoved: true } : fact,
+  );
+  return [
+    renderTable(COLUMNS, status.rows, terminalColumns, TABLE_WIDTH_MAX),
+    summaryLines(status).join("\n"),
+    ...factLines(facts, status, hints),
+    ...permanentLossLines(facts, status, hints),
+  ].join("\n\n");
+}
+
+/** Points to the procedure for a member that will not come back. It names a guide instead of a
+ *  command, because the member may only be unreachable, and the procedures can discard data. */
+function permanentLossLines(
+  facts: readonly Fact[],
+  status: ClusterStatus,
+  hints: Hints,
+): readonly string[] {
+  const isMissing = facts.some((fact) => fact.type === "silent" && fact.suspended === null);
+  const isDemo = localHints(status, hints).local !== null;
+  if (!isMissing || isDemo || awaitedSuccessor(status) !== null) return [];
+  const isQuorumLost =
+    verdictOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
+  const sentence = isQuorumLost
+    ? 'If you cannot restart enough nodes for a quorum, see "Loss of quorum"'
+    : `If a node's machine or disk is permanently lost, see "Replace a machine"`;
+  return [advice(`${sentence} in the operations guide:`, `${hints.executable} help operations`)];
+}
+
+/** Formats each fact as a paragraph. */
+export function factLines(
+  facts: readonly Fact[],
+  status: ClusterStatus,
+  hints: Hints,
+): readonly string[] {
+  const voice = commandVoice(status.cluster, localHints(status, hints));
+  return facts.map((fact) => asParagraph(sentenceOf(fact, voice)));
+}
+
+const COLUMNS: readonly Column<StatusRow>[] = [
+  right("ID", (row) => String(row.id)),
+  left("ROLE", roleText, { colour: roleColour }),
+  right("TERM", (row) => dash(row.term), { givesWay: 5 }),
+  right("LAST", (row) => dash(row.lastIndex)),
+  right("COMMIT", (row) => dash(row.commitIndex), { givesWay: 6 }),
+  right("LAG", (row) => dash(row.lag)),
+  right("CONTACT", (row) => dash(row.lastContactMs, spanText), { givesWay: 3 }),
+  right("RTT", (row) => dash(row.rttMs, tookText), { givesWay: 2 }),
+  right("FSYNC", (row) => dash(row.fsyncMs, tookText), { givesWay: 1 }),
+  left("VERSION", (row) => row.version ?? "-", { givesWay: 4 }),
+  left("ADDRESS", ({ address }) => (address ? addressText(address) : "-"), { givesWay: 7 }),
+  left("HOST", (row) => row.host ?? "-"),
+];
+
+function roleText(row: StatusRow): string {
+  if (row.stopped) return "stopped";
+  const isLearning = row.member === "learner" || row.member === "joining";
+  const isQuiet = row.role === "follower" || row.role === "outside";
+  return isLearning && isQuiet ? row.member : publicRole(row.role);
+}
+
+function roleColour(row: StatusRow): "green" | "red" | "yellow" | null {
+  if (row.role === "leader") return "green";
+  if (row.role === "unreachable") return "red";
+  return row.role === "follower" ? null : "yellow";
+}
+
+function dash(value: number | null, text: (value: number) => string = String): string {
+  return value === null ? "-" : text(value);
+}
+
+/** For a cluster whose nodes may be those of one `up --local`. */
+function localHints({ cluster, rows, reports }: ClusterStatus, hints: Hints): Hints {
+  const addresses = rows.flatMap(({ address }) => address?.host ?? []);
+  if (addresses.length > 0 && addresses.every(isLoopback)) {
+    const together = togetherHints(cluster, reports[0]?.founders ?? [], rows, hints);
+    if (together !== null) return together;
+  }
+  return hints.with({
+    areElsewhere: rows.some(({ dataDir }) => dataDir !== null),
+    // Where a copy answers beside the original, the id alone does not say whose data is meant.
+    directoryOf: (id) => {
+      const [one, another] = reports.filter((report) => report.id === id);
+      return another === undefined ? (one?.dataDir ?? null) : null;
+    },
+  });
+}
+
+/** The nodes of `up --local` were started together and are started together again. They are known
+ *  by the name that such a cluster has unless another was typed; then each is started by itself,
+ *  which works too. Null for all others. */
+export function togetherHints(
+  cluster: string,
+  founders: readonly NodeId[],
+  nodes: readonly Pick<StatusRow, "dataDir">[],
+  hints: Hints,
+): Hints | null {
+  const together = founders.length > 0 && founders.every((id, at) => id === at + 1);
+  if (cluster !== LOCAL_CLUSTER || !together) return null;
+  // Their directories lie side by side.
+  const [known = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
+  const directoryOf = (id: NodeId): string | null => known?.replace(/\d+$/, String(id)) ?? null;
+  return hints.forLocal(founders.length).with({ directoryOf });
+}
+
+/** Formats the health of the cluster in a line that starts with a stable word, and the details in
+ *  further lines. */
+function summaryLines(status: ClusterStatus): readonly string[] {
+  const verdict = verdictOf(status);
+  const cluster = `cluster "${status.cluster}"`;
+  const auth = `Authentication: ${status.auth === "key" ? "cluster key" : "none"}.`;
+  if (verdict === "not founded") {
+    const label = styleText("yellow", "not bootstrapped:");
+    return [`${label} ${cluster} is waiting for its initial members`, auth];
+  }
+  if (verdict === "no leader") {
+    const label = styleText("red", status.leader === null ? "no leader:" : "no quorum:");
+    const mayHaveLostData = status.lost.length > 0 || status.rows.some(({ corrupt }) => corrupt);
+    const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
+    const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
+    const effect = `${subject} cannot accept writes${mayHaveLostData ? "" : ", but no acknowledged entry is lost"}.`;
+    return [
+      `${label} ${cluster} ${leaderlessText(status)}`,
+      `${effect} ${auth}`,
+      ...(mayHaveQuorumElsewhere(status) ? [MAY_HAVE_LEADER] : []),
+    ];
+  }
+  const label = styleText(verdict === "healthy" ? "green" : "yellow", `${verdict}:`);
+  const joining = status.rows.filter(({ member }) => member === "joining").length;
+  const voters = `${status.reachableVoters} of ${status.voters + joining} voters available`;
+  const { leader, leaderSinceMs } = status;
+  const elected = leaderSinceMs === null ? "" : `, elected ${durationText(leaderSinceMs)} ago`;
+  return [
+    `${label} ${cluster} has ${voters} ${toleranceText(status)}`,
+    `Leader: node ${leader}${elected}. ${auth}`,
+  ];
+}
+
+/** Reports whether the voters that are unreachable, and not known to be stopped, are a quorum. */
+function mayHaveQuorumElsewhere({ rows, voters }: ClusterStatus): boolean {
+  const unseen = rows.filter(
+    ({ member, role, stopped }) => member === "voter" && role === "unreachable" && !stopped,
+  );
+  return unseen.length >= majorityOf(voters);
+}
+
+function leaderlessText(status: ClusterStatus): string {
+  const needed = majorityOf(status.voters);
+  const voters = `${status.reachableVoters} of ${status.voters} voters available`;
+  if (status.reachableVoters < needed)
+    return `has no quorum as seen from this machine (${voters}, ${needed} needed)`;
+  if (awaitedSuccessor(status) !== null) return `was replaced by another cluster (${voters})`;
+  return `is electing a leader (${voters})`;
+}
+
+function toleranceText(status: ClusterStatus): string {
+  const { canLose, voters } = status;
+  if (votersThere(status).filter(canStore).length < majorityOf(voters))
+    return "but cannot accept writes";
+  if (canLose === 0) return "and cannot tolerate a failure";
+  return `and can tolerate ${countText(canLose, "failure")}`;
+}

@@ -1,0 +1,218 @@
+/**
+ * Runs the gateway of `raft up --http` as a child process, so that no HTTP request reaches the
+ * node's event loop. The child is an ordinary `raft http`, connected to its parent by three pipes:
+ *
+ *     stdout   "listening" once, and "snapshot" or "metrics" to request the node's state
+ *     stdin    one line of JSON for each request; end of file tells the child to drain and exit
+ *     stderr   its log in JSON, which the parent adds to its own log
+ *
+ * The child sends no further request of the same kind until it has the response, so the parent
+ * never has more than two snapshots to write, even if the child is stopped.
+ */
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import type { ClusterId, NodeId } from "../../base/types.ts";
+import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
+import type { RunningNode } from "../../node/types.ts";
+import { LOOPBACK_VARIABLE } from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
+import type { LogLevel } from "../output/log-events.ts";
+import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
+import { pause } from "../output/terminal.ts";
+import { dieWithParent } from "../supervisor/posix.ts";
+
+/** Holds the `ParentInfo` as JSON in the child's environment. */
+const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
+
+/** The delay before a restart doubles from the first value to the second. */
+const RESTART_DELAY_MS_MIN = 100;
+const RESTART_DELAY_MS_MAX = 10_000;
+/** The child needs up to 1.25 s to drain, and `raft stop` waits 2 s for the node to exit. */
+const STOP_TIMEOUT_MS = 1_750;
+/** The time for which the parent delays its "ready" message if the child is slow to start. */
+const START_TIMEOUT_MS = 5_000;
+
+/** The parent's node. Both fields are null for `up --local`, whose parent process has no node. */
+interface ParentInfo {
+  readonly nodeId: NodeId | null;
+  /** The only cluster that the child may serve; also null before bootstrap. */
+  readonly clusterId: ClusterId | null;
+  /** Whether the parent responds to "metrics". If the executable is replaced while the node runs, a
+   *  restarted child can be of a later release than its parent. */
+  readonly hasMetrics?: boolean;
+}
+
+/** How to start the gateway. */
+export interface GatewaySettings {
+  /** The arguments of `raft http`. */
+  readonly args: readonly string[];
+  readonly loopbackOnly: boolean;
+  readonly logLevel: LogLevel;
+}
+
+type Node = Pick<RunningNode, "report" | "measures" | "metrics">;
+
+/** The parent's side: starts the gateway and restarts it whenever it exits, until `stop`. */
+export class GatewayProcess {
+  /** Resolves when the first child is listening or has failed, and after 5 s at the latest. */
+  readonly started: Promise<void>;
+  readonly #settings: GatewaySettings;
+  readonly #node: Node | null;
+  readonly #context: CommandContext;
+  readonly #log: Logger;
+  readonly #firstAttempt = Promise.withResolvers<void>();
+  readonly #stopping = new AbortController();
+  readonly #supervising: Promise<void>;
+  #child: ChildProcessWithoutNullStreams | null = null;
+  /** What was logged since a child last listened. A start that keeps failing is logged once. */
+  readonly #logged = new Set<string>();
+
+  constructor(settings: GatewaySettings, node: Node | null, context: CommandContext, log: Logger) {
+    this.#settings = settings;
+    this.#node = node;
+    this.#context = context;
+    this.#log = log;
+    const timeout = pause(START_TIMEOUT_MS, this.#stopping.signal, context.clock);
+    this.started = Promise.race([this.#firstAttempt.promise, timeout]);
+    this.#supervising = this.#supervise();
+  }
+
+  /** Lets the gateway respond to its pending requests, and resolves when it has exited. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#child?.stdin.end();
+    const cancel = this.#context.clock.after(STOP_TIMEOUT_MS, () => this.#child?.kill("SIGKILL"));
+    await this.#supervising;
+    cancel();
+  }
+
+  async #supervise(): Promise<void> {
+    const { clock } = this.#context;
+    const { signal } = this.#stopping;
+    for (let delayMs = RESTART_DELAY_MS_MIN; !signal.aborted; delayMs *= 2) {
+      const startedMs = clock.monotonicMs();
+      const outcome = await this.#runChild().catch((error: unknown) => `failed to start: ${error}`);
+      this.#child = null;
+      if (signal.aborted) return;
+      const message = `the HTTP gateway ${outcome}; it will be restarted automatically`;
+      this.#logOnce({ event: "http.restarting", message });
+      this.#firstAttempt.resolve();
+      const wasStable = clock.monotonicMs() - startedMs > RESTART_DELAY_MS_MAX;
+      delayMs = wasStable ? RESTART_DELAY_MS_MIN : Math.min(delayMs, RESTART_DELAY_MS_MAX);
+      await pause(delayMs, signal, clock);
+    }
+  }
+
+  /** Runs one child and resolves to a description of its exit. Rejects if it cannot be started. */
+  #runChild(): Promise<string> {
+    return new Promise((resolve, reject) => {
+      const child = this.#spawn();
+      child.on("error", reject);
+      child.stdin.on("error", () => undefined);
+      this.#child = child;
+      let isListening = false;
+      createInterface({ input: child.stderr }).on("line", (line) => {
+        const parsed = parseChildLine(line);
+        // The failure ends only the gateway, not the process whose log this is.
+        const record: LogRecord =
+          parsed.event === "process.failed" ? { ...parsed, event: "http.failed" } : parsed;
+        if (isListening) this.#log(record);
+        else this.#logOnce(record);
+      });
+      createInterface({ input: child.stdout }).on("line", (line) => {
+        if (line === "listening") {
+          isListening = true;
+          this.#firstAttempt.resolve();
+        } else if ((line === "snapshot" || line === "metrics") && this.#node !== null) {
+          void takeSnapshot(this.#node, line).then((snapshot) =>
+            child.stdin.write(`${JSON.stringify(snapshot)}\n`),
+          );
+        }
+      });
+      child.on("close", (code, signal) => {
+        if (isListening) this.#logged.clear();
+        resolve(signal === null ? `exited with code ${code}` : `was killed by ${signal}`);
+      });
+    });
+  }
+
+  #spawn(): ChildProcessWithoutNullStreams {
+    const { selfCommand, machine } = this.#context;
+    const { args, loopbackOnly, logLevel } = this.#settings;
+    const [command = "", ...first] = selfCommand;
+    const report = this.#node?.report();
+    const parent: ParentInfo = {
+      nodeId: report?.id ?? null,
+      clusterId: report?.clusterId ?? null,
+      hasMetrics: true,
+    };
+    return spawn(command, [...first, "http", ...args], {
+      argv0: process.argv0,
+      windowsHide: true,
+      env: {
+        ...machine.environment,
+        [PARENT_VARIABLE]: JSON.stringify(parent),
+        // These are not flags, because the executable may have been replaced by an older release.
+        RAFT_LOG_FORMAT: "json",
+        RAFT_LOG_LEVEL: logLevel,
+        ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
+      },
+      // Ctrl-C reaches only the parent, which stops the gateway first and the node second.
+      detached: true,
+    });
+  }
+
+  #logOnce(record: LogRecord): void {
+    if (!this.#logged.has(record.message)) this.#log(record);
+    this.#logged.add(record.message);
+  }
+}
+
+async function takeSnapshot(node: Node, kind: SnapshotKind): Promise<NodeSnapshot> {
+  if (kind === "snapshot") return { report: node.report(), measures: node.measures() };
+  // A node that is never scraped does not load prom-client.
+  const { formatProcessMetrics } = await import("./process-metrics.ts");
+  const processMetrics = await formatProcessMetrics();
+  const metrics = await node.metrics();
+  return { report: node.report(), measures: node.measures(), metrics, processMetrics };
+}
+
+/** The child's side of the pipes. */
+export interface ParentLink extends ParentInfo {
+  /** Resolves when the parent tells this process to stop, or has exited. */
+  readonly closed: Promise<void>;
+  /** Tells the parent that the gateway accepts connections. */
+  readonly reportListening: () => void;
+  /** Requests the state of the parent's node. Stays pending while the node is frozen. */
+  readonly requestSnapshot: (kind: SnapshotKind) => Promise<NodeSnapshot>;
+}
+
+/** Connects to the parent. Returns null unless a `GatewayProcess` started this process. */
+export function connectToParent({ machine, terminal }: CommandContext): ParentLink | null {
+  const info = machine.environment[PARENT_VARIABLE];
+  if (info === undefined) return null;
+  // A stopped process would not notice that the pipe was closed.
+  dieWithParent();
+  const parent = JSON.parse(info) as ParentInfo;
+  const pending = new Map<SnapshotKind, PromiseWithResolvers<NodeSnapshot>>();
+  const lines = createInterface({ input: process.stdin }).on("line", (line) => {
+    const snapshot = JSON.parse(line) as NodeSnapshot;
+    const kind = snapshot.metrics === undefined ? "snapshot" : "metrics";
+    pending.get(kind)?.resolve(snapshot);
+    pending.delete(kind);
+  });
+  return {
+    ...parent,
+    closed: new Promise((resolve) => void lines.on("close", resolve).on("error", resolve)),
+    reportListening: () => void terminal.out("listening\n"),
+    requestSnapshot(wanted) {
+      const kind = parent.hasMetrics === true ? wanted : "snapshot";
+      if (!pending.has(kind)) {
+        pending.set(kind, Promise.withResolvers());
+        void terminal.out(`${kind}\n`);
+      }
+      return pending.get(kind)!.promise;
+    },
+  };
+}

@@ -1,0 +1,260 @@
+/** Everything that was typed after `raft up`, checked as a whole. */
+
+import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
+import { MEMBERS_MAX } from "../../base/limits.ts";
+import { shellQuote } from "../../base/text.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { Hints } from "../../explain/hints.ts";
+import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
+import { isSameFile } from "../../os/file-system.ts";
+import type { RaftTimings } from "../../raft/types.ts";
+import { DATAGRAM_BYTES_MAX } from "../../transport/datagram.ts";
+import {
+  DEFAULT_CLUSTER,
+  DEFAULT_SIZE,
+  flagFor,
+  flagsOf,
+  LOCAL_CLUSTER,
+  parseDuration,
+  parseHttp,
+  parseNodeId,
+  parsePeers,
+  parseVoters,
+  SEND_TIMEOUT_MS,
+  type SettingsReader,
+} from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError } from "../exit-codes.ts";
+import { readTokenFile } from "../http-token.ts";
+import type { LogLevel } from "../output/log-events.ts";
+import type { LogSettings } from "../output/logger.ts";
+import {
+  absolutePath,
+  isUsualDirectory,
+  type Machine,
+  pathRules,
+  serviceDataDirectory,
+  usualDirectory,
+} from "../paths.ts";
+import { readTarget, type Target } from "../target.ts";
+
+export const UP_FLAGS = {
+  ...flagsOf("id", "local", "size", "voters"),
+  cluster: flagFor(
+    "cluster",
+    "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
+    `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
+  ),
+  ...flagsOf("peers"),
+  "data-dir": flagFor(
+    "data-dir",
+    "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
+  ),
+  ...flagsOf("key-file", "listen", "port", "http", "http-token-file", "detach"),
+  ...flagsOf("print-systemd-unit"),
+  verbose: flagFor("verbose", "Log every Raft message; the same as --log-level debug"),
+  ...flagsOf("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
+};
+
+/** Set in the environment of the nodes of `--local`: each is a process of its own, and has in
+ *  `--id` which of them it is. */
+export const CHILD_VARIABLE = "RAFT_CHILD_OF";
+
+const HEARTBEAT_MS_MIN = 10;
+const HEARTBEAT_MS_MAX = 5_000;
+const ELECTION_MS_MAX = 60_000;
+/** Two heartbeats may be lost before anybody campaigns. */
+const HEARTBEATS_PER_ELECTION_MIN = 3;
+const DATAGRAM_BYTES_MIN = 576;
+
+/** Flags that mean one node of several machines. */
+const OF_ONE_NODE = [
+  "id",
+  "size",
+  "voters",
+  "peers",
+  "listen",
+  "port",
+  "mtu",
+  "print-systemd-unit",
+] as const;
+
+export type NodeSettings = Omit<NodeOptions, "onEvent">;
+
+export interface UpSettings {
+  /** Those that are to run here. */
+  readonly nodes: readonly [NodeSettings, ...NodeSettings[]];
+  /** They run in processes of their own, which this one starts. */
+  readonly isParent: boolean;
+  /** This is such a process. */
+  readonly isChild: boolean;
+  /** The key file in use; null for an open cluster. */
+  readonly keyPath: string | null;
+  readonly hints: Hints;
+  readonly logLevel: LogLevel;
+  /** The arguments of `raft http` for the gateway, except `--peers`; null without `--http`. */
+  readonly gatewayArgs: readonly string[] | null;
+}
+
+/** Reports whether `raft up --local` started this process as one of its nodes. */
+export function isLocalChild({ environment }: Machine): boolean {
+  return (environment[CHILD_VARIABLE] ?? "") !== "";
+}
+
+/** Throws one UsageError with every problem, or a CommandError about the key or the place of the
+ *  data. */
+export function readUpSettings(
+  reader: SettingsReader,
+  logging: LogSettings,
+  context: CommandContext,
+): UpSettings {
+  const { machine } = context;
+  const isChild = isLocalChild(machine);
+  const isLocal = reader.typed("local");
+  const isParent = isLocal && !isChild;
+  const local = reader.whole("local", "a number of nodes", 1, MEMBERS_MAX);
+  const id = reader.read("id", parseNodeId, 1);
+  if (!isLocal && !reader.typed("id"))
+    reader.problems.push(
+      "--id is required: use --id 1 on the first machine, --id 2 on the second and --id 3 on the third",
+    );
+  for (const flag of isParent ? OF_ONE_NODE : []) {
+    if (reader.typed(flag))
+      reader.problems.push(
+        `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
+      );
+  }
+  const founders = local === null ? readFounders(reader) : firstIds(local);
+  const flags = readNodeFlags(reader);
+  const http = reader.read("http", parseHttp, null);
+  if (reader.typed("http-token-file") && !reader.typed("http"))
+    reader.problems.push("--http-token-file has no effect without --http");
+  // All problems of flags are said before any of files.
+  reader.check();
+  const { cluster, key, keyPath, hints } = readTarget(
+    reader,
+    context,
+    isLocal ? [LOCAL_CLUSTER] : [],
+  );
+  if (key.node === null) {
+    throw new CommandError(
+      `cannot start a node with ${hints.keyFile}, because it is a client key\nA node needs the cluster key. Copy raft.key from the machine of another node.`,
+      8,
+    );
+  }
+  const typed = reader.text("data-dir");
+  const numbered = isLocal ? null : id;
+  const named =
+    typed === null ? usualDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
+  // Use a service's state directory even if it is a link, because messages derive the name of the
+  // service from that path.
+  const service = serviceDataDirectory(machine, cluster, id);
+  const place = !isLocal && isSameFile(named, service) ? service : named;
+  const isElsewhere = !isUsualDirectory(machine, place, cluster, numbered);
+  const directoryOf = (of: NodeId): string =>
+    isLocal ? pathRules(machine).join(place, String(of)) : place;
+  const nodeOf = (of: NodeId): NodeSettings => ({
+    ...flags,
+    id: of,
+    verbose: logging.level === "debug",
+    founders,
+    key,
+    dataDir: directoryOf(of),
+    dataDirTyped: isElsewhere ? shellQuote(directoryOf(of), machine.platform) : null,
+    loopbackOnly: isLocal || flags.loopbackOnly,
+    executable: context.executable,
+    version: context.version,
+  });
+  const [first = id, ...others] = isParent ? founders : [id];
+  return {
+    nodes: [nodeOf(first), ...others.map(nodeOf)],
+    isParent,
+    isChild,
+    logLevel: logging.level,
+    keyPath,
+    hints: (local === null ? hints : hints.forLocal(local)).with({
+      directoryOf: (of) => (isElsewhere && (isLocal || of === id) ? directoryOf(of) : null),
+      areElsewhere: isElsewhere,
+      timingFlags: () => timingFlags(flags.timings),
+    }),
+    gatewayArgs:
+      isChild || http === null
+        ? null
+        : readGatewayArgs(reader, machine, http, { cluster, keyPath }),
+  };
+}
+
+/** Returns the arguments of `raft http`. Also reads the token file, so that an invalid one prevents
+ *  the node from starting. */
+function readGatewayArgs(
+  reader: SettingsReader,
+  machine: Machine,
+  address: Address,
+  { cluster, keyPath }: Pick<Target, "cluster" | "keyPath">,
+): readonly string[] {
+  const tokenFile = readTokenFile(reader, machine);
+  return [
+    addressText(address),
+    `--cluster=${cluster}`,
+    // Overrides RAFT_TIMEOUT, which `raft up` does not use.
+    `--timeout=${SEND_TIMEOUT_MS}ms`,
+    ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
+    ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
+  ];
+}
+
+/** What a node is told by flags alone. */
+function readNodeFlags(reader: SettingsReader) {
+  const timings = readTimings(reader);
+  const port = reader.whole("port", "a port", 1, 65_535);
+  const bytes = "a datagram size in bytes";
+  const mtuBytes = reader.whole("mtu", bytes, DATAGRAM_BYTES_MIN, DATAGRAM_BYTES_MAX);
+  const listen = reader.text("listen");
+  if (reader.on("print-systemd-unit") && reader.on("detach"))
+    reader.problems.push(
+      "--print-systemd-unit cannot be used with --detach, because systemd runs the node in the background",
+    );
+  if (listen === "")
+    reader.problems.push("--listen is empty; specify an IPv4 address of this machine");
+  return {
+    foundersTyped: reader.typed("size") || reader.typed("voters"),
+    peers: reader.read("peers", parsePeers, []),
+    listen,
+    port,
+    loopbackOnly: reader.loopbackOnly() || (listen !== null && isLoopback(listen)),
+    mtuBytes,
+    timings,
+    multicastPort: reader.multicastPort(),
+  };
+}
+
+function readFounders(reader: SettingsReader): readonly NodeId[] {
+  if (reader.typed("size") && reader.typed("voters"))
+    reader.problems.push("--size cannot be used with --voters");
+  const size = reader.whole("size", "a number of voters", 1, MEMBERS_MAX);
+  return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_SIZE));
+}
+
+function firstIds(count: number): readonly NodeId[] {
+  return Array.from({ length: count }, (_, at) => at + 1);
+}
+
+function readTimings(reader: SettingsReader): RaftTimings {
+  const heartbeatMs = reader.read(
+    "heartbeat-interval",
+    (text) => parseDuration(text, HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX),
+    DEFAULT_TIMINGS.heartbeatMs,
+  );
+  const electionMinMs = reader.read(
+    "election-timeout",
+    (text) => parseDuration(text, HEARTBEAT_MS_MIN, ELECTION_MS_MAX),
+    DEFAULT_TIMINGS.electionMinMs,
+  );
+  if (electionMinMs < heartbeatMs * HEARTBEATS_PER_ELECTION_MIN) {
+    reader.problems.push(
+      `--election-timeout (${electionMinMs} ms) must be at least ${HEARTBEATS_PER_ELECTION_MIN} times --heartbeat-interval (${heartbeatMs} ms), so that a lost heartbeat does not start an election`,
+    );
+  }
+  const spread = DEFAULT_TIMINGS.electionMaxMs / DEFAULT_TIMINGS.electionMinMs;
+  return { heartbeatMs, electionMinMs, electionMaxMs: Math.round(electionMinMs * spread) };
+}

@@ -1,0 +1,170 @@
+/** `raft up --print-systemd-unit`: prints a systemd unit on stdout and the commands that install it
+ *  on stderr. */
+
+import { dirname, join } from "node:path/posix";
+import { printable, shellQuote } from "../../base/text.ts";
+import { orNull } from "../../os/disk.ts";
+import {
+  closedParentOf,
+  fileIdentity,
+  isPublicExecutable,
+  isSameFile,
+  openRealDisk,
+  realPath,
+} from "../../os/file-system.ts";
+import { othersFile } from "../../storage/directory/identity.ts";
+import {
+  type FlagDefinition,
+  type FLAGS,
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  parseHttp,
+  type SettingsReader,
+} from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import { heldBy, identityOf } from "../local-nodes.ts";
+import {
+  absolutePath,
+  type Machine,
+  placeWithoutSudo,
+  serviceConfigDirectory,
+  serviceDataDirectory,
+} from "../paths.ts";
+import { KEY_FILE_NAME } from "../target.ts";
+import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
+import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
+
+/** Where the executable is installed if the service cannot run it in place. */
+const INSTALLED_EXECUTABLE = "/usr/local/bin/raft";
+/** Directories that the unit hides from the service, or that do not outlast a reboot. */
+const UNAVAILABLE_PATH = /^\/(home|root|run|tmp|var\/tmp|dev)\//;
+/** Flags that are left out of the service's command, or that are given another value there. */
+const REPLACED_FLAGS = new Set([
+  "print-systemd-unit",
+  "cluster",
+  "data-dir",
+  "key-file",
+  "http-token-file",
+]);
+/** Variables that affect a node and have no flag. */
+const CARRIED_VARIABLES = [LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE];
+const UNPRIVILEGED_PORT_MIN = 1_024;
+
+/**
+ * Prints the unit for the node in `settings`. Changes nothing.
+ *
+ * @throws {CommandError} If the data directory cannot become this service's.
+ */
+export async function printUnit(
+  args: SettingsReader,
+  { nodes: [node], hints, keyPath }: UpSettings,
+  { terminal, machine, selfCommand }: CommandContext,
+): Promise<ExitCode> {
+  const { id } = node;
+  const { cluster } = node.key;
+  const stateDirectory = serviceDataDirectory(machine, cluster, id);
+  const configDirectory = serviceConfigDirectory(machine, cluster);
+  const dataDirectory = chooseDataDirectory(node, args.text("data-dir") !== null, machine);
+
+  const [self = "", ...script] = selfCommand;
+  const isUsable = !UNAVAILABLE_PATH.test(self) && isPublicExecutable(self);
+  const executable = isUsable || script.length > 0 ? self : INSTALLED_EXECUTABLE;
+  const serviceKey = join(configDirectory, KEY_FILE_NAME);
+  // The installed key may have been rotated since it was copied from the user's.
+  const keepsKey = args.text("key-file") === null && fileIdentity(serviceKey) !== null;
+  const secrets = [
+    { flag: "--key-file", from: keepsKey ? serviceKey : keyPath, to: serviceKey },
+    {
+      flag: "--http-token-file",
+      from: args.text("http-token-file"),
+      to: join(configDirectory, `http-token-${id}`),
+    },
+  ];
+  const given = secrets.flatMap(({ from, ...rest }) =>
+    from === null ? [] : { ...rest, from: absolutePath(machine, from) },
+  );
+  const command = [executable, ...script, "up", ...carriedFlags(args), "--cluster", cluster];
+  command.push("--data-dir", dataDirectory, ...given.flatMap(({ flag, to }) => [flag, to]));
+  if (command.some((word) => printable(word) !== word))
+    throw new UsageError("a systemd unit cannot contain control characters", false);
+
+  const service = {
+    ...{ id, cluster, command, stateDirectory, dataDirectory, configDirectory },
+    environment: CARRIED_VARIABLES.flatMap((name) => {
+      const value = machine.environment[name] ?? "";
+      return value === "" ? [] : `${name}=${value}`;
+    }),
+    closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : closedParentOf(dataDirectory),
+    hasPrivilegedPort: [node.port, args.read("http", parseHttp, null)?.port].some(
+      (port) => (port ?? Infinity) < UNPRIVILEGED_PORT_MIN,
+    ),
+  };
+  const copies = given.filter(({ from, to }) => !isSameFile(from, to));
+  const isInstalled = fileIdentity(stateDirectory) !== null;
+  const mustStop = !isInstalled && heldBy(dataDirectory) !== null;
+  const commands = formatInstallCommands(service, {
+    stopCommand: mustStop ? hints.command(`stop ${id}`) : null,
+    executable: executable === self ? null : { from: self, to: executable },
+    secrets: copies,
+  });
+  await terminal.out(`${formatSystemdUnit(service)}\n`);
+  terminal.say("Nothing has been changed. To install and start this service, run:");
+  for (const line of commands) terminal.say(`    ${line}`);
+  terminal.say(`The service keeps its data in ${dataDirectory}.`);
+  for (const { from, to } of copies)
+    terminal.say(`The service reads ${to}, which is a copy of ${from}.`);
+  return 0;
+}
+
+/** Returns the specified directory, or else the one that already holds this node's data, or else
+ *  the service's state directory. Symbolic links are resolved. */
+function chooseDataDirectory(node: NodeSettings, isSpecified: boolean, machine: Machine): string {
+  const { id, key, dataDir } = node;
+  const state = serviceDataDirectory(machine, key.cluster, id);
+  const installed = realPath(state);
+  const existing = [dataDir, placeWithoutSudo(machine, key.cluster, id)?.directory].find(
+    (directory) => directory !== undefined && identityOf(directory) !== null,
+  );
+  const chosen = isSpecified ? dataDir : (installed ?? existing ?? state);
+  const directory = realPath(chosen) ?? chosen;
+  const isLink = installed !== join(realPath(dirname(state)) ?? "", String(id));
+  if (installed !== null && !isLink) {
+    if (directory === installed) return state;
+    throw new CommandError(
+      `cannot use ${directory}: the service of node ${id} already keeps its data in ${state}\n` +
+        `To use the existing data, omit --data-dir. Otherwise, stop the service and move ${state} elsewhere first.`,
+      8,
+    );
+  }
+  checkContents(directory, node);
+  return directory;
+}
+
+/** Rejects a directory that holds anything but this node's data, because the installation gives
+ *  the directory and its contents to the service's user. */
+function checkContents(directory: string, { id, key }: NodeSettings): void {
+  const owner = identityOf(directory);
+  if (owner?.id === id && owner.cluster === key.cluster) return;
+  const otherFile = orNull(() => othersFile(openRealDisk(directory, false))) ?? null;
+  if (owner === null && otherFile === null) return;
+  const reason =
+    owner === null
+      ? `it contains other files, such as ${shellQuote(otherFile ?? "")}`
+      : `it belongs to node ${owner.id} of cluster "${owner.cluster}"`;
+  throw new CommandError(
+    `cannot use ${directory} as the data directory: ${reason}\nSpecify another directory with --data-dir.`,
+    8,
+  );
+}
+
+/** Returns the flags that the service takes unchanged, including those from the environment. */
+function carriedFlags(args: SettingsReader): readonly string[] {
+  const flags = Object.entries(UP_FLAGS) as [keyof typeof FLAGS, FlagDefinition][];
+  return flags.flatMap(([name, { type }]) => {
+    if (REPLACED_FLAGS.has(name)) return [];
+    if (type === "boolean") return args.on(name) ? [`--${name}`] : [];
+    const value = args.text(name);
+    return value === null ? [] : [`--${name}`, value];
+  });
+}

@@ -1,0 +1,165 @@
+/** Formats a systemd unit for a node, and the commands that install it. Performs no I/O. */
+
+import { dirname } from "node:path/posix";
+import { shellQuote } from "../../base/text.ts";
+import type { NodeId } from "../../base/types.ts";
+import { serviceName } from "../../explain/hints.ts";
+import { SERVICE_USER } from "../paths.ts";
+
+/** Everything that determines a node's unit. All paths are absolute. */
+export interface SystemdService {
+  readonly id: NodeId;
+  readonly cluster: string;
+  /** The executable and its arguments. */
+  readonly command: readonly string[];
+  /** Environment variables, each as `NAME=VALUE`. */
+  readonly environment: readonly string[];
+  /** The directory in which other commands look for the service's data. */
+  readonly stateDirectory: string;
+  /** The directory that holds the data. If it differs, `stateDirectory` is a link to it. */
+  readonly dataDirectory: string;
+  /** The topmost parent of `dataDirectory` that the service's user may not enter, if any. */
+  readonly closedParent: string | null;
+  /** The directory for the service's key and other secrets. */
+  readonly configDirectory: string;
+  /** Whether the node binds a port below 1024. */
+  readonly hasPrivilegedPort: boolean;
+}
+
+/** What must happen on this machine before the unit can start. */
+export interface Preparation {
+  /** The command that stops a node which now runs on the data directory, or null. */
+  readonly stopCommand: string | null;
+  /** The executable, if the service cannot run it where it is. */
+  readonly executable: FileCopy | null;
+  /** The key and other secret files. */
+  readonly secrets: readonly FileCopy[];
+}
+
+/** A file that is copied to a place where the service can read it. */
+export interface FileCopy {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** Exit codes after which a restart would fail again: invalid usage and corrupt data. */
+const PERMANENT_EXIT_CODES = [2, 7] as const;
+
+const HARDENING = [
+  "UMask=0077",
+  "NoNewPrivileges=yes",
+  "ProtectSystem=strict",
+  "ProtectHome=tmpfs",
+  "PrivateTmp=yes",
+  "PrivateDevices=yes",
+  "ProtectClock=yes",
+  "ProtectControlGroups=yes",
+  "ProtectHostname=yes",
+  "ProtectKernelLogs=yes",
+  "ProtectKernelModules=yes",
+  "ProtectKernelTunables=yes",
+  "ProtectProc=invisible",
+  "RestrictNamespaces=yes",
+  "RestrictRealtime=yes",
+  "RestrictSUIDSGID=yes",
+  "LockPersonality=yes",
+  "# AF_NETLINK lists the network interfaces; AF_UNIX connects the node to its child processes.",
+  "RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX",
+  "SystemCallArchitectures=native",
+  "SystemCallFilter=@system-service",
+  "SystemCallFilter=~@privileged",
+  "SystemCallErrorNumber=EPERM",
+  "# Do not add MemoryDenyWriteExecute, which breaks the JIT compiler, or ProcSubset=pid, which",
+  "# hides the boot ID.",
+];
+
+/** Returns the text of the unit file, without a final newline. */
+export function formatSystemdUnit(service: SystemdService): string {
+  const { id, cluster, command, dataDirectory } = service;
+  const [executable = ""] = command;
+  const capabilities = service.hasPrivilegedPort ? "CAP_NET_BIND_SERVICE" : "";
+  return [
+    "[Unit]",
+    `Description=raft node ${id} of cluster ${cluster}`,
+    "Wants=network-online.target",
+    "After=network-online.target",
+    `RequiresMountsFor=${quote(dataDirectory)} ${quote(executable)}`,
+    "StartLimitIntervalSec=0",
+    "",
+    "[Service]",
+    `ExecStart=${command.map((word) => quote(word).replaceAll("$", "$$$$")).join(" ")}`,
+    ...service.environment.map((variable) => `Environment=${quote(variable)}`),
+    `User=${SERVICE_USER}`,
+    `Group=${SERVICE_USER}`,
+    ...storageDirectives(service),
+    "# Only the node receives SIGTERM, so that it can drain its HTTP gateway.",
+    "KillMode=mixed",
+    "# The node keeps running if the kernel kills its HTTP gateway for lack of memory.",
+    "OOMPolicy=continue",
+    "Restart=on-failure",
+    "RestartSec=10s",
+    "# Do not restart after invalid usage (2) or corrupt data (7), because it would fail again.",
+    `RestartPreventExitStatus=${PERMANENT_EXIT_CODES.join(" ")}`,
+    "",
+    `CapabilityBoundingSet=${capabilities}`,
+    `AmbientCapabilities=${capabilities}`,
+    ...HARDENING,
+    "",
+    "[Install]",
+    "WantedBy=multi-user.target",
+  ].join("\n");
+}
+
+function storageDirectives(service: SystemdService): readonly string[] {
+  const { id, cluster, stateDirectory, dataDirectory, closedParent } = service;
+  if (dataDirectory === stateDirectory)
+    return [`StateDirectory=raft/${cluster}/${id}`, "StateDirectoryMode=0700"];
+  // The bind mount makes the directory visible even inside a home directory. It fails if the
+  // directory is missing, so the node never starts empty on the disk below an absent mount.
+  return [
+    ...(closedParent === null ? [] : [`TemporaryFileSystem=${quote(closedParent)}:ro`]),
+    `BindPaths=${quote(dataDirectory)}`,
+    `ReadWritePaths=${quote(dataDirectory)}`,
+  ];
+}
+
+/** Returns shell commands, one per element, that install and start the service. */
+export function formatInstallCommands(
+  service: SystemdService,
+  { stopCommand, executable, secrets }: Preparation,
+): readonly string[] {
+  const { stateDirectory, dataDirectory, configDirectory, environment } = service;
+  const name = serviceName(service.cluster, service.id);
+  const owner = ["-o", SERVICE_USER, "-g", SERVICE_USER];
+  // Existing data stays where it is, because data that moves to another disk loses its vote.
+  const linkData = [
+    sudo("install", "-d", ...owner, "-m", "700", dataDirectory),
+    sudo("chown", "-R", `${SERVICE_USER}:${SERVICE_USER}`, dataDirectory),
+    sudo("install", "-d", dirname(stateDirectory)),
+    sudo("ln", "-sfnT", dataDirectory, stateDirectory),
+  ];
+  const withEnvironment = environment.length === 0 ? [] : ["env", ...environment];
+  const printUnit = sudo(...withEnvironment, ...service.command, "--print-systemd-unit");
+  return [
+    ...(stopCommand === null ? [] : [stopCommand]),
+    sudo("systemd-sysusers", "--inline", `u ${SERVICE_USER} - raft /var/lib/raft`),
+    ...(executable === null ? [] : [sudo("install", "-m", "755", executable.from, executable.to)]),
+    sudo("install", "-d", ...owner, configDirectory),
+    ...secrets.map(({ from, to }) => sudo("install", ...owner, "-m", "640", from, to)),
+    ...(dataDirectory === stateDirectory ? [] : linkData),
+    `${printUnit} 2>/dev/null | ${sudo("tee", `/etc/systemd/system/${name}.service`)} >/dev/null`,
+    sudo("systemctl", "daemon-reload"),
+    sudo("systemctl", "enable", name),
+    sudo("systemctl", "restart", name),
+  ];
+}
+
+function sudo(...words: readonly string[]): string {
+  return ["sudo", ...words.map((word) => shellQuote(word))].join(" ");
+}
+
+/** Quotes one word for systemd, where % starts a specifier and a colon separates mount options. */
+function quote(word: string): string {
+  const escaped = word.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("%", "%%");
+  return /^[\w@%+=,./-]+$/.test(escaped) ? escaped : `"${escaped}"`;
+}
