@@ -10,7 +10,7 @@ import { newKey as makeKey } from "./transport/key.ts";
 import type { ClusterKey } from "./transport/types.ts";
 
 export { RaftClient } from "./client/client.ts";
-export type { Claimed, ClaimOptions, HoldsOptions } from "./client/names.ts";
+export type { Claimed, ClaimOptions, HoldsOptions } from "./client/leases.ts";
 export type { Entry, Session } from "./client/session.ts";
 export {
   RaftError,
@@ -32,13 +32,13 @@ export {
 export { openKey, parseKeyFile, renderKeyFile } from "./transport/key.ts";
 export type { ClusterKey } from "./transport/types.ts";
 export type { Address } from "./base/hosts.ts";
-export type { HeldLock, NameChange, NameKind, NameRow } from "./base/names.ts";
+export type { HeldLock, NameChange, NameKind, NameRow } from "./base/leases.ts";
 export type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
 export type { NodeReport, PeerReport } from "./protocol/requests.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";
-export type { Fact } from "./explain/facts.ts";
-export type { PeerName } from "./explain/wording.ts";
+export type { Fact } from "./diagnostics/diagnostics.ts";
+export type { PeerName } from "./diagnostics/format.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 
 /** A fresh secret for a cluster of that name; `renderKeyFile` makes a file of it. */

@@ -78,7 +78,7 @@ describe("the guides", () => {
     const sources = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".ts"))
       .map((name) => `src/${name}`);
-    const messages = [...sources, "test/explain/sentences.txt"].map(readDocument).join("\n");
+    const messages = [...sources, "test/diagnostics/sentences.txt"].map(readDocument).join("\n");
     const { quotations } = partsOf(readDocument("src/docs/troubleshooting.md"));
     expect(quotations.length).toBeGreaterThan(10);
     // An ellipsis stands for a variable part of the message.

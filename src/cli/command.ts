@@ -1,7 +1,7 @@
 /** What a command of the executable is: its flags, its help and what it does, in one value; and
  *  which there are. */
 
-import { advice, shellQuote } from "../explain/wording.ts";
+import { advice, shellQuote } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { EndingSignal } from "../os/signals.ts";

@@ -1,6 +1,6 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
-import { advice, shellQuote } from "../explain/wording.ts";
+import { advice, shellQuote } from "../diagnostics/format.ts";
 import type { SettingsReader } from "./args/options.ts";
 import { CommandError } from "./exit-codes.ts";
 import { absolutePath, type Machine } from "./paths.ts";

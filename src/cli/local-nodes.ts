@@ -3,14 +3,14 @@
 import { join } from "node:path";
 import { type Address, parseAddress, userAndHost } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
-import { clusterFlag, Hints } from "../explain/hints.ts";
+import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
 import {
   heldSentence,
   isElsewhere,
   type NodeOfCluster,
   suspendedText,
-} from "../explain/refusals.ts";
-import { advice } from "../explain/wording.ts";
+} from "../diagnostics/directory-errors.ts";
+import { advice } from "../diagnostics/format.ts";
 import { type Clock, hourAndMinute } from "../os/clock.ts";
 import { orNull, toDiskError } from "../os/disk.ts";
 import {

@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import { dirname } from "node:path";
 import { version } from "../../package.json";
 import { quoted, shellQuote } from "../base/text.ts";
-import { advice, labeled } from "../explain/wording.ts";
+import { advice, labeled } from "../diagnostics/format.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isFull } from "../os/disk.ts";
 import { homeOf } from "../os/host.ts";

@@ -3,8 +3,8 @@
 import type { LogIndex } from "../base/types.ts";
 import { readLog, type Records } from "../client/reader.ts";
 import type { LogOptions, LogPage } from "../client/types.ts";
-import { corruptionText } from "../explain/refusals.ts";
-import { advice, shellQuote } from "../explain/wording.ts";
+import { corruptionText } from "../diagnostics/directory-errors.ts";
+import { advice, shellQuote } from "../diagnostics/format.ts";
 import { StorageDamage } from "../os/disk.ts";
 import { openOfflineDisk } from "../os/file-system.ts";
 import type { ReadRequest } from "../protocol/requests.ts";

@@ -4,7 +4,7 @@
 import { ENTRY_BYTES_MAX } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { RaftError, type Receipt } from "../client/types.ts";
-import { advice, entriesText, labeled, shellQuote } from "../explain/wording.ts";
+import { advice, entriesText, labeled, shellQuote } from "../diagnostics/format.ts";
 import type { SettingsReader } from "./args/options.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";

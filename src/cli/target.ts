@@ -3,8 +3,8 @@
 
 import { dirname } from "node:path";
 import { listOf } from "../base/lists.ts";
-import { Hints } from "../explain/hints.ts";
-import { advice, shellQuote } from "../explain/wording.ts";
+import { Hints } from "../diagnostics/command-suggestions.ts";
+import { advice, shellQuote } from "../diagnostics/format.ts";
 import { orNull } from "../os/disk.ts";
 import {
   canChangeMode,

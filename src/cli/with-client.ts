@@ -3,12 +3,12 @@
 import { listOf, nodesText } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
-import { HASTY_MS } from "../client/failures.ts";
+import { HASTY_MS } from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
 import { statusFacts } from "../client/status.ts";
 import { type HeardCluster, type NobodyAnswers, RaftError } from "../client/types.ts";
-import { commandVoice, type Fact, sentenceOf } from "../explain/facts.ts";
-import type { Hints } from "../explain/hints.ts";
+import type { Hints } from "../diagnostics/command-suggestions.ts";
+import { commandVoice, type Fact, sentenceOf } from "../diagnostics/diagnostics.ts";
 import {
   advice,
   asParagraph,
@@ -16,7 +16,7 @@ import {
   entriesText,
   firstFew,
   shellQuote,
-} from "../explain/wording.ts";
+} from "../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import { userAtHost } from "../os/host.ts";
 import {

@@ -9,13 +9,13 @@
  */
 
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
-import { commandVoice, sentenceOf } from "../explain/facts.ts";
-import { type PeerName, peerText, shortId } from "../explain/wording.ts";
+import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
+import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
 import type { Response } from "../protocol/requests.ts";
 import { newerOf } from "../storage/directory/successor.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
+import type { ClientWire } from "./network.ts";
 import { RaftError } from "./types.ts";
-import type { ClientWire } from "./wire.ts";
 
 /** A node acknowledges a datagram within half of this time (WIRE.md, rule 9). */
 const ACK_TIMEOUT_MS = 100;

@@ -6,12 +6,13 @@ import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { openKey } from "../transport/key.ts";
-import { Calls } from "./calls.ts";
-import { RefusedError, whomItMisses } from "./failures.ts";
-import { heardClusters } from "./finder.ts";
-import { AdminClient } from "./operator.ts";
+import { AdminClient } from "./admin.ts";
+import { RefusedError, whomItMisses } from "./errors.ts";
+import { heardClusters } from "./leader-tracker.ts";
+import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./network.ts";
 import { PointReads } from "./point-reads.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
+import { Calls } from "./rpc.ts";
 import { type Entry, Session, Sessions } from "./session.ts";
 import { Survey } from "./survey.ts";
 import {
@@ -25,7 +26,6 @@ import {
   type Receipt,
   type SendOptions,
 } from "./types.ts";
-import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./wire.ts";
 
 /** How long beacons are collected for `clusters`. */
 const LISTEN_MS = 1_500;

@@ -1,8 +1,8 @@
 /** Calls whose entries have not left yet, in order: merged into batches, each with its own
  *  deadline. */
 
+import type { HeldLock } from "../base/leases.ts";
 import { ENTRIES_PER_RECORD_MAX, ENTRY_BYTES_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
-import type { HeldLock } from "../base/names.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { payloadBytes } from "../protocol/record.ts";

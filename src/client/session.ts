@@ -10,14 +10,14 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import { entriesText } from "../explain/wording.ts";
+import { entriesText } from "../diagnostics/format.ts";
 import type { Entropy } from "../os/clock.ts";
 import { type AppendRequest, encodeRequest } from "../protocol/requests.ts";
 import { hexOf } from "../transport/key.ts";
 import { freeMemory } from "../transport/wire-memory.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS } from "./call.ts";
-import type { Calls } from "./calls.ts";
-import { notAdded, sendFailure } from "./failures.ts";
+import { notAdded, sendFailure } from "./errors.ts";
+import type { Calls } from "./rpc.ts";
 import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.ts";
 import { RaftError, type Receipt, type SendOptions } from "./types.ts";
 import { appendRequest, UnknownCalls } from "./unknown-calls.ts";

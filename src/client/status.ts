@@ -7,9 +7,9 @@
 import { userAndHost } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import type { Fact, JoiningFact } from "../explain/facts.ts";
-import { fillingDisk, foundersSaid, fullDisks } from "../explain/findings.ts";
-import type { PeerName } from "../explain/wording.ts";
+import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
+import { fillingDisk, foundersSaid, fullDisks } from "../diagnostics/findings.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeReport, PeerReport } from "../protocol/requests.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";

@@ -18,8 +18,8 @@ import {
   type Response,
 } from "../protocol/requests.ts";
 import type { NodeConnection, NodeHello } from "../transport/types.ts";
+import type { ClientEnvironment, ClientWire } from "./network.ts";
 import type { ClientOptions } from "./types.ts";
-import type { ClientEnvironment, ClientWire } from "./wire.ts";
 
 const DISCOVERY_ROUNDS = 3;
 const DISCOVERY_ROUND_MS = 400;

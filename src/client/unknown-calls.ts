@@ -8,11 +8,11 @@
  * once.
  */
 
-import type { HeldLock } from "../base/names.ts";
+import type { HeldLock } from "../base/leases.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { encodePayloads } from "../protocol/record.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
-import type { Calls } from "./calls.ts";
+import type { Calls } from "./rpc.ts";
 import { batchLength, type Submission } from "./send-queue.ts";
 
 /** Beyond either limit the oldest calls are dropped, and only their own retries can fill a gap. */

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../os/clock.ts";
 import { type Exchange, IDLE_TIMEOUT_S, type TransferBudget } from "./limits.ts";
-import { FOLLOWED, type Following, type Part } from "./parts.ts";
+import { FOLLOWED, type Following, type Part } from "./log-pages.ts";
 import { Problem, problemOf } from "./problem.ts";
 
 /** Below the default idle timeouts of HAProxy on Debian (50 s) and of nginx (60 s). */

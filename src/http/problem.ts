@@ -4,7 +4,7 @@
 import { failureJson } from "../client/json.ts";
 import { parseRequestId } from "../client/session.ts";
 import { RaftError } from "../client/types.ts";
-import { asParagraph } from "../explain/wording.ts";
+import { asParagraph } from "../diagnostics/format.ts";
 
 /** Whoever was told to come back later does so after this, seconds. */
 const RETRY_AFTER_S = "1";

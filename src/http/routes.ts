@@ -2,8 +2,8 @@
  *  those of `--json`. */
 
 import { type Context, Hono, type HonoRequest } from "hono";
+import { isName } from "../base/leases.ts";
 import { listOf } from "../base/lists.ts";
-import { isName } from "../base/names.ts";
 import { type Parsed, parseTimeout, parseWhole, printableJson, wrong } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
@@ -18,9 +18,9 @@ import {
   Semaphore,
   type TransferBudget,
 } from "./limits.ts";
+import { FOLLOWED, Following, type Part, readPart } from "./log-pages.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
 import { nodeJson, type NodeSnapshot, type OwnNode, type SnapshotKind } from "./own-node.ts";
-import { FOLLOWED, Following, type Part, readPart } from "./parts.ts";
 import { isGeneratedId, Problem, problemOf } from "./problem.ts";
 
 /** Whoever follows, or waits for an entry. */

@@ -14,8 +14,8 @@ import {
   rejoinAdvice,
   UNSUPPORTED_FORMAT_ADVICE,
   unusableSentence,
-} from "../explain/refusals.ts";
-import { advice } from "../explain/wording.ts";
+} from "../diagnostics/directory-errors.ts";
+import { advice } from "../diagnostics/format.ts";
 import { type Clock, type Entropy, randomId } from "../os/clock.ts";
 import {
   type Disk,

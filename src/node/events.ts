@@ -12,8 +12,8 @@ import type {
   Term,
   WallMs,
 } from "../base/types.ts";
-import type { Fact } from "../explain/facts.ts";
-import type { PeerName } from "../explain/wording.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { AdminRequest } from "../protocol/requests.ts";
 import type { Configuration, CoreEvent, Member } from "../raft/types.ts";
 import type { Past } from "./data-directory.ts";

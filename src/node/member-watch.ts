@@ -2,8 +2,8 @@
  *  decides nothing: the core has decided already. */
 
 import type { LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
-import type { Fact } from "../explain/facts.ts";
-import type { PeerName } from "../explain/wording.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { CoreStatus } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Configuration, Core, CoreEvent, Member } from "../raft/types.ts";

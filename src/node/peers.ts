@@ -9,8 +9,8 @@ import type {
   NodeId,
   NodeIdentity,
 } from "../base/types.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { Discovery } from "../discovery/discovery.ts";
-import type { PeerName } from "../explain/wording.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
 import { isChildOf } from "../storage/directory/successor.ts";

@@ -3,7 +3,7 @@
 
 import { userAndHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
-import { shortId } from "../explain/wording.ts";
+import { shortId } from "../diagnostics/format.ts";
 import {
   decodeRequest,
   encodeResponse,

@@ -3,10 +3,10 @@
 
 import { outerAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
+import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
+import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/findings.ts";
+import { hostText } from "../diagnostics/format.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../explain/facts.ts";
-import { type DiskUse, fullDisks, fullInMs } from "../explain/findings.ts";
-import { hostText } from "../explain/wording.ts";
 import {
   KEEPS_ALL,
   type NodeReport,

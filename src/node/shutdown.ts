@@ -4,8 +4,8 @@
 import { InvariantError } from "../base/assert.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { Discovery } from "../discovery/discovery.ts";
-import type { PeerName } from "../explain/wording.ts";
 import { sleep } from "../os/clock.ts";
 import { DiskFailure, StorageDamage } from "../os/disk.ts";
 import type { Request } from "../protocol/requests.ts";

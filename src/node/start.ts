@@ -10,13 +10,13 @@ import {
 } from "../base/hosts.ts";
 import { nodesText } from "../base/lists.ts";
 import type { Enter } from "../base/types.ts";
+import { advice } from "../diagnostics/format.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
   systemDiscovery,
 } from "../discovery/discovery.ts";
-import { advice } from "../explain/wording.ts";
 import { type Clock, randomId, systemClock } from "../os/clock.ts";
 import {
   hasFullSync,

@@ -3,7 +3,7 @@
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
-import { clusterFlag, Hints } from "../explain/hints.ts";
+import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
 import type { Clock, Entropy } from "../os/clock.ts";
 import type { NodeReport, RefusalCode, Response } from "../protocol/requests.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";

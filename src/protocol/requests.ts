@@ -2,6 +2,7 @@
  *  field by field. Codes and places are the wire format: never change one, only add. */
 
 import { ID_BYTES, idAt, idBytes, writeId } from "../base/ids.ts";
+import { decodeRows, encodeRows, heldLock, nameAsk } from "../base/leases.ts";
 import {
   ENTRIES_PER_RECORD_MAX,
   ENTRY_BYTES_MAX,
@@ -9,7 +10,6 @@ import {
   PAYLOADS_BYTES_MAX,
   NODE_ID_MAX,
 } from "../base/limits.ts";
-import { decodeRows, encodeRows, heldLock, nameAsk } from "../base/names.ts";
 import {
   address,
   bytes,

@@ -5,15 +5,15 @@ import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
+import { environmentOn } from "../client/network.ts";
 import type { ClientOptions } from "../client/types.ts";
-import { environmentOn } from "../client/wire.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { openKey } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
-import { entropyOf, Fingerprint, stream } from "./chance.ts";
 import { Machine, type MachineOptions, type MachineWatcher } from "./machine.ts";
 import { type LinkQuality, Network, type NetworkFault } from "./network.ts";
+import { entropyOf, Fingerprint, stream } from "./random-streams.ts";
 import { Life, Schedule } from "./schedule.ts";
 
 const CLUSTER = "sim";

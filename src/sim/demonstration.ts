@@ -7,12 +7,12 @@ import { RaftError } from "../client/types.ts";
 import type { NodeEvent } from "../node/events.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import { payloadsOf } from "../protocol/record.ts";
-import { pick } from "./chance.ts";
 import { Cluster, type Plan } from "./cluster.ts";
 import { DatagramContents } from "./datagram-contents.ts";
 import type { Machine } from "./machine.ts";
 import { CALM, type NetworkFault } from "./network.ts";
 import { Properties } from "./properties.ts";
+import { pick } from "./random-streams.ts";
 
 export interface Wish {
   readonly seed: number;

@@ -14,8 +14,8 @@ import {
   type DiskSpace,
 } from "../os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
-import { entropyOf } from "./chance.ts";
 import type { Network } from "./network.ts";
+import { entropyOf } from "./random-streams.ts";
 import { Life, type Schedule } from "./schedule.ts";
 
 /** How a process ended by itself. */

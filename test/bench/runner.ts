@@ -3,9 +3,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
-import { shuffled } from "../../src/sim/chance.ts";
-import { orAborted, settle } from "./plan.ts";
+import { shuffled } from "../../src/sim/random-streams.ts";
 import { Cluster } from "./cluster.ts";
+import { orAborted, settle } from "./plan.ts";
 import { numberText } from "./report.ts";
 import type { Bench, RunResult, Scenario } from "./scenario.ts";
 

@@ -4,7 +4,7 @@
 
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
-import type { NameKind, NameRow } from "../../src/base/names.ts";
+import type { NameKind, NameRow } from "../../src/base/leases.ts";
 import { renderNames } from "../../src/cli/commands/lock.ts";
 import type { ReceivedSignal, Run } from "../../src/cli/supervisor/command-runner.ts";
 import {

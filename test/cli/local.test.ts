@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { withoutDuplicates } from "../../src/cli/up/local-cluster.ts";
-import { Hints } from "../../src/explain/hints.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { at, peer, told } from "./context.ts";
 
 it("nodes tell each happening once, and the next one again", () => {

@@ -17,7 +17,7 @@ import { upCommand } from "../../src/cli/commands/up.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/paths.ts";
 import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
-import { Hints } from "../../src/explain/hints.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../src/os/file-system.ts";
 import { newKey, renderKeyFile } from "../../src/transport/key.ts";
 import { temporaryFolder } from "../folder.ts";

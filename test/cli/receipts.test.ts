@@ -1,7 +1,7 @@
 /** What `send` and `log` print, as golden text. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange } from "../../src/base/names.ts";
+import type { NameChange } from "../../src/base/leases.ts";
 import { entryLine, receiptText, summaryLine } from "../../src/cli/output/receipts.ts";
 import { entryJson } from "../../src/client/json.ts";
 import type { LogEntry } from "../../src/client/types.ts";

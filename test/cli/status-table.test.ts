@@ -1,5 +1,5 @@
 /** The table of `raft status` and its verdict. All of its states are in the golden sessions of
- *  test/e2e, the sentences below the table in test/explain. */
+ *  test/e2e, the sentences below the table in test/diagnostics. */
 
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";

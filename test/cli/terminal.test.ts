@@ -8,7 +8,7 @@ import { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { Results, type ResultsLost, sayByDay } from "../../src/cli/output/terminal.ts";
-import { brokenAtWords } from "../../src/explain/wording.ts";
+import { brokenAtWords } from "../../src/diagnostics/format.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { temporaryFolder } from "../folder.ts";
 import { at, commandContext, linuxMachine } from "./context.ts";

@@ -6,7 +6,7 @@ import { statusCommand } from "../../src/cli/commands/status.ts";
 import { nobodyAnswersText } from "../../src/cli/with-client.ts";
 import { nobodyAnswersJson } from "../../src/client/json.ts";
 import type { HeardCluster, NobodyAnswers } from "../../src/client/types.ts";
-import { Hints } from "../../src/explain/hints.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import type { Identity } from "../../src/storage/types.ts";
 import { temporaryFolder } from "../folder.ts";
 import { FOUNDED } from "../storage/fixture.ts";

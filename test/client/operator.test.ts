@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { RaftError } from "../../src/client/types.ts";
-import type { JoiningFact } from "../../src/explain/facts.ts";
+import type { JoiningFact } from "../../src/diagnostics/diagnostics.ts";
 import type { NodeReport, Request, Response } from "../../src/protocol/requests.ts";
 import type { Member } from "../../src/raft/types.ts";
 import { connected, failure, type FakeCluster, memberOf, refusal } from "./fake-world.ts";

@@ -1,7 +1,7 @@
 /** What a person sees, as it was designed, on real processes: times, spans, addresses and names
  *  replaced. The lines are expected in this order; others may come between. */
 import { expect, it } from "vitest";
-import { MAY_HAVE_LEADER } from "../../src/explain/wording.ts";
+import { MAY_HAVE_LEADER } from "../../src/diagnostics/format.ts";
 import { golden, goldenLines } from "./golden.ts";
 import { cluster, refused, type Running, until, type World, world } from "./harness.ts";
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { Semaphore } from "../../src/http/limits.ts";
-import { Following } from "../../src/http/parts.ts";
+import { Following } from "../../src/http/log-pages.ts";
 import { FakeLog } from "./fake-log.ts";
 
 /** Resolves when the loop has gone round so often. */

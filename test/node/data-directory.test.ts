@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { Hints } from "../../src/explain/hints.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { openKey, startNode } from "../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../src/node/data-directory.ts";
 import { endOf } from "../../src/node/shutdown.ts";

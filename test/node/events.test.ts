@@ -1,7 +1,7 @@
 /** What people are told of a node, and when. */
 
 import { expect, it } from "vitest";
-import type { Fact } from "../../src/explain/facts.ts";
+import type { Fact } from "../../src/diagnostics/diagnostics.ts";
 import { FactWatch } from "../../src/node/events.ts";
 
 // ---------------------------------------------------------------------------------------------

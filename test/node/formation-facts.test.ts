@@ -1,8 +1,8 @@
 /** What stands between a node and its cluster while that is founded, and after. */
 
 import { expect, it } from "vitest";
+import type { Fact } from "../../src/diagnostics/diagnostics.ts";
 import type { DiscoveryReport, Hint } from "../../src/discovery/discovery.ts";
-import type { Fact } from "../../src/explain/facts.ts";
 import { formationFacts, otherTimings } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord, NodeId } from "../../src/base/types.ts";
-import type { Fact } from "../../src/explain/facts.ts";
+import type { Fact } from "../../src/diagnostics/diagnostics.ts";
 import {
   nameOf,
   obstaclesOf,

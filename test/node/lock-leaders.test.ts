@@ -2,7 +2,7 @@
  *  when disks work. Numbers in the names of tests are those of other designs' mistakes. */
 
 import { expect, it } from "vitest";
-import type { NameAsk } from "../../src/base/names.ts";
+import type { NameAsk } from "../../src/base/leases.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";

@@ -2,7 +2,7 @@
  *  lasts. */
 
 import { describe, expect, it } from "vitest";
-import type { Fact } from "../../src/explain/facts.ts";
+import type { Fact } from "../../src/diagnostics/diagnostics.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { MemberWatch } from "../../src/node/member-watch.ts";
 import type { NodeParts } from "../../src/node/types.ts";

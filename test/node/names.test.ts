@@ -8,7 +8,7 @@ import {
   nameChange,
   type NameKind,
   REMEMBERED_JOBS_MAX,
-} from "../../src/base/names.ts";
+} from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import { Names } from "../../src/node/replica/leases.ts";
 import type { MemberParts } from "../../src/node/replica/replica.ts";

@@ -1,7 +1,7 @@
 /** Measure: disks that fail at one call, are full, or take their time, under a leader or a follower
  *  at a random moment. A node whose write or sync fails ends by itself with exit code 7 and its
  *  sentence; a slow one goes on. Afterwards every acknowledged entry must be in every log once. */
-import { between, pick } from "../../src/sim/chance.ts";
+import { between, pick } from "../../src/sim/random-streams.ts";
 import { attach, canTrace } from "../e2e/strace.ts";
 import { sleep } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";

@@ -4,7 +4,7 @@
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import type { NodeId } from "../../src/index.ts";
-import { between, pick } from "../../src/sim/chance.ts";
+import { between, pick } from "../../src/sim/random-streams.ts";
 import { type Running, sleep, until } from "../e2e/world.ts";
 import { checkRefused, checkSaid, Stage } from "./identity-stage.ts";
 import { type Measure, SafetyViolation, trySeeds } from "./measure.ts";

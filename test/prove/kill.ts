@@ -1,7 +1,7 @@
 /** Measure: `kill -9` of nodes under load, leaders above all, and often while they come back;
  *  sometimes all at once. The next kill comes as soon as something was acknowledged after the last
  *  one. Afterwards every acknowledged entry must be in every log once, at its index. */
-import { pick } from "../../src/sim/chance.ts";
+import { pick } from "../../src/sim/random-streams.ts";
 import { sleep } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { nowNs } from "./recorder.ts";

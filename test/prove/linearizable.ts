@@ -1,7 +1,7 @@
 /** Measure: operations of clients on real processes that are killed, stopped, paused and started
  *  again at random, alone, in pairs and all together; written to a file and judged by two
  *  checkers. */
-import { pick } from "../../src/sim/chance.ts";
+import { pick } from "../../src/sim/random-streams.ts";
 import { lastLeader, sleep } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { grouped } from "./measure.ts";

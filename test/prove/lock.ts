@@ -2,7 +2,7 @@
  *  two writers, while its processes and the nodes are killed, or it is stopped. Beside it entries
  *  are sent under the token that wrote last, as by a machine that stood still: the log may have
  *  them only while that token had the lock. */
-import { pick } from "../../src/sim/chance.ts";
+import { pick } from "../../src/sim/random-streams.ts";
 import { signalAt, startWriter, tokensOf } from "../e2e/lock-writer.ts";
 import { lastLeader, type Running, sleep, until } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";

@@ -6,7 +6,7 @@
  *  there is a time to settle; then for ten election timeouts nobody of that majority may see
  *  another leader or term, and writes typed at any of its nodes must succeed in time. */
 import { type Random, seededRandom } from "../../src/base/random.ts";
-import { pick, shuffled } from "../../src/sim/chance.ts";
+import { pick, shuffled } from "../../src/sim/random-streams.ts";
 import { buildLan, found, type Lan, type Machine, noLanReason } from "../e2e/lan.ts";
 import { sleep } from "../e2e/world.ts";
 import { noteIfSlow } from "../speed.ts";

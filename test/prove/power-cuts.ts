@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pick } from "../../src/sim/chance.ts";
+import { pick } from "../../src/sim/random-streams.ts";
 import { sleep, until } from "../e2e/world.ts";
 import { campaign } from "./campaign.ts";
 import { keepSomeSectors, LoopDisk, loopDisksUnavailable, recentFiles } from "./loop-disk.ts";

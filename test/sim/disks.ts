@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { assert } from "../../src/base/assert.ts";
-import type { NameChange } from "../../src/base/names.ts";
+import type { NameChange } from "../../src/base/leases.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
 import {

@@ -2,18 +2,18 @@
  *  dead or cut one way for ever; then everything is healed, and nobody may be missing whom no fault
  *  has cost its disk. */
 
-import type { LogIndex, MonotonicMs } from "../../src/base/types.ts";
 import type { Random } from "../../src/base/random.ts";
+import type { LogIndex, MonotonicMs } from "../../src/base/types.ts";
 import { majorityOf, votersOf } from "../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../src/raft/types.ts";
-import { pick, shuffled } from "../../src/sim/chance.ts";
+import { CALM } from "../../src/sim/network.ts";
+import { pick, shuffled } from "../../src/sim/random-streams.ts";
 import { type Cluster, leads } from "./cluster.ts";
-import type { Evidence } from "./watch.ts";
+import type { DurableRecord } from "./disks.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import { budgetOf } from "./nemesis/budget.ts";
 import { ROT } from "./nemesis/disks.ts";
-import { CALM } from "../../src/sim/network.ts";
-import type { DurableRecord } from "./disks.ts";
+import type { Evidence } from "./watch.ts";
 import type { Workload } from "./workload.ts";
 
 /** In election timeouts, from the healing on. */

@@ -5,9 +5,9 @@ import type { BuggifyPlace } from "../../src/base/buggify.ts";
 import type { Random } from "../../src/base/random.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import type { RaftTimings } from "../../src/raft/types.ts";
-import { between, pick, stream } from "../../src/sim/chance.ts";
 import type { Plan as ClusterPlan } from "../../src/sim/cluster.ts";
 import { CALM, type LinkQuality } from "../../src/sim/network.ts";
+import { between, pick, stream } from "../../src/sim/random-streams.ts";
 import type { LogLimits } from "../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./machine.ts";
 

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
-import { Hints } from "../../src/explain/hints.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { creationOf, headerCopyName } from "../../src/storage/log/segment-header.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import { provenRecords } from "./nemesis/disks.ts";

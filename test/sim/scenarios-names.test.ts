@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import type { Claimed } from "../../src/client/names.ts";
+import type { Claimed } from "../../src/client/leases.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Stage } from "./stage.ts";
 

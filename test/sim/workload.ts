@@ -5,7 +5,7 @@ import type { Random } from "../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { type LogEntry, RaftError, type Receipt } from "../../src/client/types.ts";
-import { between, pick } from "../../src/sim/chance.ts";
+import { between, pick } from "../../src/sim/random-streams.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { payloadHash } from "./disks.ts";
 import {

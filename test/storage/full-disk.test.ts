@@ -1,7 +1,7 @@
 /** A full disk is waited out: the log stays readable meanwhile, heals, and opens after a crash. */
 
 import { expect, it } from "vitest";
-import { nameChange } from "../../src/base/names.ts";
+import { nameChange } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import { encodeKeep, RECORD_KIND } from "../../src/protocol/record.ts";
 import type { StoreOptions } from "../../src/storage/log/recovery.ts";

@@ -2,7 +2,7 @@
  *  recovered many times, trimmed, and now and then replaced by a snapshot. */
 
 import { expect } from "vitest";
-import { type NameChange, nameChange, type NameRow } from "../../src/base/names.ts";
+import { type NameChange, nameChange, type NameRow } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { LogIndex } from "../../src/base/types.ts";
 import type { Disk } from "../../src/os/disk.ts";

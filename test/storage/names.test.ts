@@ -3,7 +3,7 @@
  *  mistakes. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange, NameKind } from "../../src/base/names.ts";
+import type { NameChange, NameKind } from "../../src/base/leases.ts";
 import { packedBytes } from "../../src/base/schema.ts";
 import { foundingHead } from "../../src/storage/directory/identity.ts";
 import { type NamesHead, NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";

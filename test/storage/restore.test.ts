@@ -1,7 +1,7 @@
 /** A new cluster on the log of another one: on a copy of it, and where it lies. */
 
 import { describe, expect, it } from "vitest";
-import { nameChange } from "../../src/base/names.ts";
+import { nameChange } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";

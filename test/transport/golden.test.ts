@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { type NameChange, nameChange } from "../../src/base/names.ts";
+import { type NameChange, nameChange } from "../../src/base/leases.ts";
 import { encode, pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import type { Disk } from "../../src/os/disk.ts";

@@ -12,7 +12,7 @@
 import { defineCittyPlugin, defineCommand, runCommand } from "citty";
 import { listOf } from "../../base/lists.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
-import { advice } from "../../explain/wording.ts";
+import { advice } from "../../diagnostics/format.ts";
 import { UsageError } from "../exit-codes.ts";
 import type { FlagDefinition, Typed } from "./options.ts";
 import { didYouMean, optionAdvice, suggestOption, suggestSubcommand } from "./suggestions.ts";

@@ -11,9 +11,9 @@ import {
   PEER_FORMS,
   usualPort,
 } from "../../base/hosts.ts";
+import { PERIOD_MS, PERIOD_MS_MAX } from "../../base/leases.ts";
 import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
 import { listOf } from "../../base/lists.ts";
-import { PERIOD_MS, PERIOD_MS_MAX } from "../../base/names.ts";
 import {
   durationArgument,
   type Parsed,

@@ -10,7 +10,7 @@ import {
   entriesText,
   sizeText,
   waitedText,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/clock.ts";
 import {

@@ -3,8 +3,8 @@
 import { addressText } from "../../base/hosts.ts";
 import { publicAuth } from "../../client/json.ts";
 import type { HeardCluster } from "../../client/types.ts";
-import { Hints } from "../../explain/hints.ts";
-import { labeled, shortId } from "../../explain/wording.ts";
+import { Hints } from "../../diagnostics/command-suggestions.ts";
+import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
 import type { RaftCommand } from "../command.ts";

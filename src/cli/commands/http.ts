@@ -3,7 +3,7 @@
 
 import { once } from "node:events";
 import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
-import { advice, shellQuote } from "../../explain/wording.ts";
+import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   type Gateway,
   type GatewayOptions,

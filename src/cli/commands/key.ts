@@ -1,7 +1,7 @@
 /** `raft key`: creates, rotates and shows the cluster key, and derives a client key from it. */
 
 import { groupBy, listOf, nodesText } from "../../base/lists.ts";
-import { advice, labeled, shellQuote } from "../../explain/wording.ts";
+import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { systemEntropy } from "../../os/clock.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import {

@@ -10,7 +10,7 @@ import {
   type NameRow,
   PERIOD_MS,
   PERIOD_MS_MAX,
-} from "../../base/names.ts";
+} from "../../base/leases.ts";
 import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import {
@@ -21,7 +21,7 @@ import {
   roughSpanText,
   shellQuote,
   spanText,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import { entriesBetween } from "../../storage/directory/successor.ts";
 import { flagFor, FLAGS, parseDuration, parseIndex, type SettingsReader } from "../args/options.ts";

@@ -3,7 +3,7 @@
 import { printableJson } from "../../base/text.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions, LogEntry, LogPage, RaftError } from "../../client/types.ts";
-import { labeled } from "../../explain/wording.ts";
+import { labeled } from "../../diagnostics/format.ts";
 import { timeOfDay } from "../../os/clock.ts";
 import { flagFor, flagsOf, parseIndex, parseNodeId, type SettingsReader } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";

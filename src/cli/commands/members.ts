@@ -2,11 +2,11 @@
 
 import { addressText } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
+import { STANDSTILL_MS } from "../../client/admin.ts";
 import { publicRole } from "../../client/json.ts";
-import { STANDSTILL_MS } from "../../client/operator.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import type { JoiningFact } from "../../explain/facts.ts";
-import { advice, entriesText, spanText } from "../../explain/wording.ts";
+import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
+import { advice, entriesText, spanText } from "../../diagnostics/format.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { flagFor, FLAGS, parseNodeId } from "../args/options.ts";

@@ -6,8 +6,15 @@ import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { statusFacts } from "../../client/status.ts";
 import { type ClusterStatus, RaftError } from "../../client/types.ts";
-import { corruptionText, isElsewhere } from "../../explain/refusals.ts";
-import { advice, dayAndTime, labeled, onHost, shellQuote, shortId } from "../../explain/wording.ts";
+import { corruptionText, isElsewhere } from "../../diagnostics/directory-errors.ts";
+import {
+  advice,
+  dayAndTime,
+  labeled,
+  onHost,
+  shellQuote,
+  shortId,
+} from "../../diagnostics/format.ts";
 import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
 import { openRealDisk } from "../../os/file-system.ts";

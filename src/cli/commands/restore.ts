@@ -2,7 +2,7 @@
 
 import type { NodeId } from "../../base/types.ts";
 import type { HeardCluster } from "../../client/types.ts";
-import type { Hints } from "../../explain/hints.ts";
+import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import {
   advice,
   firstFew,
@@ -11,7 +11,7 @@ import {
   peerText,
   shellQuote,
   shortId,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/file-system.ts";

@@ -5,7 +5,7 @@ import { listOf, nodesText } from "../../base/lists.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { RaftError } from "../../client/types.ts";
-import { advice, labeled, shellQuote, shortId } from "../../explain/wording.ts";
+import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/requests.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";

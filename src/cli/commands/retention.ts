@@ -2,7 +2,7 @@
 
 import { wrong } from "../../base/text.ts";
 import type { KeepRule } from "../../base/types.ts";
-import { ageText, DAY_MS, HOUR_MS, labeled, sizeText } from "../../explain/wording.ts";
+import { ageText, DAY_MS, HOUR_MS, labeled, sizeText } from "../../diagnostics/format.ts";
 import { FLAGS, type Parsed, type SettingsReader } from "../args/options.ts";
 import type { RaftCommand } from "../command.ts";
 import { CLIENT_FLAGS, withClient } from "../with-client.ts";

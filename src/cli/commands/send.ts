@@ -1,9 +1,9 @@
 /** `raft send`: adds entries, each argument one, or one a line from standard input. */
 
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
-import { LOCK_LOST_ADVICE } from "../../client/failures.ts";
+import { LOCK_LOST_ADVICE } from "../../client/errors.ts";
 import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
-import { advice, shellQuote } from "../../explain/wording.ts";
+import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   flagFor,
   flagsOf,

@@ -4,7 +4,7 @@ import { isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { statusJson } from "../../client/json.ts";
 import { type ClusterStatus, RaftError, type StatusRow } from "../../client/types.ts";
-import { brokenAtWords, labeled } from "../../explain/wording.ts";
+import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { flagFor, FLAGS } from "../args/options.ts";

@@ -4,7 +4,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { type KeptLog, type LogEntry, type LogOptions, RaftError } from "../../client/types.ts";
-import { dayOf, labeled, sizeText } from "../../explain/wording.ts";
+import { dayOf, labeled, sizeText } from "../../diagnostics/format.ts";
 import { FLAGS, parseIndex } from "../args/options.ts";
 import { agrees, type CommandContext, type JsonHelp, type RaftCommand } from "../command.ts";
 import { CLIENT_FLAGS, withClient } from "../with-client.ts";

@@ -4,9 +4,9 @@
 import { spawn } from "node:child_process";
 import { addressText } from "../../base/hosts.ts";
 import { printable, shellQuote } from "../../base/text.ts";
-import { Hints, serviceNameOf } from "../../explain/hints.ts";
-import { reasonAt, unusableSentence } from "../../explain/refusals.ts";
-import { advice } from "../../explain/wording.ts";
+import { Hints, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
+import { reasonAt, unusableSentence } from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { startNode } from "../../node/start.ts";
 import { type NodeOptions, type RunningNode, StartError } from "../../node/types.ts";

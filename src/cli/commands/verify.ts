@@ -4,9 +4,9 @@
 import { join } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag, Hints } from "../../explain/hints.ts";
-import { rejoinAdvice, UNSUPPORTED_FORMAT_ADVICE } from "../../explain/refusals.ts";
-import { advice } from "../../explain/wording.ts";
+import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
+import { rejoinAdvice, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
 import { isDirectory, listDirectories } from "../../os/file-system.ts";
 import { DAMAGE_FILE } from "../../storage/directory/hard-state.ts";
 import {

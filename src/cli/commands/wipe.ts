@@ -3,8 +3,8 @@
 
 import { listOf, nodesText } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag } from "../../explain/hints.ts";
-import { advice, dayAndTime, entriesText } from "../../explain/wording.ts";
+import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
+import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
 import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/identity.ts";

@@ -4,8 +4,14 @@ import { addressText, isLoopback } from "../../base/hosts.ts";
 import { listOf, nodesText } from "../../base/lists.ts";
 import type { ClusterId, FoundingRecord, KeepRule, NodeId, WallMs } from "../../base/types.ts";
 import { publicAuth } from "../../client/json.ts";
-import { commandVoice, endOf, type Fact, sentenceOf, type Voice } from "../../explain/facts.ts";
-import { clusterFlag, type Hints } from "../../explain/hints.ts";
+import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
+import {
+  commandVoice,
+  endOf,
+  type Fact,
+  sentenceOf,
+  type Voice,
+} from "../../diagnostics/diagnostics.ts";
 import {
   advice,
   dayAndTime,
@@ -17,7 +23,7 @@ import {
   retentionText,
   shortId,
   waitedText,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import type { Caller, NodeEvent, NoteTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
 import { childStart } from "../../storage/directory/successor.ts";

@@ -1,7 +1,7 @@
 /** The name and level of everything that a node or an HTTP gateway logs. Operators filter and alert
  *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
 
-import type { Fact } from "../../explain/facts.ts";
+import type { Fact } from "../../diagnostics/diagnostics.ts";
 
 /** The log levels, from the most severe to the least. */
 export const LOG_LEVELS = ["error", "warn", "info", "debug"] as const;

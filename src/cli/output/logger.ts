@@ -14,7 +14,7 @@ import { type ConsolaReporter, createConsola, LogLevels, type LogObject } from "
 import { listOf } from "../../base/lists.ts";
 import { type Parsed, wrong } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
-import { labeled } from "../../explain/wording.ts";
+import { labeled } from "../../diagnostics/format.ts";
 import { timeOfDay } from "../../os/clock.ts";
 import type { SettingsReader } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";

@@ -1,7 +1,7 @@
 /** What `send` and `log` print: receipts, the summary of a long input, entries. Pure. */
 
+import { type NameChange, UNKNOWN_OUTCOME } from "../../base/leases.ts";
 import { nodesText } from "../../base/lists.ts";
-import { type NameChange, UNKNOWN_OUTCOME } from "../../base/names.ts";
 import { printable } from "../../base/text.ts";
 import { textOf } from "../../client/json.ts";
 import type { LogEntry, Receipt } from "../../client/types.ts";
@@ -11,7 +11,7 @@ import {
   retentionText,
   tookText,
   waitedText,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import { releaseText } from "../../protocol/format.ts";
 
 /** How much of an entry a receipt repeats. */

@@ -6,8 +6,8 @@ import type { NodeId } from "../../base/types.ts";
 import { publicRole } from "../../client/json.ts";
 import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts";
 import type { ClusterStatus, StatusRow } from "../../client/types.ts";
-import { commandVoice, type Fact, sentenceOf } from "../../explain/facts.ts";
-import type { Hints } from "../../explain/hints.ts";
+import type { Hints } from "../../diagnostics/command-suggestions.ts";
+import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
 import {
   advice,
   asParagraph,
@@ -16,7 +16,7 @@ import {
   MAY_HAVE_LEADER,
   spanText,
   tookText,
-} from "../../explain/wording.ts";
+} from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";

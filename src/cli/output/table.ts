@@ -2,7 +2,7 @@
  *  can be missed are left out, and the last one is cut. Pure. */
 
 import { styleText } from "node:util";
-import { cutText } from "../../explain/wording.ts";
+import { cutText } from "../../diagnostics/format.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /** The default maximum width of a table. */

@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
 import { Worker } from "node:worker_threads";
-import { brokenAtWords, countText, cutText, dayOf, labeled } from "../../explain/wording.ts";
+import { brokenAtWords, countText, cutText, dayOf, labeled } from "../../diagnostics/format.ts";
 import { type Clock, systemClock } from "../../os/clock.ts";
 
 export interface Terminal {

@@ -11,7 +11,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
-import { labeled } from "../../explain/wording.ts";
+import { labeled } from "../../diagnostics/format.ts";
 import { sleep } from "../../os/clock.ts";
 import { isSuspended } from "../../os/file-system.ts";
 import { type CommandContext, GUARD } from "../command.ts";

@@ -2,13 +2,13 @@
  *  when nothing of them is left. lease-deadlines.ts has the times, command-runner.ts the processes. */
 
 import { constants } from "node:os";
+import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../base/leases.ts";
 import { listOf } from "../../base/lists.ts";
-import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../base/names.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
-import type { Claimed, ClaimOptions } from "../../client/names.ts";
+import type { Claimed, ClaimOptions } from "../../client/leases.ts";
 import { type LogEntry, RaftError } from "../../client/types.ts";
-import { advice, labeled, shellQuote, waitedText } from "../../explain/wording.ts";
+import { advice, labeled, shellQuote, waitedText } from "../../diagnostics/format.ts";
 import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";

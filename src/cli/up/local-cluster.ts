@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { nodesText } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
-import { advice } from "../../explain/wording.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";

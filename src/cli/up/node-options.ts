@@ -4,7 +4,7 @@ import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import type { Hints } from "../../explain/hints.ts";
+import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import type { RaftTimings } from "../../raft/types.ts";

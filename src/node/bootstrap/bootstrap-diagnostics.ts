@@ -2,10 +2,10 @@
  *  way. Pure. */
 
 import type { ClusterId, FoundingRecord, NodeId } from "../../base/types.ts";
+import type { Fact } from "../../diagnostics/diagnostics.ts";
+import { foundersSaid, networkFacts } from "../../diagnostics/findings.ts";
+import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveryReport, Hint } from "../../discovery/discovery.ts";
-import type { Fact } from "../../explain/facts.ts";
-import { foundersSaid, networkFacts } from "../../explain/findings.ts";
-import type { PeerName } from "../../explain/wording.ts";
 import type { Member, RaftTimings } from "../../raft/types.ts";
 import { newerOf } from "../../storage/directory/successor.ts";
 import { hasKeyTag } from "../../transport/key.ts";

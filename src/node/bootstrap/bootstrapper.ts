@@ -11,9 +11,9 @@ import type {
   NodeId,
   WallMs,
 } from "../../base/types.ts";
+import type { Fact } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { DiscoveryReport, Hint } from "../../discovery/discovery.ts";
-import type { Fact } from "../../explain/facts.ts";
 import { readHead } from "../../protocol/record.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";

@@ -20,9 +20,9 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
+import { type HeldLock, holderText } from "../../base/leases.ts";
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
 import { placeIn } from "../../base/lists.ts";
-import { type HeldLock, holderText } from "../../base/names.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import {
   checkPayloads,

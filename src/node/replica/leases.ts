@@ -9,7 +9,6 @@
  *  has ended what it runs by 9T/10. This leader counts from that question's arrival, or a later
  *  one, so the next holder begins when the one before has ended, though no clock is compared. */
 
-import { groupBy } from "../../base/lists.ts";
 import {
   isHeldBy,
   type NameAsk,
@@ -18,7 +17,8 @@ import {
   type NameRow,
   PERIOD_MS_MAX,
   UNKNOWN_OUTCOME,
-} from "../../base/names.ts";
+} from "../../base/leases.ts";
+import { groupBy } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";

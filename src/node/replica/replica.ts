@@ -3,9 +3,9 @@
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
-import type { NameAsk } from "../../base/names.ts";
+import type { NameAsk } from "../../base/leases.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
-import type { Fact } from "../../explain/facts.ts";
+import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
 import { FORMAT, formatOf } from "../../protocol/format.ts";
 import {

@@ -7,7 +7,7 @@
  */
 
 import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
-import type { Fact } from "../../explain/facts.ts";
+import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { KeepRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/types.ts";

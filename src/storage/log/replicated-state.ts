@@ -4,14 +4,14 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { idAt, writeId } from "../../base/ids.ts";
-import { placeIn } from "../../base/lists.ts";
 import {
   type HeldLock,
   isHeldBy,
   type NameChange,
   type NameRow,
   REMEMBERED_JOBS_MAX,
-} from "../../base/names.ts";
+} from "../../base/leases.ts";
+import { placeIn } from "../../base/lists.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readU64, writeU64 } from "../../protocol/bytes.ts";
 import {
@@ -398,7 +398,7 @@ function copied<T extends Uint8Array | Int32Array>(target: T, source: T): T {
 }
 
 // ---------------------------------------------------------------------------------------------
-// The table of names (base/names.ts) as the log's prefix makes it. Each change is one record, and
+// The table of names (base/leases.ts) as the log's prefix makes it. Each change is one record, and
 // is taken back with it. A leader writes only what changes something at the end of its log: the
 // rules stand once, here.
 

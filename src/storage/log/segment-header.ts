@@ -17,7 +17,7 @@
  *     200  runs: (first index 8, term 8)*
  *          configurations: (index 8, length 4, members)*      the first: in force before these
  *          sessions: (client id 16, last sequence 8, last index 8)*
- *          names: (length 2, row)*                            base/names.ts
+ *          names: (length 2, row)*                            base/leases.ts
  *          crc 4 over everything before it
  *
  *  Runs and configurations are those that began in the segment before this one, so a restart reads
@@ -31,7 +31,7 @@
  *  shows in the newest head, and where the first 20 bytes and the last 4 stand never changes. */
 
 import { idAt, writeId } from "../../base/ids.ts";
-import { decodeRows, encodeRows } from "../../base/names.ts";
+import { decodeRows, encodeRows } from "../../base/leases.ts";
 import type { ClusterId, Incarnation, KeepRule, LogIndex, Term, WallMs } from "../../base/types.ts";
 import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";

@@ -2,7 +2,7 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../../base/assert.ts";
-import type { NameRow } from "../../base/names.ts";
+import type { NameRow } from "../../base/leases.ts";
 import { FOUNDINGS_MAX } from "../../base/schema.ts";
 import type {
   ClusterId,

@@ -1,12 +1,12 @@
 /** What is done once in each round: the floors of the machine are measured, and each side is
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
+import { shuffled } from "../../../src/sim/random-streams.ts";
 import type { Running } from "../../e2e/world.ts";
 import { type Floors, measureFloors } from "../floor.ts";
 import { figure, type Scenario } from "../scenario.ts";
-import { shuffled } from "../../../src/sim/chance.ts";
-import { runLevel } from "./drivers.ts";
 import type { DriverWork } from "./driver.ts";
+import { runLevel } from "./drivers.ts";
 import type { Side } from "./side.ts";
 
 /** One kind of load. */

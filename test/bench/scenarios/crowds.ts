@@ -1,7 +1,7 @@
 /** Nodes with default timings among many: strangers' datagrams, and thousands of clients. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { environmentOn, systemGround } from "../../../src/client/wire.ts";
+import { environmentOn, systemGround } from "../../../src/client/network.ts";
 import { systemDiscovery } from "../../../src/discovery/discovery.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";

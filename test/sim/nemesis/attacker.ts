@@ -7,7 +7,7 @@ import type { Random } from "../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../src/discovery/beacon.ts";
 import type { NodeLoop } from "../../../src/node/event-loop.ts";
 import { randomId } from "../../../src/os/clock.ts";
-import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
+import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, kinds } from "../../../src/transport/datagram.ts";
 import type { Said } from "../../transport/harness.ts";
 import type { Cluster } from "../cluster.ts";

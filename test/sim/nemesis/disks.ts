@@ -3,7 +3,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
-import { between, pick } from "../../../src/sim/chance.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { clusterIdOf, readIdentity } from "../../../src/storage/directory/identity.ts";
 import { findLog } from "../../../src/storage/log/recovery.ts";

@@ -2,7 +2,7 @@
  *  are qualities of links and disks. */
 
 import type { Random } from "../../../src/base/random.ts";
-import { pick } from "../../../src/sim/chance.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
 

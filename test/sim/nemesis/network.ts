@@ -2,8 +2,8 @@
  *  clusters. Programs' machines are on one side or another, as chance has it. */
 
 import type { Random } from "../../../src/base/random.ts";
-import { between, pick, shuffled } from "../../../src/sim/chance.ts";
 import type { LinkQuality } from "../../../src/sim/network.ts";
+import { between, pick, shuffled } from "../../../src/sim/random-streams.ts";
 import type { Cluster } from "../cluster.ts";
 import { later, type Nemesis } from "./nemesis.ts";
 

@@ -6,7 +6,7 @@ import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/types.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { pick } from "../../../src/sim/chance.ts";
+import { pick } from "../../../src/sim/random-streams.ts";
 import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import type { Cluster } from "../cluster.ts";
 import { budgetOf } from "./budget.ts";

@@ -4,7 +4,7 @@
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
 import { encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { between, pick } from "../../../src/sim/chance.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
 import { budgetOf } from "./budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { bringBack, command, isFounded } from "./operator.ts";

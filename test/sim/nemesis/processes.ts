@@ -1,6 +1,6 @@
 /** Processes that end at any instant, and machines that lose their power. */
 
-import { between, pick } from "../../../src/sim/chance.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
 import { atOneMachine, later, type Nemesis } from "./nemesis.ts";
 
 /** A kill between two events of the loop: the page cache stays. */

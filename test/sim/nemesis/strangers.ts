@@ -3,14 +3,14 @@
 
 import { type Address, DISCOVERY_PORT } from "../../../src/base/hosts.ts";
 import type { Random } from "../../../src/base/random.ts";
+import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { newKey, openKey } from "../../../src/transport/key.ts";
-import { between, entropyOf, pick } from "../../../src/sim/chance.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
 import { budgetOf } from "./budget.ts";
-import { isFounded } from "./operator.ts";
 import type { Nemesis } from "./nemesis.ts";
+import { isFounded } from "./operator.ts";
 
 /** A whole cluster of three that shares the wire and the group for a while. */
 export const foreignCluster: Nemesis = {

@@ -4,15 +4,19 @@
 import { describe, expect, it } from "vitest";
 import { renderCommandHelp } from "../../src/cli/args/help.ts";
 import { loadCommand } from "../../src/cli/command.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import {
   commandVoice,
   type Fact,
   SEEN_BY_ONE,
   SENTENCES,
   sentenceOf,
-} from "../../src/explain/facts.ts";
-import { Hints } from "../../src/explain/hints.ts";
-import { goneSentence, heldSentence, identitySentence } from "../../src/explain/refusals.ts";
+} from "../../src/diagnostics/diagnostics.ts";
+import {
+  goneSentence,
+  heldSentence,
+  identitySentence,
+} from "../../src/diagnostics/directory-errors.ts";
 import { at, hints, lab } from "../cli/context.ts";
 
 const host = "10.0.0.9";

@@ -4,15 +4,15 @@
  *  it), so a repeated one never hits the next leader. */
 
 import type { KeepRule, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
-import { commandVoice, sentenceOf } from "../explain/facts.ts";
+import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { sleep } from "../os/clock.ts";
 import type { LeaderHint, NodeReport, RefusalCode } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/directory/successor.ts";
-import type { Calls } from "./calls.ts";
-import { HASTY_MS, nobodyAnswers, notDone, progressUnknown, RefusedError } from "./failures.ts";
-import { LockClient } from "./names.ts";
+import { HASTY_MS, nobodyAnswers, notDone, progressUnknown, RefusedError } from "./errors.ts";
+import { LockClient } from "./leases.ts";
+import type { Calls } from "./rpc.ts";
 import { isComplete, joiningFact, mergeStatus } from "./status.ts";
 import {
   type ClientOptions,

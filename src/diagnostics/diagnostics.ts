@@ -6,24 +6,7 @@ import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/type
 import type { RelativeVersion } from "../discovery/discovery.ts";
 import { hourAndMinute } from "../os/clock.ts";
 import { majorityOf } from "../raft/membership.ts";
-import { foundersFlag, Hints } from "./hints.ts";
-import { formatOtherCluster, type OtherCluster } from "./other-cluster.ts";
-import {
-  CTRL_C,
-  rebuildAdvice,
-  recoverAdvice,
-  regainQuorumText,
-  restartAdvice,
-  retentionAdvice,
-  type Site,
-  siteOf,
-  spaceNeededText,
-  START_LOCAL,
-  stopCommands,
-  stopText,
-  wipeAdvice,
-  withoutDamageText,
-} from "./remedies.ts";
+import { foundersFlag, Hints } from "./command-suggestions.ts";
 import {
   advice,
   asParagraph,
@@ -46,7 +29,24 @@ import {
   shortId,
   sizeText,
   MAY_HAVE_LEADER,
-} from "./wording.ts";
+} from "./format.ts";
+import { formatOtherCluster, type OtherCluster } from "./other-cluster.ts";
+import {
+  CTRL_C,
+  rebuildAdvice,
+  recoverAdvice,
+  regainQuorumText,
+  restartAdvice,
+  retentionAdvice,
+  type Site,
+  siteOf,
+  spaceNeededText,
+  START_LOCAL,
+  stopCommands,
+  stopText,
+  wipeAdvice,
+  withoutDamageText,
+} from "./remedies.ts";
 
 /** Each row says when the fact holds. */
 export type Fact = Readonly<

@@ -18,9 +18,9 @@ import type { LeaderHint, Response } from "../protocol/requests.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { ClusterKey, Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
+import type { ClientWire } from "./network.ts";
 import type { Heard } from "./status.ts";
 import type { HeardCluster } from "./types.ts";
-import type { ClientWire } from "./wire.ts";
 
 /** The network is asked no more often than this. */
 const QUERY_EVERY_MS = 1_000;

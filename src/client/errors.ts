@@ -3,15 +3,15 @@
 
 import { nodesText } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import { commandVoice, type Fact, sentenceOf, silenceText } from "../explain/facts.ts";
-import { networkFacts } from "../explain/findings.ts";
-import { asParagraph, countText, MAY_HAVE_LEADER, waitedText } from "../explain/wording.ts";
+import { commandVoice, type Fact, sentenceOf, silenceText } from "../diagnostics/diagnostics.ts";
+import { networkFacts } from "../diagnostics/findings.ts";
+import { asParagraph, countText, MAY_HAVE_LEADER, waitedText } from "../diagnostics/format.ts";
 import type { RefusalCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { isSilent } from "./binding.ts";
 import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { type Finder, heardClusters } from "./finder.ts";
-import { sinceText } from "./names.ts";
+import { type Finder, heardClusters } from "./leader-tracker.ts";
+import { sinceText } from "./leases.ts";
 import type { Submission } from "./send-queue.ts";
 import { diskFacts, lacksRoom, mergeStatus, nameOf } from "./status.ts";
 import { type ClusterStatus, RaftError, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "./types.ts";

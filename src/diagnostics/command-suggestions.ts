@@ -1,7 +1,7 @@
 /** Commands as the user would type them, in every message. */
 
 import type { NodeId } from "../base/types.ts";
-import { type PeerName, shellQuote } from "./wording.ts";
+import { type PeerName, shellQuote } from "./format.ts";
 
 /** What was typed when nodes were started, and is typed again. */
 export interface Typed {

@@ -6,8 +6,8 @@ import { DiskFailure } from "../os/disk.ts";
 import { isSuspended, machineBootId } from "../os/file-system.ts";
 import type { LockHolder } from "../storage/directory/lock.ts";
 import type { IdentityProblem } from "../storage/types.ts";
-import { clusterFlag, Hints } from "./hints.ts";
-import { advice, shellQuote } from "./wording.ts";
+import { clusterFlag, Hints } from "./command-suggestions.ts";
+import { advice, shellQuote } from "./format.ts";
 
 /** A node and its cluster. */
 export interface NodeOfCluster {

@@ -8,8 +8,8 @@ import { type DiscoveryReport, relativeVersion } from "../discovery/discovery.ts
 import type { ClosedSegment } from "../storage/types.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { ClusterKey } from "../transport/types.ts";
-import type { Fact, FoundersSaid } from "./facts.ts";
-import { DAY_MS, HOUR_MS, type PeerName } from "./wording.ts";
+import type { Fact, FoundersSaid } from "./diagnostics.ts";
+import { DAY_MS, HOUR_MS, type PeerName } from "./format.ts";
 
 // ---------------------------------------------------------------------------------------------
 // Disks that are full or will be, and whether it helps to keep less of the log.

@@ -1,8 +1,8 @@
 /** Advice about an expected node that was discovered under another cluster name. Pure. */
 
 import type { NodeId } from "../base/types.ts";
-import type { Hints } from "./hints.ts";
-import { advice, remoteName } from "./wording.ts";
+import type { Hints } from "./command-suggestions.ts";
+import { advice, remoteName } from "./format.ts";
 
 /** A node that was discovered under another cluster name. */
 export interface OtherCluster {

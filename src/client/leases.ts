@@ -14,10 +14,10 @@ import {
   type NameRow,
   shortUserHost,
   UNKNOWN_OUTCOME,
-} from "../base/names.ts";
+} from "../base/leases.ts";
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import { hourAndMinute, sleep } from "../os/clock.ts";
-import type { AskOptions, Calls } from "./calls.ts";
+import type { AskOptions, Calls } from "./rpc.ts";
 import { RaftError, type TimeOptions } from "./types.ts";
 
 const CALL_TIMEOUT_MS = 2_000;

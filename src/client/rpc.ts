@@ -33,10 +33,10 @@ import {
 import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
 import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { callFailure, changes, type Circumstances } from "./failures.ts";
-import { Finder, type NodeFilter } from "./finder.ts";
+import { callFailure, changes, type Circumstances } from "./errors.ts";
+import { Finder, type NodeFilter } from "./leader-tracker.ts";
+import type { ClientWire, ClientEnvironment } from "./network.ts";
 import { type ClientOptions, RaftError } from "./types.ts";
-import type { ClientWire, ClientEnvironment } from "./wire.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
 const LAST_COPY_MS = 50;

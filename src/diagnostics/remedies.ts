@@ -5,8 +5,8 @@ import { reserveOf } from "../base/limits.ts";
 import { nodesText } from "../base/lists.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
-import { type Hints, idOf } from "./hints.ts";
-import { advice, hostText, lines, onHost, type PeerName, sizeText } from "./wording.ts";
+import { type Hints, idOf } from "./command-suggestions.ts";
+import { advice, hostText, lines, onHost, type PeerName, sizeText } from "./format.ts";
 
 /** The way to stop a node that runs in a terminal. */
 export const CTRL_C = "Ctrl-C";

@@ -1,6 +1,6 @@
 /** The common message format. */
 import { describe, expect, it } from "vitest";
-import { advice, asParagraph, hostText, labeled } from "../../src/explain/wording.ts";
+import { advice, asParagraph, hostText, labeled } from "../../src/diagnostics/format.ts";
 
 const message = `node 2 is stopped\n${advice("To start it:", "raft up --id 2")}`;
 
