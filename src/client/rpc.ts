@@ -10,6 +10,7 @@
  *  leader unasked, under number 0. */
 
 import { type Random, seededRandom } from "../base/random.ts";
+import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
@@ -619,8 +620,8 @@ const BYTES_PER_MS = 2_000;
 class RetryTimes {
   readonly #fraction: Random;
   /** An append is answered when it is committed, anything else sooner. */
-  readonly #append = new RoundTrip();
-  readonly #other = new RoundTrip();
+  readonly #append = new RttEstimator();
+  readonly #other = new RttEstimator();
 
   /** `fraction` draws from [0, 1). */
   constructor(fraction: Random) {
@@ -628,12 +629,13 @@ class RetryTimes {
   }
 
   measured(request: Request, ms: number): void {
-    this.#of(request).measured(ms);
+    this.#of(request).addSample(ms);
   }
 
   /** How long an answer may take, ms; null before the first. */
   answerMs(request: Request): number | null {
-    return this.#of(request).resendMs;
+    // The margin is twice that of RFC 6298, because event loops can stall.
+    return this.#of(request).timeoutMs(8, 2 * RETRY_FLOOR_MS);
   }
 
   /** After a refusal: full jitter between the floor and a ceiling that doubles. */
@@ -652,31 +654,7 @@ class RetryTimes {
     return Math.min(RETRY_CEILING_MS, Math.max(RETRY_FLOOR_MS, doubled)) + bodyBytes / BYTES_PER_MS;
   }
 
-  #of(request: Request): RoundTrip {
+  #of(request: Request): RttEstimator {
     return "payloads" in request ? this.#append : this.#other;
-  }
-}
-
-/** Smoothed time from a copy to its answer (RFC 6298, with a doubled margin for loops that
- *  stall). */
-class RoundTrip {
-  #smoothedMs: number | null = null;
-  #variationMs = 0;
-
-  measured(ms: number): void {
-    if (this.#smoothedMs === null) {
-      this.#smoothedMs = ms;
-      this.#variationMs = ms / 2;
-      return;
-    }
-    this.#variationMs += (Math.abs(ms - this.#smoothedMs) - this.#variationMs) / 4;
-    this.#smoothedMs += (ms - this.#smoothedMs) / 8;
-  }
-
-  /** null before the first measurement. */
-  get resendMs(): number | null {
-    return this.#smoothedMs === null
-      ? null
-      : this.#smoothedMs + Math.max(2 * RETRY_FLOOR_MS, 8 * this.#variationMs);
   }
 }

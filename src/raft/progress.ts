@@ -2,6 +2,7 @@
  *  matchIndex of Figure 2). */
 
 import { buggify } from "../base/buggify.ts";
+import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { Incarnation, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 
 /** Bounds and first guess of the retry timer, which follows measured round trips. */
@@ -57,8 +58,8 @@ export interface Progress {
   retryAtMs: MonotonicMs;
   /** Retries since something was heard of this peer that asks for more haste. */
   retries: number;
-  smoothedMs: number | null;
-  deviationMs: number;
+  /** The time from sending an entry to its acknowledgment, including the peer's disk sync. */
+  readonly rtt: RttEstimator;
   /** The entry whose acknowledgement is being timed, since it was first sent; null when none is. */
   timed: Timed | null;
 }
@@ -98,8 +99,7 @@ export function createProgress(
     commitTold: 0,
     retryAtMs: Infinity,
     retries: 0,
-    smoothedMs: null,
-    deviationMs: 0,
+    rtt: new RttEstimator(),
     timed: null,
   };
 }
@@ -109,8 +109,7 @@ export function createProgress(
  *  acknowledgement waits for the peer's disk, so the measured round trips hold its write as
  *  well. */
 export function retryMs(progress: Progress): number {
-  const base =
-    progress.smoothedMs === null ? RETRY_FIRST_MS : progress.smoothedMs + 4 * progress.deviationMs;
+  const base = progress.rtt.timeoutMs(4) ?? RETRY_FIRST_MS;
   const bounded = Math.max(RETRY_MIN_MS, base) * 2 ** Math.min(progress.retries, 5);
   return Math.min(RETRY_MAX_MS, bounded);
 }
@@ -118,8 +117,7 @@ export function retryMs(progress: Progress): number {
 /** How long to wait before asking a peer what arrived of what was sent in advance. That costs two
  *  small datagrams, so the timer is a tight one. */
 export function askMs(progress: Progress): number {
-  if (progress.smoothedMs === null) return retryMs(progress);
-  const bounded = Math.max(RETRY_MIN_MS, progress.smoothedMs + progress.deviationMs);
+  const bounded = Math.max(RETRY_MIN_MS, progress.rtt.timeoutMs(1) ?? RETRY_FIRST_MS);
   return Math.min(RETRY_MAX_MS, bounded * 2 ** Math.min(progress.retries, 5));
 }
 
@@ -138,15 +136,7 @@ export function maybeFinishTiming(progress: Progress, nowMs: MonotonicMs): void 
   const { sentMs, isRepeated, isSlow } = progress.timed;
   progress.timed = null;
   if (isRepeated && !isSlow) return;
-  const sampleMs = Math.min(RETRY_MAX_MS, nowMs - sentMs);
-  if (progress.smoothedMs === null) {
-    progress.smoothedMs = sampleMs;
-    progress.deviationMs = sampleMs / 2;
-    return;
-  }
-  const error = sampleMs - progress.smoothedMs;
-  progress.smoothedMs += error / 8;
-  progress.deviationMs += (Math.abs(error) - progress.deviationMs) / 4;
+  progress.rtt.addSample(Math.min(RETRY_MAX_MS, nowMs - sentMs));
 }
 
 /** Where to probe a peer that fell silent or began anew: behind what is known to be there, however

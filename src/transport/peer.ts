@@ -1,6 +1,7 @@
 /** One process that was met: its queue, its batches, its round trips and its chunk streams. */
 
 import { type Address, sameAddress } from "../base/hosts.ts";
+import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { ChunkReceiver, ChunkSender } from "./chunks.ts";
 import {
@@ -68,7 +69,6 @@ export interface PeerOptions extends Outlet {
 
 export class Peer implements Connection {
   remote: Remote;
-  rttMs: number | null = null;
   lastHeardMs: MonotonicMs;
   unansweredMs = Number.POSITIVE_INFINITY;
   readonly bootId: BootId;
@@ -101,7 +101,7 @@ export class Peer implements Connection {
   #queue: OutFrame[] = [];
   #queueSizes: number[] = [];
   #queuedBytes = 0;
-  #rttVarianceMs = 0;
+  readonly #rtt = new RttEstimator();
   #remoteTimeUs: number | null = null;
   #remoteTimeAtMs: MonotonicMs = 0;
 
@@ -203,6 +203,10 @@ export class Peer implements Connection {
     return this.remote.kind === "client" ? Infinity : Math.min(this.#silentMs, this.#renewMs);
   }
 
+  get rttMs(): number | null {
+    return this.#rtt.smoothedMs;
+  }
+
   /** When it has been silent for too long. */
   get #silentMs(): MonotonicMs {
     return this.unansweredMs + Math.max(SILENT_MS, 2 * (this.rttMs ?? 0));
@@ -265,11 +269,7 @@ export class Peer implements Connection {
     if (echoUs === null) return;
     const sampleUs = (microseconds(nowMs) - echoUs) >>> 0;
     if (sampleUs > RTT_US_MAX) return;
-    const sampleMs = sampleUs / 1_000;
-    const deviationMs = Math.abs(sampleMs - (this.rttMs ?? sampleMs));
-    this.#rttVarianceMs =
-      this.rttMs === null ? sampleMs / 2 : this.#rttVarianceMs * 0.75 + deviationMs * 0.25;
-    this.rttMs = this.rttMs === null ? sampleMs : this.rttMs * 0.875 + sampleMs * 0.125;
+    this.#rtt.addSample(sampleUs / 1_000);
   }
 
   /** Seals and transmits what is queued, due and owed; of background frames so many parts. */
@@ -321,8 +321,8 @@ export class Peer implements Connection {
 
   /** After so long without an answer something small is sent again. */
   retryMs(): number {
-    if (this.rttMs === null) return RETRY_UNKNOWN_MS;
-    return Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, this.rttMs + 4 * this.#rttVarianceMs));
+    const timeoutMs = this.#rtt.timeoutMs(4) ?? RETRY_UNKNOWN_MS;
+    return Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, timeoutMs));
   }
 
   #hello(): LinkFrame {
