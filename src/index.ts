@@ -6,8 +6,7 @@ import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
 import { systemEntropy } from "./os/clock.ts";
-import { newKey as makeKey } from "./transport/key.ts";
-import type { ClusterKey } from "./transport/types.ts";
+import { newKey as makeKey, type ClusterKey } from "./transport/key.ts";
 
 export { RaftClient } from "./client/client.ts";
 export type { Claimed, ClaimOptions, HoldsOptions } from "./client/leases.ts";
@@ -29,8 +28,9 @@ export {
   type SendOptions,
   type StatusRow,
 } from "./client/types.ts";
-export { openKey, parseKeyFile, renderKeyFile } from "./transport/key.ts";
-export type { ClusterKey } from "./transport/types.ts";
+export { openKey } from "./transport/key.ts";
+export { parseKeyFile, renderKeyFile } from "./transport/key-file.ts";
+export type { ClusterKey } from "./transport/key.ts";
 export type { Address } from "./base/hosts.ts";
 export type { HeldLock, NameChange, NameKind, NameRow } from "./base/leases.ts";
 export type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";

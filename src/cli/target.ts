@@ -15,8 +15,8 @@ import {
   readSmallFile,
   strangerAt,
 } from "../os/file-system.ts";
-import { openKey, parseKeyFile } from "../transport/key.ts";
-import type { ClusterKey } from "../transport/types.ts";
+import { parseKeyFile } from "../transport/key-file.ts";
+import { openKey, type ClusterKey } from "../transport/key.ts";
 import {
   DEFAULT_CLUSTER,
   flagsOf,

@@ -8,8 +8,8 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import { hasKeyTag, renderKeyFile } from "../transport/key.ts";
-import type { ClusterKey } from "../transport/types.ts";
+import { renderKeyFile } from "../transport/key-file.ts";
+import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { ClientOptions } from "./types.ts";
 
 /** The minimum time between two reloads, which bounds the cost of a flood of beacons. */

@@ -7,16 +7,12 @@
 import { type Address, isLoopback } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import type { Beacon } from "../discovery/beacon.ts";
-import {
-  ADDRESSES_MAX,
-  type DiscoveryReport,
-  type Hint,
-  relativeVersion,
-} from "../discovery/discovery.ts";
+import { type Beacon, relativeVersion } from "../discovery/beacon.ts";
+import type { Hint } from "../discovery/discovered-nodes.ts";
+import { ADDRESSES_MAX, type DiscoveryReport } from "../discovery/discovery.ts";
 import type { LeaderHint, Response } from "../protocol/requests.ts";
-import { hasKeyTag } from "../transport/key.ts";
-import type { ClusterKey, Connection, NodeConnection } from "../transport/types.ts";
+import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
+import type { Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { ClientWire } from "./network.ts";
 import type { Heard } from "./status.ts";

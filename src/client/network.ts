@@ -3,18 +3,20 @@
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
+import type { Hint } from "../discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryReport,
   type DiscoveryEnvironment,
-  type Hint,
   systemDiscovery,
 } from "../discovery/discovery.ts";
 import { afterArrivals, type Clock, type Entropy, systemClock } from "../os/clock.ts";
 import { datagramSizes } from "../os/host.ts";
+import type { Frame } from "../protocol/frames.ts";
 import { Endpoint } from "../transport/endpoint.ts";
-import type { ClusterKey, Connection, Frame, NodeConnection } from "../transport/types.ts";
+import type { ClusterKey } from "../transport/key.ts";
+import type { Connection, NodeConnection } from "../transport/types.ts";
 import {
   type OpenUdpResult,
   openUdpSocket,

@@ -12,7 +12,7 @@ import {
   type RecordHead,
 } from "../protocol/record.ts";
 import type { ReadRequest, Response } from "../protocol/requests.ts";
-import { giveBackWireMemory } from "../transport/wire-memory.ts";
+import { giveBackWireMemory } from "../transport/buffer-pool.ts";
 import { RaftError, type LogEntry, type LogOptions, type LogPage } from "./types.ts";
 
 /** One page; a longer range is asked for page by page. */

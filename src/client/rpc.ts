@@ -14,6 +14,7 @@ import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
+import { DATAGRAM_BYTES_MAX, type Frame } from "../protocol/frames.ts";
 import {
   callerFrame,
   decodeResponse,
@@ -22,16 +23,9 @@ import {
   type ReadRequest,
   type Request,
 } from "../protocol/requests.ts";
-import { DATAGRAM_BYTES_MAX } from "../transport/datagram.ts";
+import { freeMemory, takeWireMemory } from "../transport/buffer-pool.ts";
 import { UNASKED_BYTES } from "../transport/flow-control.ts";
-import {
-  type Connection,
-  type Frame,
-  isNode,
-  type NodeConnection,
-  type Remote,
-} from "../transport/types.ts";
-import { freeMemory, takeWireMemory } from "../transport/wire-memory.ts";
+import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { callFailure, changes, type Circumstances } from "./errors.ts";

@@ -14,7 +14,7 @@ import type { NodeReport, PeerReport } from "../protocol/requests.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { entriesBetween } from "../storage/directory/successor.ts";
-import type { ClusterKey } from "../transport/types.ts";
+import type { ClusterKey } from "../transport/key.ts";
 import type { ClusterStatus, StatusRow } from "./types.ts";
 
 /** A node's report and what this client measured of it. */

@@ -8,6 +8,7 @@
 
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
+import type { NodeHello } from "../protocol/hello.ts";
 import {
   callerFrame,
   decodeResponse,
@@ -17,7 +18,7 @@ import {
   type Request,
   type Response,
 } from "../protocol/requests.ts";
-import type { NodeConnection, NodeHello } from "../transport/types.ts";
+import type { NodeConnection } from "../transport/types.ts";
 import type { ClientEnvironment, ClientWire } from "./network.ts";
 import type { ClientOptions } from "./types.ts";
 

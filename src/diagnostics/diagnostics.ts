@@ -3,7 +3,7 @@
 
 import { listOf, nodesText } from "../base/lists.ts";
 import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/types.ts";
-import type { RelativeVersion } from "../discovery/discovery.ts";
+import type { RelativeVersion } from "../discovery/beacon.ts";
 import { hourAndMinute } from "../os/clock.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { foundersFlag, Hints } from "./command-suggestions.ts";

@@ -4,10 +4,10 @@
 import { isLoopback } from "../base/hosts.ts";
 import { reserveOf } from "../base/limits.ts";
 import type { KeepRule, NodeId, WallMs } from "../base/types.ts";
-import { type DiscoveryReport, relativeVersion } from "../discovery/discovery.ts";
+import { relativeVersion } from "../discovery/beacon.ts";
+import type { DiscoveryReport } from "../discovery/discovery.ts";
 import type { ClosedSegment } from "../storage/types.ts";
-import { hasKeyTag } from "../transport/key.ts";
-import type { ClusterKey } from "../transport/types.ts";
+import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Fact, FoundersSaid } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS, type PeerName } from "./format.ts";
 

@@ -32,6 +32,7 @@ import {
   variants,
 } from "../base/schema.ts";
 import { type Entropy, systemEntropy } from "../os/clock.ts";
+import { WIRE_VERSION } from "../transport/datagram.ts";
 
 /** What a node tells everybody, sealed under a published key (against damage only): readable by
  *  strangers, so that whoever does not find its cluster can say what is there.
@@ -154,4 +155,12 @@ function open(datagram: Uint8Array): Uint8Array | null {
   } catch {
     return null;
   }
+}
+
+/** What another executable is beside this one, by the wire that it speaks. */
+export type RelativeVersion = "same" | "older" | "newer";
+
+export function relativeVersion({ wireVersion }: Beacon): RelativeVersion {
+  if (wireVersion === WIRE_VERSION) return "same";
+  return wireVersion < WIRE_VERSION ? "older" : "newer";
 }

@@ -4,20 +4,9 @@
  *  Everything here is a hint. A beacon can be made by anybody and be old; an address counts
  *  after a handshake. */
 
-import { execFile } from "node:child_process";
-import {
-  type Address,
-  addressText,
-  isIpv4,
-  outerAddress,
-  parsePeer,
-  PEER_FORMS,
-  type PeerSpec,
-  usualPort,
-} from "../base/hosts.ts";
+import { type Address, addressText, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { type Entropy, randomId, systemEntropy } from "../os/clock.ts";
-import { WIRE_VERSION } from "../transport/datagram.ts";
 import {
   type Beacon,
   decodeDiscovery,
@@ -26,16 +15,13 @@ import {
   type Query,
   type QueryWay,
 } from "./beacon.ts";
+import { dropOldest } from "./bounded-map.ts";
+import { HeardTable, type Hint } from "./discovered-nodes.ts";
+import { SelfHearing } from "./multicast-probe.ts";
 import { type Lan, type LanOptions, openLan } from "./multicast-socket.ts";
-
-/** What another executable is beside this one, by the wire that it speaks. */
-export type RelativeVersion = "same" | "older" | "newer";
-
-export interface Hint {
-  readonly beacon: Beacon;
-  readonly address: Address;
-  readonly heardMs: MonotonicMs;
-}
+import { expandPeer, parsePeers } from "./peer-addresses.ts";
+import { Allowance, HostLimit } from "./rate-limiter.ts";
+import { type Resolve, systemResolve } from "./resolver.ts";
 
 /** What was tried and heard, for error messages ("asked on 10.0.0.7 and 127.0.0.1, by multicast
  *  and broadcast"). */
@@ -304,186 +290,4 @@ export class Discovery {
 
 function distinct(addresses: readonly Address[]): readonly Address[] {
   return [...new Map(addresses.map((address) => [addressText(address), address])).values()];
-}
-
-// ---------------------------------------------------------------------------------------------
-// What was heard, how often strangers are answered, and whether this machine hears itself. Pure:
-// tables with limits; time is an argument.
-
-export const HEARD_MAX = 256;
-/** A voice that was not heard for so long is not reported any more. */
-export const HEARD_MS_MAX = 120_000;
-
-/** The latest beacon of each process of each cluster. The one heard longest ago makes room. */
-export class HeardTable {
-  readonly #hints = new Map<string, Hint>();
-
-  /** A goodbye removes what was heard of that process. */
-  add(hint: Hint): void {
-    const { cluster, keyTag, id, bootId } = hint.beacon;
-    const key = `${cluster} ${keyTag} ${id} ${bootId}`;
-    const before = this.#hints.get(key);
-    this.#hints.delete(key);
-    if (hint.beacon.bye) return;
-    const known = before === undefined ? [] : [before.address];
-    this.#hints.set(key, { ...hint, address: outerAddress(hint.address, known) });
-    dropOldest(this.#hints, HEARD_MAX);
-  }
-
-  list(nowMs: MonotonicMs): readonly Hint[] {
-    for (const [key, hint] of this.#hints) {
-      if (nowMs - hint.heardMs > HEARD_MS_MAX) this.#hints.delete(key);
-    }
-    return [...this.#hints.values()];
-  }
-}
-
-/** In a table of more than `sizeMax` rows the one that was set first makes room. */
-function dropOldest(table: Map<string, unknown>, sizeMax: number): void {
-  if (table.size > sizeMax) table.delete(table.keys().next().value!);
-}
-
-export function relativeVersion({ wireVersion }: Beacon): RelativeVersion {
-  if (wireVersion === WIRE_VERSION) return "same";
-  return wireVersion < WIRE_VERSION ? "older" : "newer";
-}
-
-/** So many at once, and so many a second for ever. */
-class Allowance {
-  readonly #burst: number;
-  readonly #perSecond: number;
-  #left: number;
-  #atMs: MonotonicMs = 0;
-
-  constructor(burst: number, perSecond: number) {
-    this.#burst = burst;
-    this.#perSecond = perSecond;
-    this.#left = burst;
-  }
-
-  /** True, and counted, while there is one left. */
-  take(nowMs: MonotonicMs): boolean {
-    const elapsedMs = Math.max(0, nowMs - this.#atMs);
-    this.#left = Math.min(this.#burst, this.#left + (elapsedMs * this.#perSecond) / 1_000);
-    this.#atMs = nowMs;
-    if (this.#left < 1) return false;
-    this.#left -= 1;
-    return true;
-  }
-}
-
-/** Answers to one host: bursts of a whole lab that starts at once, then this many a second. */
-const HOST_BURST = 64;
-const HOST_PER_SECOND = 64;
-/** All answers together: a forged source must not make a node an amplifier. */
-const TOTAL_BURST = 512;
-const TOTAL_PER_SECOND = 512;
-const HOSTS_MAX = 256;
-
-/** Says how often hosts are served: each of them, and all together. */
-export class HostLimit {
-  readonly #hosts = new Map<string, Allowance>();
-  readonly #total = new Allowance(TOTAL_BURST, TOTAL_PER_SECOND);
-
-  /** True, and counted, when this host may be served now. */
-  allows(host: string, nowMs: MonotonicMs): boolean {
-    const known = this.#hosts.get(host);
-    const allowance = known ?? new Allowance(HOST_BURST, HOST_PER_SECOND);
-    this.#hosts.delete(host);
-    this.#hosts.set(host, allowance);
-    dropOldest(this.#hosts, HOSTS_MAX);
-    return allowance.take(nowMs) && this.#total.take(nowMs);
-  }
-}
-
-/** One lost datagram proves nothing. */
-const TRIES_MIN = 2;
-/** The own voice comes back within this time or not at all; tries closer together count as one. */
-const ECHO_MS = 250;
-
-/** Whether the own multicast comes back, per interface. */
-export class SelfHearing {
-  readonly #unheard = new Map<string, { tries: number; lastMs: MonotonicMs }>();
-
-  sent(address: string, nowMs: MonotonicMs): void {
-    const before = this.#unheard.get(address);
-    if (before !== undefined && nowMs - before.lastMs < ECHO_MS) return;
-    this.#unheard.set(address, { tries: (before?.tries ?? 0) + 1, lastMs: nowMs });
-  }
-
-  heard(address: string): void {
-    this.#unheard.delete(address);
-  }
-
-  /** Which of these interfaces have stayed silent for at least two tries. */
-  deaf(addresses: readonly string[], nowMs: MonotonicMs): readonly string[] {
-    return addresses.filter((address) => {
-      const silent = this.#unheard.get(address);
-      if (silent === undefined) return false;
-      const finished = nowMs - silent.lastMs >= ECHO_MS ? silent.tries : silent.tries - 1;
-      return finished >= TRIES_MIN;
-    });
-  }
-
-  /** Interfaces that are gone are forgotten. */
-  keep(addresses: readonly string[]): void {
-    for (const address of this.#unheard.keys()) {
-      if (!addresses.includes(address)) this.#unheard.delete(address);
-    }
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// `--peers`: the addresses that typed hosts stand for.
-
-/** A bare HOST is asked on the data ports of the ids 1 to 9. */
-const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
-/** Typed peers beyond this are an error: it is a command line, not a list of a network. */
-export const PEERS_MAX = 64;
-
-/** All that are right, and a sentence for each that is not. */
-export function parsePeers(texts: readonly string[]): {
-  readonly peers: readonly PeerSpec[];
-  readonly problems: readonly string[];
-} {
-  const peers = texts.flatMap((text) => parsePeer(text) ?? []);
-  const wrong = texts.filter((text) => parsePeer(text) === null);
-  const problems = wrong.map((text) => `invalid --peers value "${text}": expected ${PEER_FORMS}`);
-  if (peers.length > PEERS_MAX)
-    problems.push(`--peers lists ${peers.length} hosts, but only the first ${PEERS_MAX} are used`);
-  return { peers: peers.slice(0, PEERS_MAX), problems };
-}
-
-/** The data ports of a peer on a host that is known by its address. */
-export function expandPeer(peer: PeerSpec, host: string): readonly Address[] {
-  const ports = peer.port === null ? BARE_HOST_IDS.map((id) => usualPort(id)) : [peer.port];
-  return ports.map((port) => ({ host, port }));
-}
-
-/** Finds the IPv4 address of a name; null when there is none. May take seconds. */
-type Resolve = (name: string) => Promise<string | null>;
-
-/** A silent name server is asked for no longer than this. */
-const RESOLVE_MS_MAX = 30_000;
-
-/** Run by this runtime in a process of its own. */
-const LOOK_UP = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
-  process.stdout.write(address));`;
-
-/** Asks the system, which knows what no name server does: /etc/hosts, mDNS (lab-07.local) and what
- *  else is set up. It may be silent for ten seconds, and in this process each question would hold
- *  one of the few threads in which the log is synced. */
-export function systemResolve(name: string): Promise<string | null> {
-  return new Promise((resolve) => {
-    const options = {
-      // A compiled executable runs a script of others only if it is told to be the runtime.
-      env: { ...process.env, BUN_BE_BUN: "1" },
-      // The runtime reads settings from the folder where it is started.
-      cwd: "/",
-      timeout: RESOLVE_MS_MAX,
-    };
-    execFile(process.execPath, ["-e", LOOK_UP, name], options, (_, address) =>
-      resolve(isIpv4(address) ? address : null),
-    );
-  });
 }

@@ -9,7 +9,8 @@ import {
   type Request,
   type Response,
 } from "../protocol/requests.ts";
-import type { Connection, Endpoint } from "../transport/types.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
+import type { Connection } from "../transport/types.ts";
 import type { Caller } from "./events.ts";
 
 /** Under way at once; more are refused. */

@@ -11,12 +11,13 @@ import type {
 } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { Discovery } from "../discovery/discovery.ts";
+import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
 import { isChildOf } from "../storage/directory/successor.ts";
-import { LIVE_MS } from "../transport/endpoint.ts";
+import { LIVE_MS } from "../transport/connection-table.ts";
 import { SILENT_MS } from "../transport/peer.ts";
-import type { Connection, NodeHello } from "../transport/types.ts";
+import type { Connection } from "../transport/types.ts";
 import { sameRecord } from "./bootstrap/bootstrap-record.ts";
 import type { Member } from "./replica/replica.ts";
 import type { Seen } from "./replica/replication.ts";

@@ -4,6 +4,7 @@
 import { userAndHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
+import type { Frame } from "../protocol/frames.ts";
 import {
   decodeRequest,
   encodeResponse,
@@ -15,7 +16,7 @@ import {
 } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
-import type { Connection, Frame } from "../transport/types.ts";
+import type { Connection } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
 import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
 import type { Caller } from "./events.ts";

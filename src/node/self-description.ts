@@ -7,6 +7,7 @@ import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics
 import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/findings.ts";
 import { hostText } from "../diagnostics/format.ts";
 import type { Beacon } from "../discovery/beacon.ts";
+import type { NodeHello } from "../protocol/hello.ts";
 import {
   KEEPS_ALL,
   type NodeReport,
@@ -19,7 +20,7 @@ import { votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import { keyTagOf } from "../transport/key.ts";
-import type { NodeConnection, NodeHello } from "../transport/types.ts";
+import type { NodeConnection } from "../transport/types.ts";
 import { heirOf } from "./bootstrap/bootstrap-record.ts";
 import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
 

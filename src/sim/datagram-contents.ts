@@ -6,7 +6,8 @@
 import { type Address, addressText } from "../base/hosts.ts";
 import { isDiscoveryDatagram } from "../discovery/beacon.ts";
 import { formatMessage } from "../node/trace.ts";
-import { beginsAppend, decodeBody, type WireFrame } from "../transport/codec.ts";
+import type { WireFrame } from "../protocol/frames.ts";
+import { beginsAppend, decodeBody } from "../transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */
 const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">, string>> = {

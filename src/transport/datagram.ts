@@ -1,8 +1,9 @@
 /** The five datagrams of WIRE.md as bytes, and the window that opens each only once. */
 
-import { type KeyObject, createCipheriv, createDecipheriv, timingSafeEqual } from "node:crypto";
-import { MAC_BYTES, macOf, numberIn } from "./key.ts";
-import { freeMemory, takeWireMemory } from "./wire-memory.ts";
+import { createCipheriv, createDecipheriv, type KeyObject, timingSafeEqual } from "node:crypto";
+import { freeMemory, takeWireMemory } from "./buffer-pool.ts";
+import { numberIn } from "./bytes.ts";
+import { MAC_BYTES, macOf } from "./crypto.ts";
 
 /** What this executable speaks; the header's third byte. It changes with the layout of any frame,
  *  hello or request: what speaks another one is dropped, and counted, before it could be
@@ -10,8 +11,6 @@ import { freeMemory, takeWireMemory } from "./wire-memory.ts";
 export const WIRE_VERSION = 3;
 export const HEADER_BYTES = 16;
 export const TAG_BYTES = 16;
-/** The largest that IPv4 carries. */
-export const DATAGRAM_BYTES_MAX = 65_507;
 /** ASK and COOKIE: nobody gets more than was sent in his name. */
 const ASK_BYTES = 72;
 /** What ASK and COOKIE have behind magic, version, kind and connection. */
@@ -22,11 +21,6 @@ const OPEN_BODY_AT = OPENING_MAC_AT + MAC_BYTES;
 const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x46;
 const CIPHER = "aes-256-gcm";
-
-/** Datagrams that may arrive late and still count; older ones are dropped. */
-export const REPLAY_WINDOW = 4_096;
-/** Of 32 bits: the window begins within one and ends within another. */
-const REPLAY_WORDS = REPLAY_WINDOW / 32 + 1;
 
 export const kinds = { ask: 1, cookie: 2, open: 3, accept: 4, data: 5 } as const;
 
@@ -173,33 +167,6 @@ export function openDatagram(
     return null;
   }
   return body;
-}
-
-/** Which counters of one connection have been seen: a bitmap over the last REPLAY_WINDOW. A process
- *  counts for all its connections, so each of them sees many gaps. */
-export class ReplayWindow {
-  #highest = 0;
-  readonly #seen = new Uint32Array(REPLAY_WORDS);
-
-  /** Before the seal is opened; nothing is recorded yet, because anybody can write a counter. */
-  isFresh(counter: number): boolean {
-    if (counter > this.#highest) return true;
-    if (counter === 0 || counter + REPLAY_WINDOW <= this.#highest) return false;
-    return (this.#seen[wordOf(counter) % REPLAY_WORDS]! & (1 << (counter % 32))) === 0;
-  }
-
-  /** After the seal held. */
-  record(counter: number): void {
-    const word = wordOf(counter);
-    const cleared = Math.max(wordOf(this.#highest), word - REPLAY_WORDS);
-    for (let next = cleared + 1; next <= word; next++) this.#seen[next % REPLAY_WORDS] = 0;
-    this.#highest = Math.max(this.#highest, counter);
-    this.#seen[word % REPLAY_WORDS]! |= 1 << (counter % 32);
-  }
-}
-
-function wordOf(counter: number): number {
-  return Math.floor(counter / 32);
 }
 
 function bodyStart(kind: number): number {

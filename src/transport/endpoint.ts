@@ -4,32 +4,20 @@
  *  `flush`, which also repeats what is due; `tick` repeats questions and forgets who fell
  *  silent. */
 
-import { type Address, sameAddress } from "../base/hosts.ts";
-import { groupBy } from "../base/lists.ts";
-import type { BootId, ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
+import type { Address } from "../base/hosts.ts";
+import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { MAINTENANCE_SLACK_MS, randomId } from "../os/clock.ts";
-import {
-  decodeBody,
-  decodeLargeFrame,
-  type Introduction,
-  sameHello,
-  type SentFrame,
-  type WireFrame,
-} from "./codec.ts";
+import type { Frame, SentFrame, WireFrame } from "../protocol/frames.ts";
+import { type Introduction, sameHello } from "../protocol/hello.ts";
+import { freeMemory, giveBackWireMemory } from "./buffer-pool.ts";
+import { decodeBody, decodeLargeFrame } from "./codec.ts";
+import { ConnectionTable, type Fits, NODES_MAX } from "./connection-table.ts";
 import { FlowControl } from "./flow-control.ts";
-import { Handshake, type Outlet, type Session } from "./handshake.ts";
+import { Handshake } from "./handshake.ts";
+import type { ClusterKey } from "./key.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
-import {
-  type ClusterKey,
-  type Connection,
-  type EndpointOptions,
-  type Frame,
-  isNode,
-  type NodeConnection,
-  type NodeHello,
-  type WireCounters,
-} from "./types.ts";
-import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
+import type { Session } from "./secure-session.ts";
+import type { Connection, EndpointOptions, NodeConnection, Outlet, WireCounters } from "./types.ts";
 
 /** Who was silent for so long is forgotten and has to meet again. */
 export const IDLE_MS = 60_000;
@@ -41,9 +29,6 @@ const SWEEP_MS = 1_000;
 const BACKGROUND_PARTS = 16;
 /** Bytes of unfinished large frames of all nodes, and of all clients: they cannot starve nodes. */
 const REASSEMBLY_BYTES_MAX = 64 * 1_048_576;
-
-/** Whether that process of a node is the one that is wanted. */
-type Fits = (identity: NodeIdentity, hello: NodeHello) => boolean;
 
 export class Endpoint {
   readonly counters: WireCounters = { datagramsOut: 0, bytesOut: 0, dropped: {} };
@@ -249,10 +234,8 @@ export class Endpoint {
     return { bootId: this.#bootId, receiveWindowBytes, hello };
   }
 
-  // --- meeting -----------------------------------------------------------------------------
-
   /** A handshake alone moves nothing: data does. */
-  #meet(session: Session, introduction: Introduction, nowMs: MonotonicMs): void {
+  #meet(session: Session<Peer>, introduction: Introduction, nowMs: MonotonicMs): void {
     const { hello } = introduction;
     // What a client says of itself leads to no node, and to nobody who may do more.
     const clients = `client ${session.start.hasNodeKey} ${introduction.bootId}`;
@@ -271,7 +254,12 @@ export class Endpoint {
     this.#admit(session, introduction, bootId, nowMs);
   }
 
-  #admit(session: Session, introduction: Introduction, bootId: BootId, nowMs: MonotonicMs): void {
+  #admit(
+    session: Session<Peer>,
+    introduction: Introduction,
+    bootId: BootId,
+    nowMs: MonotonicMs,
+  ): void {
     const { hello } = introduction;
     const kind = hello === null ? "client" : "node";
     const surplus = this.#table.surplus(kind);
@@ -293,11 +281,9 @@ export class Endpoint {
     this.#options.onHello(peer, hello, true);
   }
 
-  // --- frames ------------------------------------------------------------------------------
-
   #takeData(
     peer: Peer,
-    session: Session,
+    session: Session<Peer>,
     counter: number,
     opened: Uint8Array,
     nowMs: MonotonicMs,
@@ -378,8 +364,6 @@ export class Endpoint {
     else this.#options.onHello(peer, hello, false);
   }
 
-  // --- housekeeping ------------------------------------------------------------------------
-
   #sweep(peer: Peer, nowMs: MonotonicMs): void {
     if (nowMs - peer.lastHeardMs >= IDLE_MS || peer.current.isOver(nowMs)) return this.#close(peer);
     const stalled = peer.receiver.forget(nowMs);
@@ -409,87 +393,4 @@ export class Endpoint {
 /** Frames that only nodes of one cluster may say to each other. */
 function isMemberFrame({ type }: SentFrame): boolean {
   return type !== "request" && type !== "response" && type !== "fence" && type !== "bye";
-}
-
-/** Clients that a node hears at once. */
-export const CLIENTS_MAX = 4_096;
-/** Members are at most 16; the others are strangers, founders of other clusters, earlier boots. */
-export const NODES_MAX = 64;
-/** Heard within this time: nothing replaces it. */
-export const LIVE_MS = 2_000;
-
-/** Who was met: every process by its boot id, and for each node id the one that counts. */
-class ConnectionTable {
-  readonly peers = new Map<BootId, Peer>();
-  readonly #nodes = new Map<NodeId, Peer>();
-  /** All but clients, and those that claim this node's own id. */
-  ofNodes: readonly (Peer & NodeConnection)[] = [];
-
-  /** Who was heard last at that address, of the processes that count for their node ids. */
-  at(address: Address): Peer | undefined {
-    const there = [...this.#nodes.values()].filter(({ current }) =>
-      sameAddress(current.address, address),
-    );
-    return there.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs)[0];
-  }
-
-  /** The process that counts for `id`; if that one does not fit, another one of that id that
-   *  does. */
-  byNode(id: NodeId, fits?: Fits): Peer | undefined {
-    const placed = this.#nodes.get(id);
-    if (placed === undefined || fits === undefined) return placed;
-    const isIt = ({ remote }: Peer): boolean =>
-      remote.kind === "node" && remote.identity.id === id && fits(remote.identity, remote.hello);
-    return isIt(placed) ? placed : this.ofNodes.find(isIt);
-  }
-
-  add(peer: Peer): void {
-    this.peers.set(peer.bootId, peer);
-    if (isNode(peer) && !peer.double) this.ofNodes = [...this.ofNodes, peer];
-  }
-
-  remove(peer: Peer): void {
-    this.ofNodes = this.ofNodes.filter((other) => other !== peer);
-    peer.closed = true;
-    peer.receiver.forget(Infinity);
-    this.peers.delete(peer.bootId);
-    const id = peer.hello?.id;
-    if (id === undefined || this.#nodes.get(id) !== peer) return;
-    this.#nodes.delete(id);
-    const next = this.ofNodes.findLast(({ remote }) => remote.identity.id === id);
-    if (next !== undefined) this.#nodes.set(id, next);
-  }
-
-  /** Who must leave before one more of a kind is added: the longest silent of the machine that has
-   *  most of them, or nobody. */
-  surplus(kind: "node" | "client"): Peer | null {
-    const most = kind === "client" ? CLIENTS_MAX : NODES_MAX;
-    if (this.peers.size < most) return null;
-    const alike = [...this.peers.values()].filter((peer) => peer.remote.kind === kind);
-    if (alike.length < most) return null;
-    const byHost = groupBy(alike, ({ remote }) => remote.address.host);
-    const crowd = [...byHost.values()].reduce((a, b) => (a.length >= b.length ? a : b));
-    return crowd.reduce((a, b) => (a.lastHeardMs <= b.lastHeardMs ? a : b));
-  }
-
-  /** Other processes on the same directory. A later one ends the earlier ones. */
-  otherBoots(hello: NodeHello): (Peer & { readonly hello: NodeHello })[] {
-    return [...this.peers.values()].filter((other): other is Peer & { hello: NodeHello } => {
-      if (other.hello?.id !== hello.id || other.bootId === hello.bootId) return false;
-      return other.hello.incarnation === hello.incarnation;
-    });
-  }
-
-  /** Makes it *the* process of its node id, unless another one is alive. */
-  place(peer: Peer, id: NodeId, nowMs: MonotonicMs): void {
-    const placed = this.#nodes.get(id);
-    if (placed === undefined || nowMs - placed.lastHeardMs >= LIVE_MS) this.#nodes.set(id, peer);
-  }
-
-  /** Lets a live process take the place of a silent one. */
-  tidy(peer: Peer, nowMs: MonotonicMs): void {
-    const id = peer.hello?.id;
-    if (id === undefined || peer.double) return;
-    if (peer.lastHeardMs > (this.#nodes.get(id)?.lastHeardMs ?? 0)) this.place(peer, id, nowMs);
-  }
 }

@@ -1,44 +1,41 @@
 /** The connections of a process and how they are made: the five datagrams of WIRE.md, and its rules
  *  1 to 5. Whom a connection leads to, and on which of them data goes, is the endpoint's. */
 
-import { type KeyObject, timingSafeEqual } from "node:crypto";
+import { timingSafeEqual } from "node:crypto";
 import { type Address, addressText, sameAddress } from "../base/hosts.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Entropy } from "../os/clock.ts";
-import { type Introduction, introduction } from "./codec.ts";
+import { introduction, type Introduction } from "../protocol/hello.ts";
+import { hexOf, numberIn } from "./bytes.ts";
+import {
+  connectionKeys,
+  type ConnectionKeys,
+  KEY_BYTES,
+  macOf,
+  type Pair,
+  pairOf,
+  sharedSecret,
+} from "./crypto.ts";
 import {
   type Header,
   isOpeningSealed,
   isShortSealed,
   kinds,
-  openDatagram,
   type Opening,
   openingMac,
   readAsk,
   readCookie,
   readHeader,
   readOpening,
-  ReplayWindow,
-  sealDatagram,
   writeAsk,
   writeOpening,
   writeShort,
 } from "./datagram.ts";
-import {
-  type ConnectionKeys,
-  connectionKeys,
-  hexOf,
-  KEY_BYTES,
-  keysOf,
-  macOf,
-  numberIn,
-  type Pair,
-  pairOf,
-  sharedSecret,
-} from "./key.ts";
+import { type ClusterKey, keysOf } from "./key.ts";
 import type { Peer } from "./peer.ts";
-import type { ClusterKey, UdpSocket } from "./types.ts";
+import { Session } from "./secure-session.ts";
+import type { Outlet } from "./types.ts";
 
 /** A process uses a season for half of this time, and forgets it after all of it. */
 const SEASON_MS = 10_000;
@@ -52,28 +49,19 @@ const RETRY_MAX_MS = 1_000;
 const SPARE_MS = 10_000;
 const SPARES_MAX = 4;
 
-/** How all parts of an endpoint speak. */
-export interface Outlet {
-  /** What this process says of itself now. */
-  readonly introduction: () => Introduction;
-  readonly transmit: UdpSocket["send"];
-  /** Counts what is not used, by its reason. */
-  readonly drop: (reason: string, count?: number) => void;
-}
-
 export interface HandshakeOptions extends Outlet {
   readonly key: ClusterKey;
   /** A client asks, and is not asked. */
   readonly isNode: boolean;
   readonly entropy: Entropy;
   /** That process is here, now, at the session's address, and has the key. */
-  readonly onMet: (session: Session, introduction: Introduction, nowMs: MonotonicMs) => void;
+  readonly onMet: (session: Session<Peer>, introduction: Introduction, nowMs: MonotonicMs) => void;
   /** It asks whether this side still uses the connection that it uses: an answer on it says so. */
   readonly onAsked: (peer: Peer, nowMs: MonotonicMs) => void;
   /** What a process that was met says. */
   readonly onData: (
     peer: Peer,
-    session: Session,
+    session: Session<Peer>,
     counter: number,
     body: Uint8Array,
     nowMs: MonotonicMs,
@@ -86,7 +74,7 @@ interface Attempt {
   readonly address: Address;
   askedMs: MonotonicMs;
   /** Leads there, and may stay. */
-  inUse: Session | null;
+  inUse: Session<Peer> | null;
   /** The same cookie leads to the same keys, however often it comes. */
   season: Season | null;
   triesLeft: number;
@@ -96,7 +84,7 @@ interface Attempt {
   nextMs: MonotonicMs;
   /** One for each cookie that came, the latest last. Whichever is accepted is the connection: the
    *  other side changes its cookies, and may take longer than that to answer. */
-  readonly opened: { readonly session: Session; readonly opening: Opening }[];
+  readonly opened: { readonly session: Session<Peer>; readonly opening: Opening }[];
 }
 
 /** What a process asks and answers with for a while. */
@@ -115,7 +103,7 @@ interface Season {
 
 export class Handshake {
   /** By this side's number. */
-  readonly #sessions = new Map<number, Session>();
+  readonly #sessions = new Map<number, Session<Peer>>();
   readonly #options: HandshakeOptions;
   #keys: readonly ClusterKey[];
   readonly #attempts = new Map<number, Attempt>();
@@ -142,7 +130,7 @@ export class Handshake {
     address: Address,
     nowMs: MonotonicMs,
     triesMax = TRIES_MAX,
-    inUse: Session | null = null,
+    inUse: Session<Peer> | null = null,
     othersMax = triesMax,
   ): void {
     const attempts = [...this.#attempts.values()];
@@ -205,12 +193,12 @@ export class Handshake {
   }
 
   /** Answers an OPEN. */
-  accept(session: Session): void {
+  accept(session: Session<Peer>): void {
     this.#options.transmit(session.seal(kinds.accept, this.#introduction()), session.address);
   }
 
   /** Its other end is nobody to talk to. */
-  refuse(session: Session): void {
+  refuse(session: Session<Peer>): void {
     this.#sessions.delete(session.start.local);
   }
 
@@ -269,7 +257,7 @@ export class Handshake {
     if (shared === null) return drop("a public key without a secret");
     const { address } = attempt;
     const ends = { local: attempt.connection, remote: numberIn(cookie), address };
-    const session = new Session(
+    const session = new Session<Peer>(
       { opened: true, ...ends, hasNodeKey: key.node !== null, madeMs: nowMs },
       connectionKeys(roleKey, [shared, season.withNodes.get(key)!], [offered, cookie, said]),
       this.#counter,
@@ -316,7 +304,7 @@ export class Handshake {
       season.keys.set(proof, keys);
     }
     const hasNodeKey = roleKey === node.key;
-    const session = new Session(
+    const session = new Session<Peer>(
       { opened: false, local: header.connection, remote, address: from, hasNodeKey, madeMs: nowMs },
       keys,
       this.#counter,
@@ -418,71 +406,4 @@ function jittered(delayMs: number, entropy: Entropy): number {
 /** What only whoever hears at that address can know. */
 function cookieOf({ secret }: Season, from: Address, connection: number): Uint8Array {
   return macOf(secret, new TextEncoder().encode(`${addressText(from)} ${connection}`));
-}
-
-// ---------------------------------------------------------------------------------------------
-// One connection of WIRE.md: its two keys, its address, and which datagrams have come.
-
-/** Its keys seal and open nothing more. */
-const OVER_MS = 180_000;
-
-interface SessionStart {
-  /** True on the side that asked. */
-  readonly opened: boolean;
-  /** Both ends' numbers of the connection. */
-  readonly local: number;
-  readonly remote: number;
-  /** Where this side asked, or where the other proved that it hears. It never changes. */
-  readonly address: Address;
-  /** The opener proved that it has the node key. */
-  readonly hasNodeKey: boolean;
-  readonly madeMs: MonotonicMs;
-}
-
-/** Counts all that a process seals: no nonce comes twice, and of two datagrams the later is
- *  known. */
-interface SealCounter {
-  last: number;
-}
-
-export class Session {
-  readonly start: SessionStart;
-  /** null: nobody has been met on it yet. */
-  peer: Peer | null = null;
-  /** Data came then; 0: none yet. */
-  dataMs: MonotonicMs = 0;
-  /** Data went there, and goes elsewhere since. */
-  isLeft = false;
-  readonly #sendKey: KeyObject;
-  readonly #receiveKey: KeyObject;
-  readonly #counter: SealCounter;
-  readonly #window = new ReplayWindow();
-
-  constructor(start: SessionStart, keys: ConnectionKeys, counter: SealCounter) {
-    this.start = start;
-    [this.#sendKey, this.#receiveKey] = start.opened ? keys : [keys[1], keys[0]];
-    this.#counter = counter;
-  }
-
-  get address(): Address {
-    return this.start.address;
-  }
-
-  isOver(nowMs: MonotonicMs): boolean {
-    return nowMs - this.start.madeMs >= OVER_MS;
-  }
-
-  seal(kind: number, body: Uint8Array, opening: Opening | null = null): Uint8Array {
-    const header = { kind, connection: this.start.remote, counter: ++this.#counter.last };
-    return sealDatagram(this.#sendKey, header, body, opening);
-  }
-
-  /** The body, or the reason to drop the datagram. */
-  open(datagram: Uint8Array, header: Header): Uint8Array | string {
-    if (!this.#window.isFresh(header.counter)) return "replayed";
-    const body = openDatagram(this.#receiveKey, datagram, header);
-    if (body === null) return "seal";
-    this.#window.record(header.counter);
-    return body;
-  }
 }

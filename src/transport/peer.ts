@@ -2,21 +2,18 @@
 
 import { type Address, sameAddress } from "../base/hosts.ts";
 import { RttEstimator } from "../base/rtt-estimator.ts";
-import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
-import { ChunkReceiver, ChunkSender } from "./chunks.ts";
-import {
-  encodeFrame,
-  FRAME_BYTES_MAX,
-  type Introduction,
-  type LinkFrame,
-  type SentFrame,
-} from "./codec.ts";
-import { takeWireMemory } from "./wire-memory.ts";
-import { HEADER_BYTES, TAG_BYTES, kinds } from "./datagram.ts";
-import { type FlowControl, UNASKED_BYTES } from "./flow-control.ts";
 import { pack, packBody, packedBytes, type Wire } from "../base/schema.ts";
-import type { Outlet, Session } from "./handshake.ts";
-import type { Connection, NodeHello, Remote } from "./types.ts";
+import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
+import { FRAME_BYTES_MAX, type LinkFrame, type SentFrame } from "../protocol/frames.ts";
+import type { Introduction, NodeHello } from "../protocol/hello.ts";
+import { takeWireMemory } from "./buffer-pool.ts";
+import { ChunkReceiver } from "./chunk-receiver.ts";
+import { ChunkSender } from "./chunk-sender.ts";
+import { encodeFrame } from "./codec.ts";
+import { HEADER_BYTES, kinds, TAG_BYTES } from "./datagram.ts";
+import { type FlowControl, UNASKED_BYTES } from "./flow-control.ts";
+import type { Session } from "./secure-session.ts";
+import type { Connection, Outlet, Remote } from "./types.ts";
 
 /** [timeUs, echoUs, ...]: an array head of 3 and two integers of 5 bytes. */
 const BODY_HEAD_BYTES = 13;
@@ -76,7 +73,7 @@ export class Peer implements Connection {
   readonly double: boolean;
   closed = false;
   /** Data goes there: the way the other's latest data came. */
-  current: Session;
+  current: Session<Peer>;
   #renewMs: MonotonicMs;
   /** The highest counter of its data. */
   #highest = 0;
@@ -88,7 +85,7 @@ export class Peer implements Connection {
   /** It is asked for another session, and none has been made since. */
   #isSought = false;
   /** The latest session that was made while nobody needed another one. */
-  #spare: Session | null = null;
+  #spare: Session<Peer> | null = null;
   receiveWindowBytes: number;
   /** The highest sequence of the other's introductions. */
   introductionSeen = 0;
@@ -108,7 +105,7 @@ export class Peer implements Connection {
   /** `countedTo`: its streams and introductions are numbered from above this. */
   constructor(
     options: PeerOptions,
-    session: Session,
+    session: Session<Peer>,
     { hello, receiveWindowBytes }: Introduction,
     bootId: BootId,
     countedTo: number,
@@ -213,18 +210,18 @@ export class Peer implements Connection {
   }
 
   /** The session in use, while it may stay. */
-  inUse(nowMs: MonotonicMs): Session | null {
+  inUse(nowMs: MonotonicMs): Session<Peer> | null {
     return nowMs < this.#renewMs ? this.current : null;
   }
 
   /** When `current` has served for long enough. */
-  #renewalOf(session: Session): MonotonicMs {
+  #renewalOf(session: Session<Peer>): MonotonicMs {
     const { madeMs, local } = session.start;
     return madeMs + (this.#isNamed(session) ? RENEW_MS - (local % RENEW_SPREAD_MS) : STRAY_MS);
   }
 
   /** Whether that session leads to where the other says that it is. */
-  #isNamed({ address }: Session): boolean {
+  #isNamed({ address }: Session<Peer>): boolean {
     return this.hello?.addresses.some((own) => sameAddress(own, address)) ?? true;
   }
 
@@ -241,7 +238,12 @@ export class Peer implements Connection {
 
   /** Data came on that session, and goes back the way the latest came. True: on another one than
    *  before. */
-  heardOn(session: Session, counter: number, wantsAnswer: boolean, nowMs: MonotonicMs): boolean {
+  heardOn(
+    session: Session<Peer>,
+    counter: number,
+    wantsAnswer: boolean,
+    nowMs: MonotonicMs,
+  ): boolean {
     this.unansweredMs = Infinity;
     this.#askWaitMs = SILENT_MS;
     if (wantsAnswer) this.answerBy(nowMs + ANSWER_MS);
@@ -292,7 +294,7 @@ export class Peer implements Connection {
 
   /** A new session. Whoever sought one says hello on the first, and on one to where the other says
    *  that it is as long as the one in use leads elsewhere. */
-  maybeMove(session: Session, nowMs: MonotonicMs): void {
+  maybeMove(session: Session<Peer>, nowMs: MonotonicMs): void {
     session.peer = this;
     if (!session.start.opened) return;
     // Anybody can tell when a session is renewed, and have a relay's ready for that moment.
@@ -310,12 +312,12 @@ export class Peer implements Connection {
   }
 
   /** As data: what gets through moves both sides. */
-  #sayHello(session: Session, nowMs: MonotonicMs): void {
+  #sayHello(session: Session<Peer>, nowMs: MonotonicMs): void {
     const body = pack([...this.#times(nowMs), encodeFrame(this.#hello())]);
     this.#transmitData(session, body);
   }
 
-  #transmitData(session: Session, plaintext: Uint8Array): void {
+  #transmitData(session: Session<Peer>, plaintext: Uint8Array): void {
     this.#options.transmit(session.seal(kinds.data, plaintext), session.address, plaintext);
   }
 
@@ -385,7 +387,7 @@ export class Peer implements Connection {
   }
 }
 
-function remoteOf({ start }: Session, hello: NodeHello | null): Remote {
+function remoteOf({ start }: Session<Peer>, hello: NodeHello | null): Remote {
   const { address, hasNodeKey } = start;
   if (hello === null) return { kind: "client", hasNodeKey, address };
   const identity = { id: hello.id, incarnation: hello.incarnation, bootId: hello.bootId };

@@ -3,30 +3,9 @@
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Entropy } from "../os/clock.ts";
-import type { Frame, NodeHello } from "./codec.ts";
-import type { Pair } from "./key.ts";
-
-export type { Endpoint } from "./endpoint.ts";
-export type { Frame, NodeHello };
-
-/** What a process knows of its cluster's secret. open: made of the name, it keeps damage out but
- *  not people. Every key has 32 bytes. */
-export interface ClusterKey {
-  readonly cluster: string;
-  readonly auth: "open" | "key";
-  /** Whoever has it may send and read. */
-  readonly client: Uint8Array;
-  /** The public half of the nodes' pair. */
-  readonly nodes: Uint8Array;
-  /** Whoever has it may be a node, stop nodes and change the members; null: a client's file. */
-  readonly node: {
-    readonly secret: Uint8Array;
-    readonly key: Uint8Array;
-    readonly pair: Pair;
-  } | null;
-  /** The one before it, understood as well while a running cluster changes its key. */
-  readonly former: ClusterKey | null;
-}
+import type { Frame } from "../protocol/frames.ts";
+import type { Introduction, NodeHello } from "../protocol/hello.ts";
+import type { ClusterKey } from "./key.ts";
 
 /** The other end of a connection. */
 export type Remote =
@@ -69,7 +48,7 @@ export interface EndpointOptions {
    *  when one is reached another way. */
   readonly onHello: (connection: Connection, hello: NodeHello, first: boolean) => void;
   /** In order of arrival. `nowMs`: when its datagram was taken in. The frame's bytes are lent for
-   *  the call: whoever needs them longer copies them (wire-memory.ts). */
+   *  the call: whoever needs them longer copies them (buffer-pool.ts). */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
   /** Somebody who holds the key and claims my own id with another incarnation or boot id. `again`:
    *  its hello has changed since, and with it perhaps whose the id is. */
@@ -107,4 +86,13 @@ export type NodeConnection = Connection & {
 
 export function isNode(connection: Connection): connection is NodeConnection {
   return connection.remote.kind === "node";
+}
+
+/** How all parts of an endpoint speak. */
+export interface Outlet {
+  /** What this process says of itself now. */
+  readonly introduction: () => Introduction;
+  readonly transmit: UdpSocket["send"];
+  /** Counts what is not used, by its reason. */
+  readonly drop: (reason: string, count?: number) => void;
 }

@@ -18,8 +18,8 @@ import { type Socket, type SocketOptions, createSocket } from "node:dgram";
 import { type Address, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "../os/clock.ts";
+import { freeMemory, giveBackWireMemory } from "./buffer-pool.ts";
 import type { UdpSocket } from "./types.ts";
-import { freeMemory, giveBackWireMemory } from "./wire-memory.ts";
 
 /** Asked of the kernel in each direction. */
 const BUFFER_BYTES_WANTED = 4 * 1_048_576;

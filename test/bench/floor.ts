@@ -9,7 +9,7 @@ import { createSecretKey } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { giveBackWireMemory } from "../../src/transport/wire-memory.ts";
+import { giveBackWireMemory } from "../../src/transport/buffer-pool.ts";
 import { kinds, openDatagram, readHeader, sealDatagram } from "../../src/transport/datagram.ts";
 import { Running } from "../e2e/world.ts";
 import { median } from "../quantile.ts";

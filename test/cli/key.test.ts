@@ -6,7 +6,8 @@ import { expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../src/cli/commands/key.ts";
 import { findKey } from "../../src/cli/target.ts";
 import { acquireLock } from "../../src/storage/directory/lock.ts";
-import { newKey, renderKeyFile } from "../../src/transport/key.ts";
+import { renderKeyFile } from "../../src/transport/key-file.ts";
+import { newKey } from "../../src/transport/key.ts";
 import { temporaryFolder } from "../folder.ts";
 import { commandContext, endOf, linuxMachine, makeNode, runTyped } from "./context.ts";
 

@@ -19,7 +19,8 @@ import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/p
 import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../src/os/file-system.ts";
-import { newKey, renderKeyFile } from "../../src/transport/key.ts";
+import { renderKeyFile } from "../../src/transport/key-file.ts";
+import { newKey } from "../../src/transport/key.ts";
 import { temporaryFolder } from "../folder.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 

@@ -6,7 +6,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { Typed } from "../../src/cli/args/options.ts";
 import { upCommand } from "../../src/cli/commands/up.ts";
-import { newKey, renderKeyFile } from "../../src/transport/key.ts";
+import { renderKeyFile } from "../../src/transport/key-file.ts";
+import { newKey } from "../../src/transport/key.ts";
 import { temporaryFolder } from "../folder.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "./context.ts";
 

@@ -9,8 +9,10 @@ import { RaftClient } from "../../src/client/client.ts";
 import type { ClientWire, ClientEnvironment, WireListener } from "../../src/client/network.ts";
 import { RaftError } from "../../src/client/types.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
-import type { Hint } from "../../src/discovery/discovery.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
 import { AppendQueue } from "../../src/node/replica/append-queue.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -31,7 +33,7 @@ import {
 } from "../../src/protocol/requests.ts";
 import type { Member } from "../../src/raft/types.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
-import { type Connection, type Frame, isNode, type NodeHello } from "../../src/transport/types.ts";
+import { type Connection, isNode } from "../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
 import { REPORT } from "../fuzz/frames.ts";
 import { FakeLeader } from "../node/fake-leader.ts";

@@ -1,8 +1,13 @@
 /** When a running client switches to a reloaded key. */
 import { describe, expect, it } from "vitest";
 import { KeyReloader } from "../../src/client/key-reloader.ts";
-import { clientKey, keyTagOf, newKey, withFormer } from "../../src/transport/key.ts";
-import type { ClusterKey } from "../../src/transport/types.ts";
+import {
+  clientKey,
+  keyTagOf,
+  newKey,
+  withFormer,
+  type ClusterKey,
+} from "../../src/transport/key.ts";
 
 const OLD = newKey("raft", (count) => new Uint8Array(count).fill(1));
 const NEW = newKey("raft", (count) => new Uint8Array(count).fill(2));

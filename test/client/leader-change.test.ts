@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
 import type { ClientEnvironment } from "../../src/client/network.ts";
-import type { Hint } from "../../src/discovery/discovery.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
 import { connectedWith, FakeCluster, KEY } from "./fake-world.ts";
 
 /** Of the last request for an entry. */

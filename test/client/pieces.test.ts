@@ -9,7 +9,7 @@ import { Finder, heardClusters } from "../../src/client/leader-tracker.ts";
 import type { ClientWire } from "../../src/client/network.ts";
 import { newClientId, parseRequestId, renderRequestId } from "../../src/client/session.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
-import type { Hint } from "../../src/discovery/discovery.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
 import { systemEntropy } from "../../src/os/clock.ts";
 import type { AppendRequest } from "../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../src/transport/datagram.ts";

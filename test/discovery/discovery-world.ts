@@ -4,11 +4,11 @@
 import { createCipheriv, createHash } from "node:crypto";
 import { pack, type Wire } from "../../src/base/schema.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
-  type Hint,
   systemDiscovery,
 } from "../../src/discovery/discovery.ts";
 import { systemClock } from "../../src/os/clock.ts";

@@ -1,14 +1,10 @@
 /** The tables and limits of discovery, with time as an argument. */
 
 import { describe, expect, it } from "vitest";
-import {
-  HEARD_MAX,
-  HEARD_MS_MAX,
-  HeardTable,
-  HostLimit,
-  SelfHearing,
-} from "../../src/discovery/discovery.ts";
 import type { Beacon } from "../../src/discovery/beacon.ts";
+import { HEARD_MAX, HEARD_MS_MAX, HeardTable } from "../../src/discovery/discovered-nodes.ts";
+import { SelfHearing } from "../../src/discovery/multicast-probe.ts";
+import { HostLimit } from "../../src/discovery/rate-limiter.ts";
 import { beaconOf, bootId } from "./discovery-world.ts";
 
 function hint(beacon: Beacon, heardMs: number) {

@@ -1,8 +1,9 @@
 /** What a person may type after --peers. */
 
 import { describe, expect, it } from "vitest";
-import { expandPeer, parsePeers, PEERS_MAX, systemResolve } from "../../src/discovery/discovery.ts";
 import { parsePeer } from "../../src/base/hosts.ts";
+import { expandPeer, parsePeers, PEERS_MAX } from "../../src/discovery/peer-addresses.ts";
+import { systemResolve } from "../../src/discovery/resolver.ts";
 
 describe("--peers", () => {
   it.each([

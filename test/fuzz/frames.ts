@@ -3,6 +3,8 @@
 
 import type { FoundingRecord } from "../../src/base/types.ts";
 import type { Beacon, Query } from "../../src/discovery/beacon.ts";
+import type { WireFrame } from "../../src/protocol/frames.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import {
   encodeRequest,
   encodeResponse,
@@ -11,8 +13,6 @@ import {
   type Response,
 } from "../../src/protocol/requests.ts";
 import type { Configuration, RaftMessage } from "../../src/raft/types.ts";
-import type { WireFrame } from "../../src/transport/codec.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
 import { helloOf, hex16, introductionOf } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 

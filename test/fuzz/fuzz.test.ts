@@ -4,10 +4,11 @@
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
 import { decodeDiscovery } from "../../src/discovery/beacon.ts";
+import { introduction } from "../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHead, readBatchHead } from "../../src/storage/log/segment-header.ts";
-import { decodeBody, decodeLargeFrame, introduction } from "../../src/transport/codec.ts";
+import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { Rolls } from "./bytes.ts";
 import { hostileValue, packHostile } from "./hostile-pack.ts";

@@ -2,7 +2,7 @@
  *  every limit. */
 
 import { pack, type Wire } from "../../src/base/schema.ts";
-import { DATAGRAM_BYTES_MAX } from "../../src/transport/datagram.ts";
+import { DATAGRAM_BYTES_MAX } from "../../src/protocol/frames.ts";
 import type { Rolls } from "./bytes.ts";
 
 /** A value that is already bytes. */

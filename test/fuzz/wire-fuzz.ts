@@ -5,11 +5,11 @@
  *  looked at: nothing was thrown, every altered datagram was counted as dropped exactly once, the
  *  tables keep to their limits, the honest conversations go on. */
 
+import { pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import { encodeFrame } from "../../src/transport/codec.ts";
+import { CLIENTS_MAX, NODES_MAX } from "../../src/transport/connection-table.ts";
 import { HEADER_BYTES, WIRE_VERSION, kinds } from "../../src/transport/datagram.ts";
-import { pack } from "../../src/base/schema.ts";
-import { CLIENTS_MAX, NODES_MAX } from "../../src/transport/endpoint.ts";
 import { forged } from "../discovery/discovery-world.ts";
 import { mutate, Rolls } from "./bytes.ts";
 import { beacons, exchanges, frames, query, strangersHello } from "./frames.ts";

@@ -2,9 +2,11 @@
  *  while, and an enemy who holds the key, meets both, and seals what he likes. */
 
 import type { Address } from "../../src/base/hosts.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
-import type { Session } from "../../src/transport/handshake.ts";
-import type { Connection, Frame, NodeHello } from "../../src/transport/types.ts";
+import type { Session } from "../../src/transport/secure-session.ts";
+import type { Connection } from "../../src/transport/types.ts";
 import { Network, type Party, type Said, type Stranger, STRANGERS } from "../transport/harness.ts";
 import type { Rolls } from "./bytes.ts";
 import { strangersHello } from "./frames.ts";

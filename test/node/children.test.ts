@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { childrenHeard, heirOf } from "../../src/node/bootstrap/bootstrap-record.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../src/storage/directory/identity.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
 import { FOUNDING } from "../storage/fixture.ts";
 
 type Said = Pick<NodeHello, "founding" | "children">;

@@ -2,7 +2,8 @@
 
 import { expect, it } from "vitest";
 import type { Fact } from "../../src/diagnostics/diagnostics.ts";
-import type { DiscoveryReport, Hint } from "../../src/discovery/discovery.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../src/discovery/discovery.ts";
 import { formationFacts, otherTimings } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";

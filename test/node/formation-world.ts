@@ -2,7 +2,7 @@
 
 import type { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import { helloOf as helloOfNode } from "../transport/harness.ts";
 
 export const CLUSTER = "raft";

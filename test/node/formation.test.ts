@@ -10,8 +10,8 @@ import {
 } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { claimOfId, foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import { clusterIdOf } from "../../src/storage/directory/identity.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
 import { CLUSTER, hear, helloOf } from "./formation-world.ts";
 
 function recordOf(...incarnations: string[]): FoundingRecord {

@@ -6,7 +6,7 @@
 import type { NodeId } from "../../src/base/types.ts";
 import { obstaclesOf } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import { CLUSTER, helloOf } from "./formation-world.ts";
 
 const IDS: readonly NodeId[] = [1, 2, 3];

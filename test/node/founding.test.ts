@@ -1,14 +1,14 @@
 /** What a node makes of those that it meets, and of a configuration that a member shows it. */
 
 import { expect, it } from "vitest";
-import type { Hint } from "../../src/discovery/discovery.ts";
+import type { Hint } from "../../src/discovery/discovered-nodes.ts";
 import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
 import { Founding } from "../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS, type NodeEdges } from "../../src/node/types.ts";
+import type { NodeHello } from "../../src/protocol/hello.ts";
 import type { Configuration } from "../../src/raft/types.ts";
 import { keyTagOf, openKey } from "../../src/transport/key.ts";
-import type { NodeHello } from "../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-world.ts";
 import { CLUSTER, helloOf } from "./formation-world.ts";
 

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { ChainCheck } from "../../src/node/replica/repair.ts";
 import type { MemberParts } from "../../src/node/replica/replica.ts";
 import { raftProblem, Replication } from "../../src/node/replica/replication.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
 import {
   chainSeed,
   encodeMembers,
@@ -15,7 +16,7 @@ import {
 import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../src/storage/types.ts";
-import type { Connection, Frame } from "../../src/transport/types.ts";
+import type { Connection } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Sent } from "../fuzz/member-world.ts";
 import { append as appendMessage, snapshot as snapshotMessage } from "../raft/solo.ts";

@@ -7,6 +7,7 @@ import { Outgoing } from "../../src/node/outgoing-requests.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
 import { Service } from "../../src/node/request-router.ts";
 import type { NodeParts } from "../../src/node/types.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -14,7 +15,8 @@ import {
   type Request,
   type Response,
 } from "../../src/protocol/requests.ts";
-import type { Connection, Endpoint, Frame } from "../../src/transport/types.ts";
+import type { Endpoint } from "../../src/transport/endpoint.ts";
+import type { Connection } from "../../src/transport/types.ts";
 
 const incarnationOf = (id: number): string => String(id).repeat(32);
 const leader = { id: 3, term: 7, address: { host: "127.0.0.1", port: 7403 } };

@@ -5,7 +5,7 @@ import type { NodeId, Term } from "../../src/base/types.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { Cluster as CalmCluster, type ClusterWatcher } from "../../src/sim/cluster.ts";
 import type { MachineOptions, ProcessEnd } from "../../src/sim/machine.ts";
-import type { ClusterKey } from "../../src/transport/types.ts";
+import type { ClusterKey } from "../../src/transport/key.ts";
 import { Machine } from "./machine.ts";
 import type { Plan } from "./plan.ts";
 

@@ -18,7 +18,7 @@ const mayImport: Record<string, string[]> = {
   raft: ["base"],
   os: ["base"],
   protocol: ["raft", "base"],
-  transport: ["raft", "os", "base"],
+  transport: ["raft", "protocol", "os", "base"],
   discovery: ["raft", "os", "base"],
   storage: ["raft", "protocol", "os", "base"],
   diagnostics: ["transport", "discovery", "storage", "raft", "protocol", "os", "base"],

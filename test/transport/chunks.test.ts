@@ -3,10 +3,11 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { ChunkReceiver, ChunkSender } from "../../src/transport/chunks.ts";
-import type { LinkFrame } from "../../src/transport/codec.ts";
+import type { LinkFrame } from "../../src/protocol/frames.ts";
+import { takeWireMemory } from "../../src/transport/buffer-pool.ts";
+import { ChunkReceiver } from "../../src/transport/chunk-receiver.ts";
+import { ChunkSender } from "../../src/transport/chunk-sender.ts";
 import { FlowControl } from "../../src/transport/flow-control.ts";
-import { takeWireMemory } from "../../src/transport/wire-memory.ts";
 import { append, metPair } from "./harness.ts";
 
 const WINDOW_BYTES = 20_000;

@@ -2,6 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { decode, encode, pack, type Wire } from "../../src/base/schema.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
+import { introduction, type NodeHello } from "../../src/protocol/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -15,9 +17,7 @@ import {
   decodeBody,
   decodeLargeFrame,
   encodeFrame,
-  introduction,
 } from "../../src/transport/codec.ts";
-import type { Frame, NodeHello } from "../../src/transport/types.ts";
 import { mutate, Rolls } from "../fuzz/bytes.ts";
 import { exchanges, frames, requests, responses, strangersHello } from "../fuzz/frames.ts";
 import { noteIfSlow } from "../speed.ts";

@@ -5,9 +5,9 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../src/protocol/record.ts";
 import { encodeRequest, encodeResponse } from "../../src/protocol/requests.ts";
+import { hexOf } from "../../src/transport/bytes.ts";
+import { connectionKeys, pairOf, sharedSecret } from "../../src/transport/crypto.ts";
 import {
-  REPLAY_WINDOW,
-  ReplayWindow,
   WIRE_VERSION,
   kinds,
   readHeader,
@@ -15,13 +15,8 @@ import {
   writeOpening,
   writeShort,
 } from "../../src/transport/datagram.ts";
-import {
-  connectionKeys,
-  hexOf,
-  pairOf,
-  parseKeyFile,
-  sharedSecret,
-} from "../../src/transport/key.ts";
+import { parseKeyFile } from "../../src/transport/key-file.ts";
+import { REPLAY_WINDOW, ReplayWindow } from "../../src/transport/replay-window.ts";
 
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
 const body = new TextEncoder().encode("hello");

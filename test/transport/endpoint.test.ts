@@ -4,10 +4,12 @@ import { seededRandom } from "../../src/base/random.ts";
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { kinds } from "../../src/transport/datagram.ts";
-import { CLIENTS_MAX, IDLE_MS } from "../../src/transport/endpoint.ts";
-import { hexOf } from "../../src/transport/key.ts";
+import { IDLE_MS } from "../../src/transport/endpoint.ts";
+import { CLIENTS_MAX } from "../../src/transport/connection-table.ts";
+import { hexOf } from "../../src/transport/bytes.ts";
 import { pack, type Wire } from "../../src/base/schema.ts";
-import type { Connection, Frame } from "../../src/transport/types.ts";
+import type { Connection } from "../../src/transport/types.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
 import type { Network } from "./harness.ts";
 import {
   append,

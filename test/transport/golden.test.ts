@@ -10,6 +10,7 @@ import { encode, pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import type { Disk } from "../../src/os/disk.ts";
 import { FIRST_FORMAT } from "../../src/protocol/format.ts";
+import type { WireFrame } from "../../src/protocol/frames.ts";
 import {
   decisionOf,
   encodeFormat,
@@ -49,7 +50,7 @@ import {
   type SegmentHead,
 } from "../../src/storage/log/segment-header.ts";
 import type { Identity } from "../../src/storage/types.ts";
-import { decodeBody, encodeFrame, type WireFrame } from "../../src/transport/codec.ts";
+import { decodeBody, encodeFrame } from "../../src/transport/codec.ts";
 import {
   beacon,
   beacons,

@@ -4,17 +4,13 @@ import { type Address, addressText } from "../../src/base/hosts.ts";
 import { seededRandom } from "../../src/base/random.ts";
 import type { ClusterId, NodeIdentity } from "../../src/base/types.ts";
 import type { Entropy } from "../../src/os/clock.ts";
-import type { Introduction } from "../../src/transport/codec.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
+import type { Introduction, NodeHello } from "../../src/protocol/hello.ts";
 import { Endpoint } from "../../src/transport/endpoint.ts";
-import { Handshake, type HandshakeOptions, type Session } from "../../src/transport/handshake.ts";
-import { openKey } from "../../src/transport/key.ts";
-import type {
-  ClusterKey,
-  Connection,
-  EndpointOptions,
-  Frame,
-  NodeHello,
-} from "../../src/transport/types.ts";
+import { Handshake, type HandshakeOptions } from "../../src/transport/handshake.ts";
+import { openKey, type ClusterKey } from "../../src/transport/key.ts";
+import type { Session } from "../../src/transport/secure-session.ts";
+import type { Connection, EndpointOptions } from "../../src/transport/types.ts";
 
 export function seededEntropy(seed: number): Entropy {
   const next = seededRandom(seed);

@@ -1,19 +1,16 @@
 /** The key file and the keys that are derived from it. */
 
 import { describe, expect, it } from "vitest";
+import { hexOf } from "../../src/transport/bytes.ts";
+import { connectionKeys, pairOf, sharedSecret } from "../../src/transport/crypto.ts";
+import { parseKeyFile, renderKeyFile } from "../../src/transport/key-file.ts";
 import {
   clientKey,
   clusterNameProblem,
-  connectionKeys,
   hasKeyTag,
-  hexOf,
   keyTagOf,
   newKey,
   openKey,
-  pairOf,
-  parseKeyFile,
-  renderKeyFile,
-  sharedSecret,
   withFormer,
 } from "../../src/transport/key.ts";
 import { seededEntropy } from "./harness.ts";

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { type Address, addressText } from "../../src/base/hosts.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
 import { kinds } from "../../src/transport/datagram.ts";
-import type { Frame } from "../../src/transport/types.ts";
 import { metPair, type Network, type Party, sendTo, twoNodes } from "./harness.ts";
 
 const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };

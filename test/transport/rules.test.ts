@@ -2,6 +2,10 @@
 
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../src/base/hosts.ts";
+import { pack } from "../../src/base/schema.ts";
+import type { Frame } from "../../src/protocol/frames.ts";
+import { hexOf } from "../../src/transport/bytes.ts";
+import { connectionKeys, pairOf, sharedSecret } from "../../src/transport/crypto.ts";
 import {
   kinds,
   openDatagram,
@@ -10,17 +14,7 @@ import {
   readOpening,
   writeShort,
 } from "../../src/transport/datagram.ts";
-import {
-  clientKey,
-  connectionKeys,
-  hexOf,
-  newKey,
-  openKey,
-  pairOf,
-  sharedSecret,
-} from "../../src/transport/key.ts";
-import { pack } from "../../src/base/schema.ts";
-import type { Frame } from "../../src/transport/types.ts";
+import { clientKey, newKey, openKey } from "../../src/transport/key.ts";
 import {
   Network,
   oneNode,

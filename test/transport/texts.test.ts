@@ -5,13 +5,14 @@ import { unpack } from "msgpackr/unpack";
 import { expect, it } from "vitest";
 import { decode, pack, type Wire } from "../../src/base/schema.ts";
 import { type Beacon, decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
+import { introduction } from "../../src/protocol/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
 } from "../../src/protocol/requests.ts";
-import { decodeBody, encodeFrame, introduction } from "../../src/transport/codec.ts";
+import { decodeBody, encodeFrame } from "../../src/transport/codec.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { beacons, REPORT, requests, responses, strangersHello } from "../fuzz/frames.ts";
 import { introductionOf } from "./harness.ts";

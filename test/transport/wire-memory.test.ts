@@ -1,7 +1,7 @@
 /** Memory that the socket gives back is lent again, and no other. */
 
 import { describe, expect, it } from "vitest";
-import { freeMemory, giveBackWireMemory, takeWireMemory } from "../../src/transport/wire-memory.ts";
+import { freeMemory, giveBackWireMemory, takeWireMemory } from "../../src/transport/buffer-pool.ts";
 
 describe("memory of datagrams", () => {
   it("is used again after it was given back, and not before", () => {

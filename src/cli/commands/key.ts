@@ -11,16 +11,15 @@ import {
   strangerAt,
   writeNewFile,
 } from "../../os/file-system.ts";
+import { parseKeyFile, renderKeyFile } from "../../transport/key-file.ts";
 import {
   clientKey,
   keyTagOf,
   newKey,
   openKey,
-  parseKeyFile,
-  renderKeyFile,
   withFormer,
+  type ClusterKey,
 } from "../../transport/key.ts";
-import type { ClusterKey } from "../../transport/types.ts";
 import { flagFor, parseClusterName } from "../args/options.ts";
 import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";

@@ -7,8 +7,8 @@ import type { NodeId } from "../../base/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
+import { DATAGRAM_BYTES_MAX } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
-import { DATAGRAM_BYTES_MAX } from "../../transport/datagram.ts";
 import {
   DEFAULT_CLUSTER,
   DEFAULT_SIZE,

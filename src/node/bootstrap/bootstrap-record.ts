@@ -5,9 +5,9 @@ import { assert } from "../../base/assert.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { type child, CHILDREN_MAX, type ValueOf } from "../../base/schema.ts";
 import type { ClusterId, FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
+import type { NodeHello } from "../../protocol/hello.ts";
 import { clusterIdOf, foundingText } from "../../storage/directory/identity.ts";
 import { isChildOf, newerOf } from "../../storage/directory/successor.ts";
-import type { NodeHello } from "../../transport/types.ts";
 
 /** One founder as the record names it. */
 export type Founder = FoundingRecord["founders"][number];

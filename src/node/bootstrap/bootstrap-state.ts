@@ -12,7 +12,7 @@
  *  members. */
 
 import type { FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
-import type { NodeHello } from "../../transport/types.ts";
+import type { NodeHello } from "../../protocol/hello.ts";
 import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
 
 export interface FormationOptions {

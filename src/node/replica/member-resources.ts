@@ -10,8 +10,8 @@
  *  it look new; unless it is earlier than the log, for then new entries would look old. */
 
 import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import type { Frame } from "../../protocol/frames.ts";
 import { majorityOf, majorityValue, votersOf } from "../../raft/membership.ts";
-import type { Frame } from "../../transport/types.ts";
 import type { MemberParts } from "./replica.ts";
 
 /** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */

@@ -3,9 +3,10 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
+import type { Frame } from "../../protocol/frames.ts";
 import type { Core } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/types.ts";
-import type { Connection, Frame } from "../../transport/types.ts";
+import type { Connection } from "../../transport/types.ts";
 import { assertTermHeld } from "./replication.ts";
 
 /** One question a second: damage is rare and repair is not in a hurry. */

@@ -8,6 +8,7 @@ import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../ba
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
 import { FORMAT, formatOf } from "../../protocol/format.ts";
+import type { Frame } from "../../protocol/frames.ts";
 import {
   encodeFormat,
   encodeMembers,
@@ -33,7 +34,7 @@ import type {
 import { entriesBetween } from "../../storage/directory/successor.ts";
 import type { OpenStore } from "../../storage/log/recovery.ts";
 import type { LogStore } from "../../storage/types.ts";
-import type { Connection, Frame } from "../../transport/types.ts";
+import type { Connection } from "../../transport/types.ts";
 import { heirOf } from "../bootstrap/bootstrap-record.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "../types.ts";

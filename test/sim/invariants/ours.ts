@@ -6,7 +6,7 @@ import { HELD_MAX, WAITERS_MAX } from "../../../src/node/replica/append-queue.ts
 import type { Member } from "../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../src/node/types.ts";
 import type { Core, Role } from "../../../src/raft/types.ts";
-import { CLIENTS_MAX, NODES_MAX } from "../../../src/transport/endpoint.ts";
+import { CLIENTS_MAX, NODES_MAX } from "../../../src/transport/connection-table.ts";
 import type { DurableDisk } from "../disks.ts";
 import type { Machine } from "../machine.ts";
 import type { Invariant } from "../watch.ts";

@@ -1,0 +1,132 @@
+/** Split from a larger file. */
+
+import {
+  bytes,
+  choice,
+  configuration,
+  count,
+  flag,
+  id16,
+  integer,
+  type Packed,
+  text,
+  u32,
+  type ValueOf,
+  variants,
+} from "../base/schema.ts";
+import type { RaftMessage } from "../raft/types.ts";
+import { introduction } from "./hello.ts";
+
+/** The largest that IPv4 carries. */
+export const DATAGRAM_BYTES_MAX = 65_507;
+
+/** The largest frame: an entry of 1 MiB with its outline, a segment head, a large reply. */
+export const FRAME_BYTES_MAX = 4_259_840;
+/** How often a request may be passed on. */
+export const HOPS_MAX = 8;
+
+const body = bytes(FRAME_BYTES_MAX);
+const partBytes = bytes(DATAGRAM_BYTES_MAX);
+
+/** Frames of the transport itself, never seen by the node. */
+const linkFrames = {
+  /** What a peer says about itself, repeated until acknowledged; a higher sequence replaces a lower
+   *  one. */
+  introduction: [9, { sequence: count, introduction }],
+  introductionAck: [10, { sequence: count }],
+  /** Part `part` of a frame of `totalBytes`, cut every `partBytes`. */
+  chunk: [
+    11,
+    {
+      stream: count,
+      totalBytes: integer(1, FRAME_BYTES_MAX),
+      partBytes: integer(1, DATAGRAM_BYTES_MAX),
+      part: u32,
+      bytes: partBytes,
+    },
+  ],
+  /** All parts below `base` are here, and of those from `base` on the ones with a bit set. Of this
+   *  stream `windowBytes` may be in flight; 0 where nothing has arrived: it has to wait. */
+  chunkAck: [12, { stream: count, base: u32, windowBytes: u32, bits: partBytes }],
+} as const;
+
+export const REQUEST_CODE = 3;
+export const RESPONSE_CODE = 4;
+
+const frames = {
+  /** Agreement check: sender's (index, term, chain), sent only about entries it knows committed. */
+  check: [2, { index: count, term: count, chain: u32 }],
+  request: [REQUEST_CODE, { requestId: count, hops: integer(0, HOPS_MAX), body }],
+  response: [RESPONSE_CODE, { requestId: count, body }],
+  /** "You (id, incarnation) are not in the configuration that I have committed": fenced or waiting
+   *  outside. */
+  fence: [5, { clusterId: id16, term: count, configuration }],
+  /** Records a..b are damaged here: whoever holds them, send them back as "heal". */
+  needRecords: [6, { from: count, to: count }],
+  heal: [7, { firstIndex: count, bytes: body }],
+  bye: [8, { reason: text(256) }],
+  /** What members have to know of each other's machines: the clock, and the size of the log at
+   *  which the disk has no room any more. */
+  machine: [13, { wallMs: count, fullAtBytes: count }],
+  /** The first entry that a leader keeps. */
+  first: [14, { firstEntry: count }],
+} as const;
+
+/** A raft message has code 1 and a number of its own behind it, in one array with its fields. */
+export const RAFT_CODE = 1;
+const at = { term: count, round: count };
+const answer = choice("granted", "refused", "withheld");
+export const APPEND_CODE = 4;
+export const APPEND_REPLY_CODE = 5;
+export const RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
+
+export const raftMessages = variants({
+  preVote: [0, { ...at, lastIndex: count, lastTerm: count }],
+  preVoteReply: [1, { ...at, answer, askedTerm: count }],
+  vote: [2, { ...at, lastIndex: count, lastTerm: count, ordered: flag }],
+  voteReply: [3, { ...at, answer }],
+  append: [
+    APPEND_CODE,
+    { ...at, prevIndex: count, prevTerm: count, commitIndex: count, prevChain: u32, bytes: body },
+  ],
+  appendReply: [
+    APPEND_REPLY_CODE,
+    {
+      ...at,
+      result: choice(...RESULTS),
+      prevIndex: count,
+      matchIndex: count,
+      hintIndex: count,
+      hintTerm: count,
+      durableIndex: count,
+    },
+  ],
+  heartbeat: [6, { ...at, commitIndex: count }],
+  heartbeatReply: [7, { ...at, durableIndex: count, commitIndex: count }],
+  timeoutNow: [8, at],
+  installSnapshot: [9, { ...at, lastIndex: count, lastTerm: count, configuration, bytes: body }],
+  lostData: [10, { ...at, matchIndex: count }],
+});
+
+export interface RaftFrame {
+  readonly type: "raft";
+  /** An append's `records` outline is empty here: the node fills it in from `bytes`. */
+  readonly message: RaftMessage;
+  /** append: chain before the first record. */
+  readonly prevChain?: number;
+  /** append: ready records; installSnapshot: the head. */
+  readonly bytes?: Uint8Array;
+}
+
+export const ownFrames = variants(frames);
+export const allFrames = variants({ ...frames, ...linkFrames });
+
+/** What travels inside sealed datagrams between met peers. A frame larger than a datagram goes by
+ *  chunks and arrives whole. */
+export type Frame = RaftFrame | ValueOf<typeof ownFrames>;
+export type WireFrame = RaftFrame | ValueOf<typeof allFrames>;
+export type LinkFrame = Exclude<WireFrame, Frame>;
+/** An answer may be packed on its way. */
+export type SentFrame =
+  | Frame
+  | { readonly type: "response"; readonly requestId: number; readonly body: Uint8Array | Packed };

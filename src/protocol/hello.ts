@@ -1,0 +1,122 @@
+/** Split from a larger file. */
+
+import { MEMBERS_MAX } from "../base/limits.ts";
+import {
+  child,
+  CHILDREN_MAX,
+  converted,
+  count,
+  flag,
+  founding,
+  id16,
+  integer,
+  list,
+  maybe,
+  member,
+  nodeId,
+  rawText,
+  record,
+  text,
+  u32,
+  type ValueOf,
+} from "../base/schema.ts";
+import { printable } from "../base/text.ts";
+import type { BootId } from "../base/types.ts";
+
+const ADDRESSES_MAX = 4;
+/** Of a directory's path; a longer one is not told. */
+const DIRECTORY_BYTES_MAX = 128;
+/** Founders of the record and those met, together: with more of them there is no room for a
+ *  directory beside them in a datagram of 1,200 bytes. */
+const NAMED_BESIDE_DIRECTORY_MAX = 24;
+
+const timingMs = converted(integer(1, 600_000), (ms) => ms, Math.round);
+
+/** An IPv4 address as one number. */
+const hostNumber = converted(
+  u32,
+  (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
+  (host) => host.split(".").reduce((sum, part) => sum * 256 + Number(part), 0),
+);
+
+/** It is shown in commands that people paste, so only as it is. What cannot be shown is none, and
+ *  no reason to drop the rest. */
+const directory = converted(
+  maybe(rawText(4_096)),
+  (path) => (isTellable(path) ? path : null),
+  (path) => (isTellable(path) ? path : null),
+);
+
+function isTellable(path: string | null): boolean {
+  return (
+    path !== null && Buffer.byteLength(path) <= DIRECTORY_BYTES_MAX && printable(path) === path
+  );
+}
+
+const helloFields = record(
+  {
+    id: nodeId,
+    incarnation: id16,
+    /** Rises at each start of a directory. */
+    bootCount: count,
+    clusterId: maybe(id16),
+    founding: maybe(founding),
+    /** When its directory learned of the founding, and the last entry it holds: for people only. */
+    foundedMs: maybe(count),
+    lastIndex: count,
+    /** True once it is a member (signed by all, or admitted). */
+    member: flag,
+    /** Ids that this node was told to found with; sorted. */
+    founders: list(nodeId, MEMBERS_MAX),
+    timings: record({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),
+    /** Founders that this node has met (each answered with this node's boot id in it). */
+    met: list(record(member), MEMBERS_MAX),
+    version: text(32),
+    addresses: list(record({ host: hostNumber, port: integer(1, 65_535) }), ADDRESSES_MAX),
+    /** "ana@lab-07" */
+    userHost: text(64),
+    /** How long this process runs. */
+    uptimeMs: converted(count, (ms) => ms, Math.round),
+    /** Where its data is, so that whoever misses it can say how it is started; null: in the usual
+     *  place. */
+    dataDir: directory,
+    /** As its directory has them: it waits, and gives no vote, because of one that its cluster has
+     *  not outlived. */
+    children: list(child, CHILDREN_MAX),
+  },
+  true,
+);
+
+/** What a node tells another about itself when they meet; repeated whenever something in it
+ *  changes. */
+export type NodeHello = ValueOf<typeof helloFields> & {
+  readonly bootId: BootId;
+  readonly receiveWindowBytes: number;
+};
+
+/** What a process says of itself when it opens or accepts, and again when something in it has
+ *  changed. */
+export const introduction = converted(
+  record({
+    /** Random, one for each process. */
+    bootId: id16,
+    /** Bytes that its kernel's receive buffer really holds. */
+    receiveWindowBytes: u32,
+    /** null: a client. */
+    hello: maybe(helloFields),
+  }),
+  ({ hello, ...process }) => ({ ...process, hello: hello && { ...hello, ...process } }),
+  ({ hello, ...process }) => ({ ...process, hello: hello && withTellableDirectory(hello) }),
+);
+export type Introduction = ValueOf<typeof introduction>;
+
+function withTellableDirectory(hello: NodeHello): NodeHello {
+  const named = (hello.founding?.founders.length ?? 0) + hello.met.length;
+  return named > NAMED_BESIDE_DIRECTORY_MAX ? { ...hello, dataDir: null } : hello;
+}
+
+/** Same but for the time that passes. */
+export function sameHello(a: NodeHello, b: NodeHello): boolean {
+  const passing = { uptimeMs: 0, lastIndex: 0 };
+  return JSON.stringify({ ...a, ...passing }) === JSON.stringify({ ...b, ...passing });
+}
