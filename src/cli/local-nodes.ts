@@ -22,7 +22,7 @@ import {
   openRealDisk,
 } from "../os/file-system.ts";
 import { userAtHost } from "../os/host.ts";
-import { IDENTITY_FILE, identityIn, isVoid } from "../storage/directory/identity.ts";
+import { IDENTITY_FILE, identityIn, isVoid, type Identity } from "../storage/directory/identity.ts";
 import {
   acquireLock,
   type DirectoryLock,
@@ -30,7 +30,6 @@ import {
   type LockHolder,
 } from "../storage/directory/lock.ts";
 import { inspect, type Inspection } from "../storage/offline/inspect.ts";
-import type { Identity } from "../storage/types.ts";
 import { parseClusterName, parseNodeId } from "./args/options.ts";
 import { CommandError } from "./exit-codes.ts";
 import { pause } from "./output/terminal.ts";

@@ -2,7 +2,7 @@
  *  They rely on each; new ones may come. */
 
 import { addressText } from "../base/hosts.ts";
-import type { NameChange, NameKind } from "../base/leases.ts";
+import type { NameChange, NameKind } from "../protocol/leases.ts";
 import type {
   ClusterStatus,
   LeaderAnswer,

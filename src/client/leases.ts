@@ -1,6 +1,8 @@
 /** The part of a client that claims locks, readers and jobs. What is claimed is judged by who has
  *  it, not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
 
+import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
+import { hourAndMinute, sleep } from "../os/clock.ts";
 import {
   formatName,
   holderText,
@@ -14,9 +16,7 @@ import {
   type NameRow,
   shortUserHost,
   UNKNOWN_OUTCOME,
-} from "../base/leases.ts";
-import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import { hourAndMinute, sleep } from "../os/clock.ts";
+} from "../protocol/leases.ts";
 import type { AskOptions, Calls } from "./rpc.ts";
 import { RaftError, type TimeOptions } from "./types.ts";
 

@@ -1,10 +1,10 @@
 /** Calls whose entries have not left yet, in order: merged into batches, each with its own
  *  deadline. */
 
-import type { HeldLock } from "../base/leases.ts";
 import { ENTRIES_PER_RECORD_MAX, ENTRY_BYTES_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
+import type { HeldLock } from "../protocol/leases.ts";
 import { payloadBytes } from "../protocol/record.ts";
 import { RaftError, type Receipt } from "./types.ts";
 

@@ -2,10 +2,10 @@
  *  library. */
 
 import type { Address } from "../base/hosts.ts";
-import type { HeldLock, NameChange } from "../base/leases.ts";
 import type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
 import type { Fact, FoundersSaid, JoiningFact } from "../diagnostics/diagnostics.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
+import type { HeldLock, NameChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";

@@ -8,8 +8,8 @@
  * once.
  */
 
-import type { HeldLock } from "../base/leases.ts";
 import type { MonotonicMs } from "../base/types.ts";
+import type { HeldLock } from "../protocol/leases.ts";
 import { encodePayloads } from "../protocol/record.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
 import type { Calls } from "./rpc.ts";

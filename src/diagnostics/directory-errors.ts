@@ -4,8 +4,8 @@ import type { NodeId } from "../base/types.ts";
 import { hourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import { isSuspended, machineBootId } from "../os/file-system.ts";
+import type { IdentityProblem } from "../storage/directory/identity.ts";
 import type { LockHolder } from "../storage/directory/lock.ts";
-import type { IdentityProblem } from "../storage/types.ts";
 import { clusterFlag, Hints } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 

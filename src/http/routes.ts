@@ -2,13 +2,13 @@
  *  those of `--json`. */
 
 import { type Context, Hono, type HonoRequest } from "hono";
-import { isName } from "../base/leases.ts";
 import { listOf } from "../base/lists.ts";
 import { type Parsed, parseTimeout, parseWhole, printableJson, wrong } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
 import type { Clock } from "../os/clock.ts";
+import { isName } from "../protocol/leases.ts";
 import { readEntries } from "./body.ts";
 import { followStream } from "./follow-stream.ts";
 import {

@@ -36,19 +36,19 @@ import {
   wipeDisk,
   writeIdentity,
   writeIdentitySoon,
+  type Identity,
 } from "../storage/directory/identity.ts";
 import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
+import { segmentNames } from "../storage/log/file-names.ts";
+import { inspectDisk } from "../storage/offline/inspect.ts";
 import {
   createStore,
   type OpenStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
-} from "../storage/log/recovery.ts";
-import { segmentNames } from "../storage/log/segment-file.ts";
-import type { Need } from "../storage/log/writer.ts";
-import { inspectDisk } from "../storage/offline/inspect.ts";
-import type { Identity, LogLimits } from "../storage/types.ts";
+} from "../storage/open.ts";
+import type { Need, LogLimits } from "../storage/types.ts";
 import { StartError } from "./types.ts";
 
 /** Where data directories are. */

@@ -16,17 +16,17 @@
 
 import { assert } from "../base/assert.ts";
 import { idAt, writeId, idBytes } from "../base/ids.ts";
-import { type NameChange, nameChange } from "../base/leases.ts";
 import { ENTRIES_PER_RECORD_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
 import { decode, encode, integer, keepRule, members, record, u32 } from "../base/schema.ts";
 import type { ClusterId, KeepRule, LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
+import { type NameChange, nameChange } from "./leases.ts";
 
 /** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
  *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
- *  (base/leases.ts); format: which release the log needs from there on. A node does not go on behind
+ *  (protocol/leases.ts); format: which release the log needs from there on. A node does not go on behind
  *  a kind that it does not know. */
 export const RECORD_KIND = {
   user: 0,

@@ -2,7 +2,6 @@
  *  field by field. Codes and places are the wire format: never change one, only add. */
 
 import { ID_BYTES, idAt, idBytes, writeId } from "../base/ids.ts";
-import { decodeRows, encodeRows, heldLock, nameAsk } from "../base/leases.ts";
 import {
   ENTRIES_PER_RECORD_MAX,
   ENTRY_BYTES_MAX,
@@ -48,6 +47,7 @@ import {
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import type { MembershipChange } from "../raft/types.ts";
+import { decodeRows, encodeRows, heldLock, nameAsk } from "./leases.ts";
 
 /** One answer to a read is at most 1 MiB and one record. */
 const RECORDS_BYTES_MAX = 4 << 20;

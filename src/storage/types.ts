@@ -1,19 +1,8 @@
 /** The disk as the node sees it: one log, one hard state, one identity; and the files beneath. */
 
-import type { LogIndex, WallMs } from "../base/types.ts";
-import type { Identity } from "./directory/identity.ts";
-import type { LogStore } from "./log/store.ts";
-
-export type { Identity, LogStore };
-
-// ---------------------------------------------------------------------------------------------
-// The log.
-
-/** One client's place: the highest sequence in the log and the index of that entry. */
-export interface SessionRow {
-  readonly lastSequence: number;
-  readonly lastIndex: LogIndex;
-}
+import type { ClusterId, Incarnation, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
+import type { Disk, DiskError } from "../os/disk.ts";
+import { MAX_SESSIONS } from "../state/session-table.ts";
 
 export interface LogRead {
   /** Whole records, contiguous, ready for the wire. An alias of memory that may be used again
@@ -43,19 +32,6 @@ export interface DamagedRange {
   readonly to: LogIndex;
 }
 
-// ---------------------------------------------------------------------------------------------
-// Identity: who this data directory is.
-
-/** Why a directory is not opened. */
-export type IdentityProblem = {
-  readonly problem: "unreadable" | "other cluster" | "other id" | "other files";
-  readonly found: Identity | null;
-  readonly reason: string;
-};
-
-// ---------------------------------------------------------------------------------------------
-// Sizes: the defaults are what runs, others are for tests.
-
 export interface LogLimits {
   /** Of a short log; the segments of a longer one grow with it, up to the larger. */
   readonly segmentBytesMin: number;
@@ -74,5 +50,25 @@ export const LOG_LIMITS: LogLimits = {
   segmentBytesMax: 33_554_432,
   cacheBytesMax: 12_582_912,
   cachePageBytes: 524_288,
-  sessionsMax: 65_536,
+  sessionsMax: MAX_SESSIONS,
 };
+
+/** What a segment is needed for: *own* is what the cluster says to itself, which may be what cures
+ *  a full disk, with all in front of it; and a deletion makes room. */
+export type Need = "entries" | "own" | "deletion";
+
+/** What a log is opened with. */
+export interface LogOptions {
+  readonly disk: Disk;
+  readonly clusterId: ClusterId;
+  /** This directory's; keeps other directories' batches from being taken for its own. */
+  readonly incarnation: Incarnation;
+  readonly limits: LogLimits;
+  readonly nowMs: MonotonicMs;
+  /** Times the syncs, for `syncs` only; without it that stays empty. */
+  readonly clock?: () => MonotonicMs;
+  /** Whether a segment may take so many bytes of the disk. Without it all may be taken. */
+  readonly mayTake?: (bytes: number, need: Need) => boolean;
+  /** Called once when a write or a sync failed: the node must stop, nothing is tried again. */
+  readonly onFatal: (error: DiskError) => void;
+}

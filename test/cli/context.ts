@@ -14,8 +14,7 @@ import type { PeerName } from "../../src/diagnostics/format.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { systemClock } from "../../src/os/clock.ts";
 import { openRealDisk } from "../../src/os/file-system.ts";
-import { writeIdentity } from "../../src/storage/directory/identity.ts";
-import type { Identity } from "../../src/storage/types.ts";
+import { writeIdentity, type Identity } from "../../src/storage/directory/identity.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";
 
 /** A moment of 14 November in local time, so that texts are the same in every time zone. */

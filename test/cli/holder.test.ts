@@ -4,7 +4,6 @@
 
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
-import type { NameKind, NameRow } from "../../src/base/leases.ts";
 import { renderNames } from "../../src/cli/commands/lock.ts";
 import type { ReceivedSignal, Run } from "../../src/cli/supervisor/command-runner.ts";
 import {
@@ -17,6 +16,7 @@ import {
 } from "../../src/cli/supervisor/lease-runner.ts";
 import type { Ended } from "../../src/cli/supervisor/watchdog.ts";
 import { type LogEntry, RaftError } from "../../src/client/types.ts";
+import type { NameKind, NameRow } from "../../src/protocol/leases.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 import { pageOf } from "../http/fake-log.ts";
 import { at } from "./context.ts";

@@ -1,10 +1,10 @@
 /** What `send` and `log` print, as golden text. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange } from "../../src/base/leases.ts";
 import { entryLine, receiptText, summaryLine } from "../../src/cli/output/receipts.ts";
 import { entryJson } from "../../src/client/json.ts";
 import type { LogEntry } from "../../src/client/types.ts";
+import type { NameChange } from "../../src/protocol/leases.ts";
 import { receipt } from "./context.ts";
 
 function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): LogEntry {

@@ -7,7 +7,7 @@ import { nobodyAnswersText } from "../../src/cli/with-client.ts";
 import { nobodyAnswersJson } from "../../src/client/json.ts";
 import type { HeardCluster, NobodyAnswers } from "../../src/client/types.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
-import type { Identity } from "../../src/storage/types.ts";
+import type { Identity } from "../../src/storage/directory/identity.ts";
 import { temporaryFolder } from "../folder.ts";
 import { FOUNDED } from "../storage/fixture.ts";
 import { commandContext, hints, linuxMachine, makeNode, runTyped } from "./context.ts";

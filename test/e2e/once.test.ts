@@ -1,6 +1,6 @@
 /** The limits and the output of `raft once`. */
 import { describe, expect, it } from "vitest";
-import { REMEMBERED_JOBS_MAX } from "../../src/base/leases.ts";
+import { REMEMBERED_JOBS_MAX } from "../../src/protocol/leases.ts";
 import { cluster, onTerminal, refused, until, world } from "./harness.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {

@@ -7,7 +7,7 @@ import { decodeDiscovery } from "../../src/discovery/beacon.ts";
 import { introduction } from "../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
-import { encodeBatchHead, readBatchHead } from "../../src/storage/log/segment-header.ts";
+import { encodeBatchHead, readBatchHead } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { Rolls } from "./bytes.ts";

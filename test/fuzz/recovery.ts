@@ -6,7 +6,7 @@ import { expect } from "vitest";
 import { endOfBytes } from "../../src/protocol/bytes.ts";
 import { encodeMembers, RECORD_KIND } from "../../src/protocol/record.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
-import { BATCH_HEAD_BYTES } from "../../src/storage/log/segment-header.ts";
+import { BATCH_HEAD_BYTES } from "../../src/storage/log/batch-header.ts";
 import { inspectDisk, verifyDisk } from "../../src/storage/offline/inspect.ts";
 import {
   begunAsMember,

@@ -6,7 +6,8 @@ import { GroupCommit, type MemberParts } from "../../src/node/replica/replica.ts
 import { encodePayloads, NO_CLIENT } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import type { Core, Role } from "../../src/raft/types.ts";
-import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { appendText, create, flushed, open, written } from "../storage/fixture.ts";
 import { MemoryDisk } from "../storage/memory-disk.ts";
 import { payloadsOf } from "./fake-leader.ts";

@@ -11,8 +11,9 @@ import {
 } from "../../src/protocol/record.ts";
 import type { RefusalCode } from "../../src/protocol/requests.ts";
 import type { Role } from "../../src/raft/types.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
-import type { LogRead, SessionRow } from "../../src/storage/types.ts";
+import { NameTable, NO_NAMES } from "../../src/state/lease-table.ts";
+import type { SessionRow } from "../../src/state/session-table.ts";
+import type { LogRead } from "../../src/storage/types.ts";
 
 /** So many entries that are all alike. */
 export function payloadsOf(count: number): Uint8Array {

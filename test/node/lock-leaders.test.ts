@@ -2,8 +2,8 @@
  *  when disks work. Numbers in the names of tests are those of other designs' mistakes. */
 
 import { expect, it } from "vitest";
-import type { NameAsk } from "../../src/base/leases.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
+import type { NameAsk } from "../../src/protocol/leases.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld } from "../fuzz/member-world.ts";

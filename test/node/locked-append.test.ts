@@ -2,7 +2,7 @@
  *  of tests are those of other designs' mistakes. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange } from "../../src/base/leases.ts";
+import type { NameChange } from "../../src/protocol/leases.ts";
 import { A, QueueStage } from "./queue-stage.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };

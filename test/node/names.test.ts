@@ -2,20 +2,20 @@
  *  tests are those of other designs' mistakes. */
 
 import { describe, expect, it, vi } from "vitest";
+import { encode } from "../../src/base/schema.ts";
+import { Names } from "../../src/node/replica/leases.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
+import { type Answer, refused } from "../../src/node/types.ts";
 import {
   hasUnknownOutcome,
   type NameAsk,
   nameChange,
   type NameKind,
   REMEMBERED_JOBS_MAX,
-} from "../../src/base/leases.ts";
-import { encode } from "../../src/base/schema.ts";
-import { Names } from "../../src/node/replica/leases.ts";
-import type { MemberParts } from "../../src/node/replica/replica.ts";
-import { type Answer, refused } from "../../src/node/types.ts";
+} from "../../src/protocol/leases.ts";
 import { decisionOf, RECORD_KIND, type RecordKind } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
+import { NameTable, NO_NAMES } from "../../src/state/lease-table.ts";
 
 const T = 5_000;
 const HOUR_MS = 3_600_000;

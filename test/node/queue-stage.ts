@@ -1,7 +1,7 @@
 /** An append queue before a log in memory, for the tests of its rules. */
 
-import type { HeldLock } from "../../src/base/leases.ts";
 import { AppendQueue } from "../../src/node/replica/append-queue.ts";
+import type { HeldLock } from "../../src/protocol/leases.ts";
 import type { AppendRequest, Response } from "../../src/protocol/requests.ts";
 import { FakeLeader, payloadsOf } from "./fake-leader.ts";
 

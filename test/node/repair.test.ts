@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Repair, Scrub } from "../../src/node/replica/repair.ts";
-import type { LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import type { Connection } from "../../src/transport/types.ts";
 import { appendText, begun, flipInside, flushed } from "../storage/fixture.ts";
 

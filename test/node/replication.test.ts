@@ -15,7 +15,7 @@ import {
 } from "../../src/protocol/record.ts";
 import type { AppendOrder, Core, RaftMessage } from "../../src/raft/types.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import type { Connection } from "../../src/transport/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";
 import { MemberWorld, type Sent } from "../fuzz/member-world.ts";

@@ -138,7 +138,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "session-not-rolled-back",
     sentence: "The session of a truncated entry still says that the entry is there.",
-    file: "src/storage/log/replicated-state.ts",
+    file: "src/state/replicated-state.ts",
     find: "      if (last.session !== null) this.sessions.undo(last.session);\n",
     replace: "",
     foundBy: ["test/storage/rot.test.ts"],

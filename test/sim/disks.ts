@@ -4,9 +4,9 @@
 
 import { createHash } from "node:crypto";
 import { assert } from "../../src/base/assert.ts";
-import type { NameChange } from "../../src/base/leases.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../src/base/types.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
+import type { NameChange } from "../../src/protocol/leases.ts";
 import {
   chainOf,
   decisionAt,
@@ -20,14 +20,9 @@ import {
 import type { Configuration, Core, Vote } from "../../src/raft/types.ts";
 import { HARD_STATE_FILE, readSlots, type Slot } from "../../src/storage/directory/hard-state.ts";
 import { IDENTITY_FILE } from "../../src/storage/directory/identity.ts";
-import {
-  BATCH_HEAD_BYTES,
-  batchSeed,
-  creationOf,
-  decodeSegmentHead,
-  readBatchHead,
-  segmentName,
-} from "../../src/storage/log/segment-header.ts";
+import { BATCH_HEAD_BYTES, batchSeed, readBatchHead } from "../../src/storage/log/batch-header.ts";
+import { creationOf, segmentName } from "../../src/storage/log/file-names.ts";
+import { decodeSegmentHead } from "../../src/storage/log/segment-header.ts";
 import type { MemoryDisk } from "../storage/memory-disk.ts";
 import type { Machine } from "./machine.ts";
 

@@ -5,15 +5,15 @@
  *        ^                 └──no, or nothing for T/2──> it is told to end, and dies by then
  *        └──another's, or a rest─┘ */
 
-import { type HeldLock, PERIOD_MS } from "../../src/base/leases.ts";
 import type { Random } from "../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../src/base/types.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { Claimed, ClaimOptions } from "../../src/client/leases.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { PERIOD_ELECTIONS } from "../../src/node/replica/leases.ts";
+import { type HeldLock, PERIOD_MS } from "../../src/protocol/leases.ts";
 import { between, pick } from "../../src/sim/random-streams.ts";
-import { NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
+import { NameTable, NO_NAMES } from "../../src/state/lease-table.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./disks.ts";
 import type { Operation } from "./history.ts";

@@ -6,7 +6,7 @@ import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.t
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
-import { creationOf, headerCopyName } from "../../src/storage/log/segment-header.ts";
+import { creationOf, headerCopyName } from "../../src/storage/log/file-names.ts";
 import { FAST_DISK, type Machine } from "./machine.ts";
 import { provenRecords } from "./nemesis/disks.ts";
 import { numbered, Stage } from "./stage.ts";

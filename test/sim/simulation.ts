@@ -2,7 +2,7 @@
  *  the faults end, healed, and judged. */
 
 import type { NodeEvent } from "../../src/node/events.ts";
-import { CONTRADICTION } from "../../src/storage/log/recovery.ts";
+import { CONTRADICTION } from "../../src/storage/log/state-replay.ts";
 import { Cluster } from "./cluster.ts";
 import { Healer, type Liveness } from "./healing.ts";
 import { INVARIANTS } from "./invariants/index.ts";

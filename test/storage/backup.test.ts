@@ -5,10 +5,12 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
-import { readSegmentHead, segmentNames } from "../../src/storage/log/segment-file.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import { readSegmentHead } from "../../src/storage/log/segment-file.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../src/storage/offline/backup.ts";
 import { verifyDisk } from "../../src/storage/offline/inspect.ts";
-import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   appendText,
   begun,

@@ -4,7 +4,8 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
 import { type Disk, type DiskError, DiskFailure } from "../../src/os/disk.ts";
-import { BLOCK_BYTES, segmentNames } from "../../src/storage/log/segment-file.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import { BLOCK_BYTES } from "../../src/storage/log/segment-file.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   altered,

@@ -15,15 +15,16 @@ import {
 } from "../../src/protocol/record.ts";
 import { HARD_STATE_FILE } from "../../src/storage/directory/hard-state.ts";
 import { clusterIdOf, writeIdentity } from "../../src/storage/directory/identity.ts";
+import { creationOf } from "../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import {
   createStore,
   type OpenStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
-} from "../../src/storage/log/recovery.ts";
-import { creationOf } from "../../src/storage/log/segment-header.ts";
-import type { LogLimits, LogRead, LogStore } from "../../src/storage/types.ts";
+} from "../../src/storage/open.ts";
+import type { LogLimits, LogRead } from "../../src/storage/types.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
 export const INCARNATION = "11111111111111111111111111111111";

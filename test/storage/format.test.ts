@@ -6,7 +6,7 @@ import type * as Format from "../../src/protocol/format.ts";
 import { FORMAT, formatOf, needText } from "../../src/protocol/format.ts";
 import { encodeFormat } from "../../src/protocol/record.ts";
 import { segmentHeadBytes } from "../../src/storage/log/segment-header.ts";
-import { type LogStore } from "../../src/storage/types.ts";
+import { type LogStore } from "../../src/storage/log/store.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import {
   appendText,

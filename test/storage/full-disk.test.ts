@@ -1,10 +1,10 @@
 /** A full disk is waited out: the log stays readable meanwhile, heals, and opens after a crash. */
 
 import { expect, it } from "vitest";
-import { nameChange } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
+import { nameChange } from "../../src/protocol/leases.ts";
 import { encodeKeep, RECORD_KIND } from "../../src/protocol/record.ts";
-import type { StoreOptions } from "../../src/storage/log/recovery.ts";
+import type { StoreOptions } from "../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   appendText,

@@ -4,13 +4,9 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { HARD_STATE_FILE, slotsOf } from "../../src/storage/directory/hard-state.ts";
 import { wipeDisk } from "../../src/storage/directory/identity.ts";
-import { segmentNames } from "../../src/storage/log/segment-file.ts";
-import {
-  creationOf,
-  headerCopyName,
-  segmentHeadBytes,
-} from "../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../src/storage/types.ts";
+import { segmentNames, creationOf, headerCopyName } from "../../src/storage/log/file-names.ts";
+import { segmentHeadBytes } from "../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import { begun, contentsOf, open, settled, texts, tryOpen, written } from "./fixture.ts";
 import { type MemoryDisk, stoppedDisk } from "./memory-disk.ts";
 

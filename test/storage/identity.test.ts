@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { type Identity } from "../../src/storage/types.ts";
+import { type Identity } from "../../src/storage/directory/identity.ts";
 import { type Disk, toDiskError } from "../../src/os/disk.ts";
 import {
   openIdentity,

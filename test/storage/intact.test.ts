@@ -5,8 +5,8 @@ import { StorageDamage } from "../../src/os/disk.ts";
 import { endOfBytes } from "../../src/protocol/bytes.ts";
 import { DAMAGE_FILE, DamageNote } from "../../src/storage/directory/hard-state.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
-import { segmentNames } from "../../src/storage/log/segment-file.ts";
-import { finish } from "../../src/storage/log/segment-scan.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import { finish } from "../../src/storage/log/steps.ts";
 import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/offline/backup.ts";
 import { verifyDisk } from "../../src/storage/offline/inspect.ts";
 import {

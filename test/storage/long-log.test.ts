@@ -3,8 +3,9 @@
 
 import { expect, it } from "vitest";
 import type { Disk } from "../../src/os/disk.ts";
-import { segmentNames } from "../../src/storage/log/segment-file.ts";
-import { LOG_LIMITS, type LogStore } from "../../src/storage/types.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
 import {
   altered,
   appendText,

@@ -2,10 +2,10 @@
  *  recovered many times, trimmed, and now and then replaced by a snapshot. */
 
 import { expect } from "vitest";
-import { type NameChange, nameChange, type NameRow } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { LogIndex } from "../../src/base/types.ts";
 import type { Disk } from "../../src/os/disk.ts";
+import { type NameChange, nameChange, type NameRow } from "../../src/protocol/leases.ts";
 import {
   type Decision,
   decisionAt,
@@ -18,15 +18,15 @@ import {
   type RecordKind,
 } from "../../src/protocol/record.ts";
 import type { Configuration, TermRun } from "../../src/raft/types.ts";
+import { NameTable, NO_NAMES } from "../../src/state/lease-table.ts";
+import { Derived } from "../../src/state/replicated-state.ts";
+import type { SessionRow } from "../../src/state/session-table.ts";
+import type { Summary } from "../../src/state/summary.ts";
 import { foundingHead } from "../../src/storage/directory/identity.ts";
-import type { OpenStore } from "../../src/storage/log/recovery.ts";
-import { Derived, NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
-import {
-  decodeSegmentHead,
-  encodeSegmentHead,
-  type Summary,
-} from "../../src/storage/log/segment-header.ts";
-import type { LogLimits, LogStore, SessionRow } from "../../src/storage/types.ts";
+import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
+import type { OpenStore } from "../../src/storage/open.ts";
+import type { LogLimits } from "../../src/storage/types.ts";
 import {
   CLUSTER_ID,
   create,

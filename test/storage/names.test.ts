@@ -3,11 +3,11 @@
  *  mistakes. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange, NameKind } from "../../src/base/leases.ts";
 import { packedBytes } from "../../src/base/schema.ts";
 import { FRAME_BYTES_MAX } from "../../src/protocol/frames.ts";
+import type { NameChange, NameKind } from "../../src/protocol/leases.ts";
+import { type NamesHead, NameTable, NO_NAMES } from "../../src/state/lease-table.ts";
 import { foundingHead } from "../../src/storage/directory/identity.ts";
-import { type NamesHead, NameTable, NO_NAMES } from "../../src/storage/log/replicated-state.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../src/storage/log/segment-header.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { encodeFrame } from "../../src/transport/codec.ts";

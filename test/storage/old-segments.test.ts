@@ -1,8 +1,8 @@
 /** Reading what is no longer in memory, in the segments of an earlier process. */
 
 import { describe, expect, it } from "vitest";
-import type { MemoryDisk } from "./memory-disk.ts";
-import { LOG_LIMITS, type LogRead, type LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
+import { LOG_LIMITS, type LogRead } from "../../src/storage/types.ts";
 import {
   appendText,
   begun,
@@ -17,6 +17,7 @@ import {
   texts,
   written,
 } from "./fixture.ts";
+import type { MemoryDisk } from "./memory-disk.ts";
 
 const BATCH_MAGIC = "RFB2";
 

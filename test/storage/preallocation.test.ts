@@ -3,7 +3,8 @@
 
 import { expect, it } from "vitest";
 import type { DiskError } from "../../src/os/disk.ts";
-import { Preallocator, preparingName } from "../../src/storage/log/preallocation.ts";
+import { preparingName } from "../../src/storage/log/file-names.ts";
+import { Preallocator } from "../../src/storage/log/preallocation.ts";
 import { settled } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 

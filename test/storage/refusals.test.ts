@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { DiskError } from "../../src/os/disk.ts";
-import type { LogStore } from "../../src/storage/types.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import { appendText, create, flipInside, flush, found, open, overfull, texts } from "./fixture.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 

@@ -1,10 +1,10 @@
 /** A new cluster on the log of another one: on a copy of it, and where it lies. */
 
 import { describe, expect, it } from "vitest";
-import { nameChange } from "../../src/base/leases.ts";
 import { encode } from "../../src/base/schema.ts";
 import type { FoundingRecord } from "../../src/base/types.ts";
 import { type Disk, StorageDamage } from "../../src/os/disk.ts";
+import { nameChange } from "../../src/protocol/leases.ts";
 import { encodeKeep, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
 import { DamageNote } from "../../src/storage/directory/hard-state.ts";
 import {
@@ -12,10 +12,11 @@ import {
   openIdentity,
   readIdentity,
   writeIdentity,
+  type Identity,
 } from "../../src/storage/directory/identity.ts";
 import { entriesBetween, isChildOf, newerOf } from "../../src/storage/directory/successor.ts";
-import { createStore, openStore, type StoreOptions } from "../../src/storage/log/recovery.ts";
-import { finish } from "../../src/storage/log/segment-scan.ts";
+import { finish } from "../../src/storage/log/steps.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import {
   BackupWriter,
   OfflineLog,
@@ -24,7 +25,7 @@ import {
   restore,
 } from "../../src/storage/offline/backup.ts";
 import { inspectDisk } from "../../src/storage/offline/inspect.ts";
-import type { Identity, LogStore } from "../../src/storage/types.ts";
+import { createStore, openStore, type StoreOptions } from "../../src/storage/open.ts";
 import {
   appendText,
   begunAsMember,

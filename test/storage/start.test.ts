@@ -2,14 +2,15 @@
 
 import { expect, it, test } from "vitest";
 import { HARD_STATE_FILE } from "../../src/storage/directory/hard-state.ts";
-import { createStore, ZEROS } from "../../src/storage/log/recovery.ts";
+import { BATCH_HEAD_BYTES } from "../../src/storage/log/batch-header.ts";
+import { creationOf } from "../../src/storage/log/file-names.ts";
+import { ZEROS } from "../../src/storage/log/find-segments.ts";
 import {
-  BATCH_HEAD_BYTES,
-  creationOf,
   decodeSegmentHead,
   encodeSegmentHead,
   segmentHeadBytes,
 } from "../../src/storage/log/segment-header.ts";
+import { createStore } from "../../src/storage/open.ts";
 import {
   appendText,
   begun,

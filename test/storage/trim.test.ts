@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from "vitest";
 import { encodeMembers, encodeTrim, RECORD_KIND } from "../../src/protocol/record.ts";
-import { segmentNames } from "../../src/storage/log/segment-file.ts";
-import type { LogStore } from "../../src/storage/types.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import {
   begun,
   appendText,

@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import type { Disk } from "../../src/os/disk.ts";
 import { IDENTITY_FILE, writeIdentity } from "../../src/storage/directory/identity.ts";
+import type { LogStore } from "../../src/storage/log/store.ts";
 import { type DirectoryReport, verifyDisk } from "../../src/storage/offline/inspect.ts";
-import type { LogStore } from "../../src/storage/types.ts";
 import {
   altered,
   appendText,

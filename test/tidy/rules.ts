@@ -20,16 +20,37 @@ const mayImport: Record<string, string[]> = {
   protocol: ["raft", "base"],
   transport: ["raft", "protocol", "os", "base"],
   discovery: ["raft", "os", "base"],
-  storage: ["raft", "protocol", "os", "base"],
-  diagnostics: ["transport", "discovery", "storage", "raft", "protocol", "os", "base"],
-  node: ["diagnostics", "transport", "discovery", "storage", "raft", "protocol", "os", "base"],
-  client: ["diagnostics", "transport", "discovery", "storage", "raft", "protocol", "os", "base"],
-  sim: ["transport", "discovery", "storage", "raft", "protocol", "os", "base"],
-  bench: ["transport", "discovery", "storage", "raft", "protocol", "os", "base"],
+  state: ["raft", "protocol", "base"],
+  storage: ["state", "raft", "protocol", "os", "base"],
+  diagnostics: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
+  node: [
+    "diagnostics",
+    "transport",
+    "discovery",
+    "storage",
+    "state",
+    "raft",
+    "protocol",
+    "os",
+    "base",
+  ],
+  client: [
+    "diagnostics",
+    "transport",
+    "discovery",
+    "storage",
+    "state",
+    "raft",
+    "protocol",
+    "os",
+    "base",
+  ],
+  sim: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
+  bench: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
   http: ["node", "client", "diagnostics", "transport", "protocol", "os", "base"],
   cli: [
     ...["http", "node", "client", "sim", "bench", "diagnostics", "docs"],
-    ...["transport", "discovery", "storage", "raft", "protocol", "os", "base"],
+    ...["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
   ],
 };
 
@@ -126,7 +147,7 @@ export const rules: Rule[] = [
   {
     sentence: "the core and its base know no runtime",
     check: (path, text) =>
-      /^src\/(raft|base)\/.*\.ts$/.test(path) && !impureBase.includes(path)
+      /^src\/(raft|state|base)\/.*\.ts$/.test(path) && !impureBase.includes(path)
         ? matches(codeOf(text), runtime).map((found) => `uses ${found}`)
         : [],
     planted: [

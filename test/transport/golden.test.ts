@@ -5,12 +5,12 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { type NameChange, nameChange } from "../../src/base/leases.ts";
 import { encode, pack } from "../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
 import type { Disk } from "../../src/os/disk.ts";
 import { FIRST_FORMAT } from "../../src/protocol/format.ts";
 import type { WireFrame } from "../../src/protocol/frames.ts";
+import { type NameChange, nameChange } from "../../src/protocol/leases.ts";
 import {
   decisionOf,
   encodeFormat,
@@ -41,15 +41,14 @@ import {
   IDENTITY_FILE,
   readIdentity,
   writeIdentity,
+  type Identity,
 } from "../../src/storage/directory/identity.ts";
+import { encodeBatchHead, readBatchHead } from "../../src/storage/log/batch-header.ts";
 import {
   decodeSegmentHead,
-  encodeBatchHead,
   encodeSegmentHead,
-  readBatchHead,
   type SegmentHead,
 } from "../../src/storage/log/segment-header.ts";
-import type { Identity } from "../../src/storage/types.ts";
 import { decodeBody, encodeFrame } from "../../src/transport/codec.ts";
 import {
   beacon,

@@ -11,7 +11,6 @@ import {
   PEER_FORMS,
   usualPort,
 } from "../../base/hosts.ts";
-import { PERIOD_MS, PERIOD_MS_MAX } from "../../base/leases.ts";
 import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
 import { listOf } from "../../base/lists.ts";
 import {
@@ -27,6 +26,7 @@ import type { LogIndex, NodeId } from "../../base/types.ts";
 import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
+import { PERIOD_MS, PERIOD_MS_MAX } from "../../protocol/leases.ts";
 import { clusterNameProblem } from "../../transport/key.ts";
 import { UsageError } from "../exit-codes.ts";
 

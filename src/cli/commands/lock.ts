@@ -1,16 +1,6 @@
 /** `raft lock`, `raft once` and `raft consume`: a command runs on one machine at a time, once for a
  *  key, or for every entry. Without a command each lists what there is. */
 
-import {
-  formatName,
-  hasUnknownOutcome,
-  isName,
-  NAME_RULE,
-  type NameKind,
-  type NameRow,
-  PERIOD_MS,
-  PERIOD_MS_MAX,
-} from "../../base/leases.ts";
 import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import {
@@ -23,6 +13,16 @@ import {
   spanText,
 } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
+import {
+  formatName,
+  hasUnknownOutcome,
+  isName,
+  NAME_RULE,
+  type NameKind,
+  type NameRow,
+  PERIOD_MS,
+  PERIOD_MS_MAX,
+} from "../../protocol/leases.ts";
 import { entriesBetween } from "../../storage/directory/successor.ts";
 import { flagFor, FLAGS, parseDuration, parseIndex, type SettingsReader } from "../args/options.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";

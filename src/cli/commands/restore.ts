@@ -23,11 +23,11 @@ import {
   isVoid,
   othersFile,
   wipeDisk,
+  type Identity,
 } from "../../storage/directory/identity.ts";
-import { creationOf } from "../../storage/log/segment-header.ts";
+import { creationOf } from "../../storage/log/file-names.ts";
 import { restore } from "../../storage/offline/backup.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
-import type { Identity } from "../../storage/types.ts";
 import {
   DEFAULT_CLUSTER,
   flagFor,

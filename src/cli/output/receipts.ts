@@ -1,6 +1,5 @@
 /** What `send` and `log` print: receipts, the summary of a long input, entries. Pure. */
 
-import { type NameChange, UNKNOWN_OUTCOME } from "../../base/leases.ts";
 import { nodesText } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import { textOf } from "../../client/json.ts";
@@ -13,6 +12,7 @@ import {
   waitedText,
 } from "../../diagnostics/format.ts";
 import { releaseText } from "../../protocol/format.ts";
+import { type NameChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
 /** How much of an entry a receipt repeats. */
 const ECHO_COLUMNS_MAX = 40;

@@ -2,7 +2,6 @@
  *  when nothing of them is left. lease-deadlines.ts has the times, command-runner.ts the processes. */
 
 import { constants } from "node:os";
-import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../base/leases.ts";
 import { listOf } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
@@ -11,6 +10,7 @@ import { type LogEntry, RaftError } from "../../client/types.ts";
 import { advice, labeled, shellQuote, waitedText } from "../../diagnostics/format.ts";
 import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
+import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../protocol/leases.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { pause } from "../output/terminal.ts";
 import type { ReceivedSignal, Run, Running } from "./command-runner.ts";

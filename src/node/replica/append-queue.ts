@@ -20,10 +20,10 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
-import { type HeldLock, holderText } from "../../base/leases.ts";
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
 import { placeIn } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { type HeldLock, holderText } from "../../protocol/leases.ts";
 import {
   checkPayloads,
   encodePayloads,
@@ -34,6 +34,7 @@ import {
   type RecordHead,
 } from "../../protocol/record.ts";
 import type { AppendRequest, Response } from "../../protocol/requests.ts";
+import { checkSequence } from "../../state/duplicate-detection.ts";
 import { type Answer, refused } from "../types.ts";
 import type { MemberParts } from "./replica.ts";
 
@@ -218,20 +219,19 @@ export class AppendQueue {
   #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
     const { core, log, machines } = this.#parts;
     const row = log.session(request.clientId);
-    const last = row?.lastSequence ?? 0;
-    const first = request.firstSequence;
-    if (first + request.count - 1 <= last) return "duplicate";
-    if (first <= last)
+    const sequence = checkSequence(request, row, log.summary.forgottenAt);
+    if (sequence === "duplicate") return "duplicate";
+    if (sequence === "overlap")
       return refused(
         "bad request",
         `this request ID was already used for a request with fewer entries, which ended at index ${row?.lastIndex ?? 0}; choose a different request ID`,
       );
-    if (row === undefined && request.bornAt < log.summary.forgottenAt) {
+    if (sequence === "expired") {
       // Nobody can be born later than what this leader knows to be committed.
       if (core.commitIndex < log.summary.forgottenAt) return refused("busy");
       return refused("forgotten", "the client session has expired; check the log before you retry");
     }
-    if (first > last + 1) return "hold";
+    if (sequence === "early") return "hold";
     if (!log.acceptsEntries || machines.isShort()) return refused("disk full");
     // A majority may be faster than this node's own disk, for long.
     const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX || this.#waiters.length >= WAITERS_MAX;

@@ -2,8 +2,8 @@
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import { headsOf, RECORD_KIND } from "../../protocol/record.ts";
-import { STEP_BYTES, type Steps } from "../../storage/log/segment-scan.ts";
-import type { LogStore } from "../../storage/types.ts";
+import { STEP_BYTES, type Steps } from "../../storage/log/steps.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 
 /** A result is reused for this share of the age limit, so an entry may outlive the limit by 1%.
  *  Every trim begins a segment, and this keeps their number at about a hundred. */

@@ -1,6 +1,6 @@
 /** Locks, readers and jobs, as their leader looks after them. What a claim asks for is written only
  *  if the name is free at the end of the log, and everything else only with the token that has it
- *  (storage/log/replicated-state.ts has the rules).
+ *  (state/replicated-state.ts has the rules).
  *
  *      claim ──committed──> its index is the token ──nobody asks for the period T──> released
  *                                  └──"is it still mine?"──┘ counts from the question on
@@ -9,6 +9,9 @@
  *  has ended what it runs by 9T/10. This leader counts from that question's arrival, or a later
  *  one, so the next holder begins when the one before has ended, though no clock is compared. */
 
+import { groupBy } from "../../base/lists.ts";
+import { encode } from "../../base/schema.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import {
   isHeldBy,
   type NameAsk,
@@ -17,10 +20,7 @@ import {
   type NameRow,
   PERIOD_MS_MAX,
   UNKNOWN_OUTCOME,
-} from "../../base/leases.ts";
-import { groupBy } from "../../base/lists.ts";
-import { encode } from "../../base/schema.ts";
-import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+} from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/requests.ts";
 import type { Answer } from "../types.ts";

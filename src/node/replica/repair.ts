@@ -5,7 +5,7 @@ import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../../base/types.ts"
 import type { Clock } from "../../os/clock.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { Core } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 import { assertTermHeld } from "./replication.ts";
 

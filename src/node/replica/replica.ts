@@ -3,12 +3,12 @@
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
-import type { NameAsk } from "../../base/leases.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
 import { FORMAT, formatOf } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
+import type { NameAsk } from "../../protocol/leases.ts";
 import {
   encodeFormat,
   encodeMembers,
@@ -32,8 +32,8 @@ import type {
   SendOrder,
 } from "../../raft/types.ts";
 import { entriesBetween } from "../../storage/directory/successor.ts";
-import type { OpenStore } from "../../storage/log/recovery.ts";
-import type { LogStore } from "../../storage/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { OpenStore } from "../../storage/open.ts";
 import type { Connection } from "../../transport/types.ts";
 import { heirOf } from "../bootstrap/bootstrap-record.ts";
 import type { NodeMetrics } from "../metrics.ts";

@@ -17,7 +17,7 @@ import type { Frame } from "../../protocol/frames.ts";
 import { decisionAt, termOf, verifyRecords, type RecordHead } from "../../protocol/record.ts";
 import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../../raft/types.ts";
 import { decodeSegmentHead } from "../../storage/log/segment-header.ts";
-import type { LogStore } from "../../storage/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
 import type { MemberParts } from "./replica.ts";

@@ -11,7 +11,7 @@ import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { KeepRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 import { refused } from "../types.ts";
 import { ExpirySearches } from "./expiry.ts";
 import type { MemberParts } from "./replica.ts";

@@ -34,9 +34,10 @@ import { openRealDisk } from "../../os/file-system.ts";
 import { checksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
 import type { Member } from "../../raft/types.ts";
-import { KEEPS_ALL, NO_NAMES } from "../log/replicated-state.ts";
-import { creationOf, creationOfHeaderCopy, type DerivedHead } from "../log/segment-header.ts";
-import type { IdentityProblem } from "../types.ts";
+import { NO_NAMES } from "../../state/lease-table.ts";
+import type { DerivedHead } from "../../state/replicated-state.ts";
+import { KEEPS_ALL } from "../../state/retention.ts";
+import { creationOf, creationOfHeaderCopy } from "../log/file-names.ts";
 import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
 import { removeLock } from "./lock.ts";
 
@@ -89,6 +90,13 @@ const identityFields = record({
   lastUsedMs: finite,
 });
 export type Identity = ValueOf<typeof identityFields>;
+
+/** Why a directory is not opened. */
+export type IdentityProblem = {
+  readonly problem: "unreadable" | "other cluster" | "other id" | "other files";
+  readonly found: Identity | null;
+  readonly reason: string;
+};
 
 /** `file`: its own inode and time of birth. */
 const identityFile = record({ file: rawText(64), identity: identityFields });

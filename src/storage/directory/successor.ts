@@ -17,7 +17,7 @@ import {
   NO_CLIENT,
   RECORD_KIND,
 } from "../../protocol/record.ts";
-import type { LogStore } from "../types.ts";
+import type { LogStore } from "../log/store.ts";
 import { foundingHead, logIdOf } from "./identity.ts";
 
 /** The child's first term is so far above the parent's last. */

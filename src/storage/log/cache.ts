@@ -7,8 +7,8 @@ import { readU32 } from "../../protocol/bytes.ts";
 import {
   PAYLOADS_OFFSET,
   type RecordFields,
-  writeRecord,
   type RecordHead,
+  writeRecord,
 } from "../../protocol/record.ts";
 import type { LogLimits, LogRead } from "../types.ts";
 

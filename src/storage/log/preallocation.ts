@@ -4,7 +4,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
-import { segmentName } from "./segment-header.ts";
+import { preparingName, segmentName } from "./file-names.ts";
 
 const CHUNK_BYTES = 262_144;
 /** The same where writing has overtaken filling, and the room cannot be had without zeros: each
@@ -17,11 +17,6 @@ const PAUSE_MS = 4;
 const AHEAD_SHARE = 0.25;
 /** How long to wait before trying again on a full disk. */
 const FULL_RETRY_MS = 1_000;
-
-/** A file under this name is not ready yet; recovery removes it. */
-export function preparingName(creation: number): string {
-  return `${segmentName(creation).slice(0, 10)}.preparing`;
-}
 
 export interface PreparedSegment {
   readonly creation: number;

@@ -5,20 +5,22 @@
  *  What others have let go nobody can give back. They send the head that their log begins with
  *  instead, and then this log begins there, too. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
 import { readHead, verifyRecords } from "../../protocol/record.ts";
-import type { DamagedRange } from "../types.ts";
-import type { SegmentFile, SegmentList } from "./segment-file.ts";
+import type { DamagedRange, LogRead } from "../types.ts";
+import { encodeBatchHead } from "./batch-header.ts";
+import type { HeaderScrubber } from "./header-scrubber.ts";
+import type { SegmentFile } from "./segment-file.ts";
 import {
   decodeBriefHead,
   decodeSegmentHead,
-  encodeBatchHead,
   encodeSegmentHead,
   type SegmentHead,
 } from "./segment-header.ts";
-import { type Gap, STEP_BYTES, type Steps } from "./segment-scan.ts";
-import type { LogStore } from "./store.ts";
+import type { SegmentList } from "./segment-list.ts";
+import type { Gap } from "./segment-scan.ts";
+import { STEP_BYTES, type Steps } from "./steps.ts";
 import type { LogWriter } from "./writer.ts";
 
 /** What others have sent for a gap. */
@@ -36,15 +38,24 @@ interface Filling {
   readonly before: Filling | null;
 }
 
+/** What a repair needs from the log that it repairs. */
+interface RepairedLog {
+  readonly clusterId: ClusterId;
+  readonly committedIndex: LogIndex;
+  readonly headers: HeaderScrubber;
+  readStored(index: LogIndex, bytesMax: number): LogRead | null;
+  isSought(index: LogIndex): boolean;
+}
+
 export class Repair {
   private readonly disk: Disk;
-  private readonly log: LogStore;
+  private readonly log: RepairedLog;
   private readonly writer: LogWriter;
   private readonly segments: SegmentList;
   private filling: Filling | null = null;
   private isWriting = false;
 
-  constructor(disk: Disk, log: LogStore, writer: LogWriter, segments: SegmentList) {
+  constructor(disk: Disk, log: RepairedLog, writer: LogWriter, segments: SegmentList) {
     this.disk = disk;
     this.log = log;
     this.writer = writer;

@@ -1,59 +1,38 @@
 /** The segments on disk: each, open or not, knows where its batches go and has a sparse index to
  *  find old records again; those that make up the log now are a list. */
 
-import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { placeIn } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../../os/disk.ts";
-import {
-  chainOf,
-  readHead,
-  RECORD_BYTES_MAX,
-  recordBytesAt,
-  type RecordHead,
-} from "../../protocol/record.ts";
+import { RECORD_BYTES_MAX } from "../../protocol/record.ts";
 import type { LogRead } from "../types.ts";
+import { BATCH_HEAD_BYTES } from "./batch-header.ts";
+import { segmentName } from "./file-names.ts";
+import type { ReadMemory } from "./read-buffers.ts";
+import { type Place, type ReadAt, Walk, type WalkedRecord } from "./record-cursor.ts";
 import {
-  BATCH_HEAD_BYTES,
   type BriefHead,
   briefHeadBytes,
-  creationOf,
   decodeBriefHead,
   decodeSegmentHead,
   isHeaderOf,
-  readBatchHead,
   type SegmentHead,
   segmentHeadBytes,
-  segmentName,
 } from "./segment-header.ts";
-import {
-  finish,
-  type Gap,
-  type Scan,
-  scanSegment,
-  STEP_BYTES,
-  type Steps,
-} from "./segment-scan.ts";
+import { type Gap, type Scan, scanSegment } from "./segment-scan.ts";
+import { finish, STEP_BYTES, type Steps } from "./steps.ts";
 
 /** About this many bytes lie between two places that the index knows. */
 const INDEX_EVERY_BYTES = 32_768;
 /** The same, while the file is closed. */
 const CLOSED_INDEX_EVERY_BYTES = 1_048_576;
-const WINDOW_BYTES = 65_536;
 /** What is read of a head at first; hardly ever is more in front of the sessions. */
 const HEAD_START_BYTES = 4_096;
 /** Read from the file in one step, where all of it is looked at. */
 const PIECE_BYTES = 524_288;
 /** What a disk loses at once. */
 export const BLOCK_BYTES = 4_096;
-
-interface Place {
-  readonly firstIndex: LogIndex;
-  readonly offset: number;
-  readonly chainBefore: number;
-  readonly batchEnd: number;
-}
 
 /** Reads a segment's head. A string is the reason why it cannot be read. Only the newest file may
  *  lack a part of it, its first write having been cut off: that one's is read whole. */
@@ -293,9 +272,6 @@ export class SegmentFile {
   }
 }
 
-/** As `DiskFile.readSync` does. */
-type ReadAt = (position: number, length: number, into: Uint8Array) => Uint8Array;
-
 /** Those that the disk refuses are zeros. Throws where it refuses the head as well: it has
  *  failed. */
 function readBlocks(file: DiskFile, position: number, into: Uint8Array): Uint8Array {
@@ -338,11 +314,6 @@ function placesOf(scan: Scan, firstIndex: LogIndex): Place[] {
   return places;
 }
 
-interface WalkedRecord {
-  readonly bytes: Uint8Array;
-  readonly head: RecordHead;
-}
-
 /** The records' bytes as one: a view where they lie side by side in one window, else a copy. */
 function joined(found: readonly WalkedRecord[], size: number, memory: ReadMemory): Uint8Array {
   const first = found[0]?.bytes;
@@ -358,211 +329,4 @@ function joined(found: readonly WalkedRecord[], size: number, memory: ReadMemory
     offset += record.bytes.length;
   }
   return bytes;
-}
-
-/** Steps from record to record through the batches of a segment, reading the file in windows. */
-class Walk {
-  chain: number;
-  private readonly readAt: ReadAt;
-  private readonly seed: number;
-  private readonly memory: ReadMemory;
-  private offset: number;
-  private batchEnd: number;
-  private windowAt = 0;
-  private window: Uint8Array = new Uint8Array(0);
-
-  constructor(readAt: ReadAt, start: Place, seed: number, memory: ReadMemory) {
-    this.readAt = readAt;
-    this.seed = seed;
-    this.memory = memory;
-    this.offset = start.offset;
-    this.batchEnd = start.batchEnd;
-    this.chain = start.chainBefore;
-  }
-
-  /** The next record if it verifies and has at most `bytesMax` bytes, else null. */
-  next(bytesMax: number): WalkedRecord | null {
-    while (this.offset >= this.batchEnd) {
-      const head = readBatchHead(
-        this.load(BATCH_HEAD_BYTES),
-        this.offset - this.windowAt,
-        this.seed,
-      );
-      if (head === null || head.chainBefore !== this.chain) return null;
-      this.offset += BATCH_HEAD_BYTES;
-      this.batchEnd = this.offset + head.length;
-    }
-    let window = this.load(8);
-    const size = recordBytesAt(window, this.offset - this.windowAt);
-    if (size === 0 || size > Math.min(bytesMax, RECORD_BYTES_MAX)) return null;
-    window = this.load(size);
-    const at = this.offset - this.windowAt;
-    const head = readHead(window, at);
-    if (typeof head === "string" || chainOf(window, at, head.bytes, this.chain) !== head.chain)
-      return null;
-    this.chain = head.chain;
-    this.offset += head.bytes;
-    return { bytes: window.subarray(at, at + head.bytes), head };
-  }
-
-  /** Where the walk is, in front of the record with `firstIndex`. */
-  place(firstIndex: LogIndex): Place {
-    const { offset, chain, batchEnd } = this;
-    return { firstIndex, offset, chainBefore: chain, batchEnd };
-  }
-
-  /** A window that holds the next `bytes` bytes, if the file does. What the one before holds of
-   *  them is not read again. */
-  private load(bytes: number): Uint8Array {
-    const from = this.offset - this.windowAt;
-    if (from >= 0 && from + bytes <= this.window.length) return this.window;
-    const length = buggify("short read") ? bytes : Math.max(bytes, WINDOW_BYTES);
-    const memory = this.memory.take(length);
-    const here = from < 0 ? this.window.subarray(0, 0) : this.window.subarray(from);
-    memory.set(here);
-    const missing = memory.subarray(here.length, length);
-    const more = this.readAt(this.offset + here.length, missing.length, missing);
-    this.windowAt = this.offset;
-    this.window = memory.subarray(0, here.length + more.length);
-    return this.window;
-  }
-}
-
-/** Kept for later, of all sizes together. */
-const KEPT_BYTES_MAX = 4 << 20;
-
-/** Memory that old records are read into, used again when the turn in which they were read is over.
- *  A follower that catches up makes its leader read the whole log, and fresh memory costs several
- *  times what reading from the page cache does: the kernel clears every page that is touched for
- *  the first time. */
-export class ReadMemory {
-  /** By size, a power of two. */
-  readonly #free = new Map<number, Uint8Array[]>();
-  #freeBytes = 0;
-  /** What of this turn is kept for later. */
-  #lent: Uint8Array[] = [];
-  #lentBytes = 0;
-
-  /** At least `bytes` bytes of any content, until the turn ends. */
-  take(bytes: number): Uint8Array {
-    let size = WINDOW_BYTES;
-    while (size < bytes) size *= 2;
-    const used = this.#free.get(size)?.pop();
-    if (used !== undefined) this.#freeBytes -= size;
-    // Not zeroed first.
-    const memory = used ?? new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
-    if (this.#freeBytes + this.#lentBytes + size <= KEPT_BYTES_MAX) {
-      this.#lentBytes += size;
-      this.#lent.push(memory);
-    }
-    return memory;
-  }
-
-  /** Nobody looks any more at what was read. */
-  endTurn(): void {
-    if (this.#lent.length === 0) return;
-    for (const memory of this.#lent) {
-      const alike = this.#free.get(memory.length);
-      if (alike === undefined) this.#free.set(memory.length, [memory]);
-      else alike.push(memory);
-    }
-    this.#freeBytes += this.#lentBytes;
-    this.#lentBytes = 0;
-    this.#lent = [];
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// All of them.
-
-/** The files of a directory that are segments by their names, oldest first. */
-export function segmentNames(disk: Disk): readonly string[] {
-  return disk.list().filter((name) => creationOf(name) !== null);
-}
-
-/** Files of old segments that stay open. */
-const OPEN_FILES_MAX = 8;
-
-/** Where the terms and configurations begin that the head of a segment behind `held` has to tell: a
- *  head that was written while damage hid them tells none, so the next one tells its share too. */
-export function toldFrom(held: readonly SegmentFile[]): LogIndex {
-  return held.findLast(({ head }) => head.derived !== null)?.firstIndex ?? 0;
-}
-
-/** The segments that make up the log now, oldest first; the last one is written to. */
-export class SegmentList {
-  private items: SegmentFile[];
-  /** Least recently read first. */
-  private readonly openOld: SegmentFile[] = [];
-
-  constructor(segments: readonly SegmentFile[]) {
-    this.items = [...segments];
-  }
-
-  get all(): readonly SegmentFile[] {
-    return this.items;
-  }
-
-  get first(): SegmentFile {
-    const first = this.items[0];
-    assert(first !== undefined, "the log has no segments");
-    return first;
-  }
-
-  get current(): SegmentFile {
-    const current = this.items.at(-1);
-    assert(current !== undefined, "the log has no segments");
-    return current;
-  }
-
-  /** The one that holds `index`, if the log does. */
-  of(index: LogIndex): SegmentFile | undefined {
-    return this.items[placeIn(this.items, ({ firstIndex }) => firstIndex <= index) - 1];
-  }
-
-  /** Makes `segment` the one in use; gives back those that it replaces, to be deleted once it is
-   *  durable. */
-  enter(segment: SegmentFile): readonly SegmentFile[] {
-    const isGone = (old: SegmentFile): boolean => {
-      return old.firstIndex >= segment.firstIndex || segment.head.previous === 0;
-    };
-    const gone = this.items.filter(isGone);
-    this.items = this.items.filter((old) => !isGone(old));
-    const last = this.items.at(-1);
-    last?.endBefore(segment.firstIndex, segment.head.chainBefore);
-    if (last !== undefined) this.read(last);
-    this.items.push(segment);
-    return gone;
-  }
-
-  /** One is written anew, under its name. */
-  renew(old: SegmentFile, head: BriefHead, bytes: number): SegmentFile {
-    old.close();
-    const renewed = old.renewed(head, bytes);
-    this.items = this.items.map((segment) => (segment === old ? renewed : segment));
-    return renewed;
-  }
-
-  /** Takes out those in front of the one that the log begins with, to be deleted. */
-  trim(logStart: LogIndex): readonly SegmentFile[] {
-    return this.items.splice(
-      0,
-      placeIn(this.items, ({ firstIndex }) => firstIndex < logStart),
-    );
-  }
-
-  /** Notes that a segment was read: few files stay open, the others are opened again when somebody
-   *  reads them. */
-  read(segment: SegmentFile): void {
-    const at = this.openOld.indexOf(segment);
-    if (at >= 0) this.openOld.splice(at, 1);
-    this.openOld.push(segment);
-    if (this.openOld.length <= OPEN_FILES_MAX) return;
-    const oldest = this.openOld.shift();
-    if (oldest !== this.current) oldest?.close();
-  }
-
-  close(): void {
-    for (const segment of this.items) segment.close();
-  }
 }

@@ -17,7 +17,7 @@
  *     200  runs: (first index 8, term 8)*
  *          configurations: (index 8, length 4, members)*      the first: in force before these
  *          sessions: (client id 16, last sequence 8, last index 8)*
- *          names: (length 2, row)*                            base/leases.ts
+ *          names: (length 2, row)*                            protocol/leases.ts
  *          crc 4 over everything before it
  *
  *  Runs and configurations are those that began in the segment before this one, so a restart reads
@@ -31,14 +31,15 @@
  *  shows in the newest head, and where the first 20 bytes and the last 4 stand never changes. */
 
 import { idAt, writeId } from "../../base/ids.ts";
-import { decodeRows, encodeRows } from "../../base/leases.ts";
-import type { ClusterId, Incarnation, KeepRule, LogIndex, Term, WallMs } from "../../base/types.ts";
-import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
+import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
+import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
+import { decodeRows, encodeRows } from "../../protocol/leases.ts";
 import { decodeMembers, encodeMembers } from "../../protocol/record.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
-import { LOG_LIMITS } from "../types.ts";
-import { type NamesHead, SESSION_ROW_BYTES } from "./replicated-state.ts";
+import type { DerivedHead } from "../../state/replicated-state.ts";
+import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
+import type { Summary } from "../../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 const FIXED_BYTES = 200;
@@ -49,36 +50,6 @@ const FRAME_BYTES = 20;
 const BAD_CHECKSUM = "checksum mismatch in the segment header";
 /** No head is larger, and a frame has room for it. */
 const SEGMENT_HEAD_BYTES_MAX = 4_194_304;
-
-/** What a prefix of the log says, as far as it does not grow. */
-export interface Summary {
-  /** The last entry that is a user's; 0: none. For --if-last. */
-  readonly lastUserIndex: LogIndex;
-  /** The highest index at which a client was forgotten: a session that began before is refused. */
-  readonly forgottenAt: LogIndex;
-  /** The newest record that lets entries go; index 0: none. */
-  readonly trim: { readonly index: LogIndex; readonly firstEntry: LogIndex };
-  /** The newest rule of keeping; index 0: none. */
-  readonly keep: { readonly index: LogIndex; readonly rule: KeepRule };
-  /** Of all records that ever were. */
-  readonly recordBytes: number;
-  /** The largest time of a record: a clock that was behind does not lower it. */
-  readonly newestTimeMs: WallMs;
-  /** What an executable has to know to go on behind it (format.ts). */
-  readonly format: number;
-}
-
-/** All of it. */
-export interface DerivedHead {
-  readonly summary: Summary;
-  readonly runs: readonly TermRun[];
-  /** Never empty: the one in force first, then those that began in the segment before, and in those
-   *  in front of it if heads between are not derived. */
-  readonly configurations: readonly Configuration[];
-  /** Rows of SESSION_ROW_BYTES. */
-  readonly sessions: Uint8Array;
-  readonly names: NamesHead;
-}
 
 export interface SegmentHead {
   readonly segmentBytes: number;
@@ -292,119 +263,8 @@ function decodeDerived(bytes: Uint8Array, size: number): BriefHead["derived"] | 
     configurations.push({ index: readU64(bytes, offset), members });
     offset += 12 + length;
   }
-  if (offset !== end || readU32(bytes, 112) > LOG_LIMITS.sessionsMax)
+  if (offset !== end || readU32(bytes, 112) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
   if (configurations.length === 0) return "no configuration in the segment header";
   return { summary: readSummary(bytes), runs, configurations };
-}
-
-/** "0000000003.log": a segment's name by its creation number. */
-export function segmentName(creation: number): string {
-  return `${String(creation).padStart(10, "0")}.log`;
-}
-
-/** Returns the name of the file that repeats a segment's header, such as ".0000000003.header". */
-export function headerCopyName(creation: number): string {
-  return `.${segmentName(creation).replace(/log$/, "header")}`;
-}
-
-/** Returns the segment number in the name of a header copy, or null for any other file. */
-export function creationOfHeaderCopy(name: string): number | null {
-  return /^\.\d{10}\.header$/.test(name) ? Number(name.slice(1, 11)) : null;
-}
-
-/** The creation number in a segment's name; null for any other file. */
-export function creationOf(name: string): number | null {
-  return /^\d{10}\.log$/.test(name) ? Number(name.slice(0, 10)) : null;
-}
-
-// ---------------------------------------------------------------------------------------------
-// Batches.
-
-/** The head of a batch: what one fdatasync makes durable. Local to this disk, never on the wire.
- *
- *      0       4        8          16            24             28       32
- *     +-------+--------+----------+-------------+--------------+--------+------------
- *     | magic | length | number   | first index | chain before | crc    | records
- *     +-------+--------+----------+-------------+--------------+--------+------------
- *
- *  `number` rises by one from batch to batch within a segment; where one that is written anew keeps
- *  a gap, a number is left out. A batch is written only after the sync of the one before it
- *  returned, so a valid header n+1 proves that n was durable. A batch without records is a *seal*.
- *  The crc is seeded with a value of this directory and segment, so bytes inside a user's entry
- *  never look like a later header, nor do those of another segment. The first batch of a segment
- *  has its own magic: it is written in one go with the head and proves nothing about it. */
-export interface BatchHead {
-  readonly first: boolean;
-  /** Bytes of the records behind this header; 0 for a seal. */
-  readonly length: number;
-  readonly number: number;
-  readonly firstIndex: number;
-  readonly chainBefore: number;
-}
-
-export const BATCH_HEAD_BYTES = 32;
-const FIRST_MAGIC = 0x52464231; // RFB1
-const NEXT_MAGIC = 0x52464232; // RFB2
-const NEXT_MAGIC_BYTES = new Uint8Array([0x52, 0x46, 0x42, 0x32]);
-
-/** In place of an incarnation in the segments of a backup, which are no node's. */
-export const BACKUP_INCARNATION: Incarnation = "00000000000000000000000000000000";
-
-/** What seeds the headers' CRC in one segment of one directory. */
-export function batchSeed(
-  clusterId: ClusterId,
-  incarnation: Incarnation,
-  creation: number,
-): number {
-  return crc32(new TextEncoder().encode(`${clusterId} ${incarnation} ${creation}`), 0);
-}
-
-export function encodeBatchHead(head: BatchHead, seed: number): Uint8Array {
-  const bytes = new Uint8Array(BATCH_HEAD_BYTES);
-  writeU32(bytes, 0, head.first ? FIRST_MAGIC : NEXT_MAGIC);
-  writeU32(bytes, 4, head.length);
-  writeU64(bytes, 8, head.number);
-  writeU64(bytes, 16, head.firstIndex);
-  writeU32(bytes, 24, head.chainBefore);
-  writeU32(bytes, 28, crc32(bytes.subarray(0, 28), seed));
-  return bytes;
-}
-
-/** The header at `offset`, or null when there is none that verifies. */
-export function readBatchHead(bytes: Uint8Array, offset: number, seed: number): BatchHead | null {
-  if (offset + BATCH_HEAD_BYTES > bytes.length) return null;
-  const magic = readU32(bytes, offset);
-  if (magic !== FIRST_MAGIC && magic !== NEXT_MAGIC) return null;
-  if (crc32(bytes.subarray(offset, offset + 28), seed) !== readU32(bytes, offset + 28)) return null;
-  // Entries begin at 1, whatever the checksum says.
-  if (readU64(bytes, offset + 16) === 0) return null;
-  return {
-    first: magic === FIRST_MAGIC,
-    length: readU32(bytes, offset + 4),
-    number: readU64(bytes, offset + 8),
-    firstIndex: readU64(bytes, offset + 16),
-    chainBefore: readU32(bytes, offset + 24),
-  };
-}
-
-/** Where the next valid header begins, at or after `from`, of a batch that is not the segment's
- *  first and follows `after`; -1 if nowhere. An entry may hold a copy of its own segment: the
- *  headers in it are older than the batch that it lies in. */
-export function findBatchHead(
-  bytes: Uint8Array,
-  from: number,
-  seed: number,
-  after: Pick<BatchHead, "number" | "firstIndex"> = { number: 0, firstIndex: 0 },
-): number {
-  const end = Math.min(bytes.length, endOfBytes(bytes, from) + NEXT_MAGIC_BYTES.length);
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, end);
-  // In a segment that was written anew the number alone does not tell.
-  const isLater = (at: number): boolean => {
-    const head = readBatchHead(bytes, at, seed);
-    return head !== null && head.number > after.number && head.firstIndex >= after.firstIndex;
-  };
-  let at = buffer.indexOf(NEXT_MAGIC_BYTES, from);
-  while (at >= 0 && !isLater(at)) at = buffer.indexOf(NEXT_MAGIC_BYTES, at + 1);
-  return at;
 }

@@ -10,17 +10,13 @@ import {
   chainOf,
   decisionAt,
   readHead,
-  recordBytesAt,
   RECORD_KIND,
+  recordBytesAt,
   type RecordHead,
 } from "../../protocol/record.ts";
-import {
-  BATCH_HEAD_BYTES,
-  type BatchHead,
-  type BriefHead,
-  findBatchHead,
-  readBatchHead,
-} from "./segment-header.ts";
+import { BATCH_HEAD_BYTES, type BatchHead, findBatchHead, readBatchHead } from "./batch-header.ts";
+import type { BriefHead } from "./segment-header.ts";
+import { STEP_BYTES, type Steps } from "./steps.ts";
 
 /** What the head and the segment behind say about this one. */
 interface ScanInput extends BriefHead {
@@ -194,25 +190,4 @@ function recordAt(
 function tornAt(bytes: Uint8Array, offset: number): Scan["torn"] {
   const end = endOfBytes(bytes, offset);
   return end === offset ? null : { offset, bytes: end - offset };
-}
-
-// ---------------------------------------------------------------------------------------------
-// Steps.
-
-/** Work that grows with the data, cut into steps.
- *
- *  Followers wait a quarter of a second for their leader, and to read and check a segment of 32 MiB
- *  takes a node longer than that. So whatever goes through a segment is a generator that rests
- *  behind each step: a running node takes one a turn, and a start takes all of them at once. */
-export type Steps<T> = Generator<void, T, void>;
-
-/** Of the log, in one step: a few milliseconds at most. */
-export const STEP_BYTES = 65_536;
-
-/** All steps at once: for a start, and whoever looks at files that no node writes to. */
-export function finish<T>(steps: Generator<unknown, T, void>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
 }

@@ -6,25 +6,22 @@ import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
-import {
-  type Decision,
-  decisionAt,
-  headsOf,
-  NO_DECISION,
-  readHead,
-  type RecordFields,
-  type RecordHead,
-} from "../../protocol/record.ts";
+import { headsOf, NO_DECISION, readHead, type RecordFields } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { DamageNote } from "../directory/hard-state.ts";
-import type { ClosedSegment, DamagedRange, LogLimits, LogRead, SessionRow } from "../types.ts";
+import type { NameTable } from "../../state/lease-table.ts";
+import { advance, decisionIn, Derived, type DerivedHead } from "../../state/replicated-state.ts";
+import type { SessionRow } from "../../state/session-table.ts";
+import type { Summary } from "../../state/summary.ts";
+import { termInRuns } from "../../state/terms.ts";
+import type { ClosedSegment, DamagedRange, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
-import { HeaderScrubber } from "./header-copies.ts";
+import { HeaderScrubber } from "./header-scrubber.ts";
+import { ReadMemory } from "./read-buffers.ts";
 import { Repair } from "./repair.ts";
-import { Derived, type NameTable, termInRuns } from "./replicated-state.ts";
-import { ReadMemory, type SegmentFile, SegmentList } from "./segment-file.ts";
-import { decodeSegmentHead, type DerivedHead, type Summary } from "./segment-header.ts";
-import { STEP_BYTES, type Steps } from "./segment-scan.ts";
+import type { SegmentFile } from "./segment-file.ts";
+import { decodeSegmentHead } from "./segment-header.ts";
+import { SegmentList } from "./segment-list.ts";
+import { STEP_BYTES, type Steps } from "./steps.ts";
 import { LogWriter, type WriterStart } from "./writer.ts";
 
 const NO_DAMAGE: readonly DamagedRange[] = [];
@@ -37,8 +34,16 @@ interface Search {
   readonly done: () => void;
 }
 
+/** The durable marker that this node may have lost entries that it acknowledged. */
+interface LostEntries {
+  /** The last index that the log had when corruption was found, or 0 if there is no marker. */
+  readonly index: LogIndex;
+  raise(index: LogIndex): void;
+  forget(): void;
+}
+
 /** What recovery (or a fresh log) hands over. */
-interface LogStart extends WriterStart {
+export interface LogStart extends WriterStart {
   /** Oldest first, the last one in use; never empty. */
   readonly segments: readonly SegmentFile[];
   readonly derived: Derived;
@@ -46,7 +51,7 @@ interface LogStart extends WriterStart {
   readonly derivedKnown: boolean;
   /** Where the entries end of the cluster on whose log this one was founded; 0: there is none. */
   readonly parentIndex: LogIndex;
-  readonly note: DamageNote;
+  readonly note: LostEntries;
 }
 
 export class LogStore {
@@ -86,7 +91,7 @@ export class LogStore {
   committedIndex: LogIndex;
   private appendedBytes = 0;
   private readonly parentIndex: LogIndex;
-  private readonly note: DamageNote;
+  private readonly note: LostEntries;
 
   constructor(start: LogStart) {
     this.limits = start.limits;
@@ -106,7 +111,14 @@ export class LogStore {
     this.baseTerm = base.termBefore;
     this.baseChain = base.chainBefore;
     this.committedIndex = this.baseIndex;
-    this.writer = new LogWriter(start, this.segments, this);
+    this.writer = new LogWriter(start, this.segments, {
+      cache: () => this.cache,
+      baseIndex: () => this.baseIndex,
+      lastOwnIndex: () => this.lastOwnIndex,
+      headAt: (firstIndex, from) => this.headAt(firstIndex, from),
+      begun: () => this.begun(),
+      synced: (index) => this.synced(index),
+    });
     this.headers = new HeaderScrubber(start, this.segments, this.writer);
     this.repair = new Repair(start.disk, this, this.writer, this.segments);
   }
@@ -630,20 +642,4 @@ export class LogStore {
     const told = { ...head, runs, configurations };
     return { firstIndex, derived: new Derived(told, this.limits.sessionsMax) };
   }
-}
-
-/** Takes in whole records that follow, which were verified. */
-export function advance(derived: Derived, records: Uint8Array): void {
-  let offset = 0;
-  for (const head of headsOf(records)) {
-    derived.advance(head, decisionIn(records, offset, head));
-    offset += head.bytes;
-  }
-}
-
-/** Of a record that was looked through before it came here. */
-function decisionIn(records: Uint8Array, offset: number, head: RecordHead): Decision {
-  const decision = decisionAt(head.kind, records, offset);
-  assert(typeof decision !== "string", () => `cannot decode internal entry ${head.firstIndex}`);
-  return decision;
 }

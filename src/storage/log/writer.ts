@@ -3,22 +3,17 @@
 
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
-import type { ClusterId, Incarnation, LogIndex, MonotonicMs } from "../../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { LogLimits } from "../types.ts";
-import type { CachedRun } from "./cache.ts";
+import type { LogOptions, Need } from "../types.ts";
+import { BATCH_HEAD_BYTES, batchSeed, encodeBatchHead } from "./batch-header.ts";
+import type { CachedRun, LogCache } from "./cache.ts";
 import { removeHeaderCopy } from "./header-copies.ts";
-import { type PreparedSegment, Preallocator } from "./preallocation.ts";
-import { SegmentFile, type SegmentList, toldFrom } from "./segment-file.ts";
-import {
-  BATCH_HEAD_BYTES,
-  batchSeed,
-  encodeBatchHead,
-  encodeSegmentHead,
-  type SegmentHead,
-} from "./segment-header.ts";
-import type { LogStore } from "./store.ts";
+import { Preallocator, type PreparedSegment } from "./preallocation.ts";
+import { SegmentFile } from "./segment-file.ts";
+import { encodeSegmentHead, type SegmentHead } from "./segment-header.ts";
+import { type SegmentList, toldFrom } from "./segment-list.ts";
 
 /** A batch without records follows the last one after this time. */
 const SEAL_AFTER_MS = 100;
@@ -33,26 +28,6 @@ const SEGMENTS_OF_A_LOG = 8;
 /** A segment is so many times its head at least. */
 const HEADS_IN_A_SEGMENT = 8;
 
-/** What a segment is needed for: *own* is what the cluster says to itself, which may be what cures
- *  a full disk, with all in front of it; and a deletion makes room. */
-export type Need = "entries" | "own" | "deletion";
-
-/** What a log is opened with. */
-export interface LogOptions {
-  readonly disk: Disk;
-  readonly clusterId: ClusterId;
-  /** This directory's; keeps other directories' batches from being taken for its own. */
-  readonly incarnation: Incarnation;
-  readonly limits: LogLimits;
-  readonly nowMs: MonotonicMs;
-  /** Times the syncs, for `syncs` only; without it that stays empty. */
-  readonly clock?: () => MonotonicMs;
-  /** Whether a segment may take so many bytes of the disk. Without it all may be taken. */
-  readonly mayTake?: (bytes: number, need: Need) => boolean;
-  /** Called once when a write or a sync failed: the node must stop, nothing is tried again. */
-  readonly onFatal: (error: DiskError) => void;
-}
-
 /** And where writing goes on. */
 export interface WriterStart extends LogOptions {
   /** A ready segment left by the process before. */
@@ -63,6 +38,16 @@ export interface WriterStart extends LogOptions {
   readonly sealed: boolean;
   readonly lastIndex: LogIndex;
   readonly lastChain: number;
+}
+
+/** What the writer needs from the log that it writes. */
+export interface WriterSource {
+  cache(): LogCache;
+  baseIndex(): LogIndex;
+  lastOwnIndex(): LogIndex;
+  headAt(firstIndex: LogIndex, from: LogIndex): Pick<SegmentHead, "derived" | "termBefore">;
+  begun(): void;
+  synced(index: LogIndex): void;
 }
 
 interface Job {
@@ -93,7 +78,7 @@ export class LogWriter {
   /** The log was closed, or the disk has failed. */
   stopped = false;
   private readonly options: WriterStart;
-  private readonly source: LogStore;
+  private readonly source: WriterSource;
   private readonly segments: SegmentList;
   private readonly preallocator: Preallocator;
   /** Deleted once the segment that replaced them is durable. */
@@ -115,7 +100,7 @@ export class LogWriter {
   private sealAtMs: MonotonicMs;
   private lastTickMs: MonotonicMs;
 
-  constructor(options: WriterStart, segments: SegmentList, source: LogStore) {
+  constructor(options: WriterStart, segments: SegmentList, source: WriterSource) {
     this.options = options;
     this.source = source;
     this.segments = segments;
@@ -152,7 +137,7 @@ export class LogWriter {
 
   private get need(): Need {
     if (this.installing || this.trimDue) return "deletion";
-    return this.source.lastOwnIndex > this.writtenIndex ? "own" : "entries";
+    return this.source.lastOwnIndex() > this.writtenIndex ? "own" : "entries";
   }
 
   /** Begins a job for everything up to `lastIndex`; false when there is nothing to do or one is
@@ -171,7 +156,8 @@ export class LogWriter {
   truncate(index: LogIndex, lastChain: number): void {
     this.clip(index - 1);
     if (index > this.writtenIndex) return;
-    if (index - 1 > this.source.baseIndex) this.segments.of(index - 1)?.endBefore(index, lastChain);
+    if (index - 1 > this.source.baseIndex())
+      this.segments.of(index - 1)?.endBefore(index, lastChain);
     this.writtenIndex = index - 1;
     this.writtenChain = lastChain;
     this.beginNext = true;
@@ -254,14 +240,14 @@ export class LogWriter {
     const { current } = this.segments;
     const free = current.head.segmentBytes - current.endOffset - 2 * BATCH_HEAD_BYTES;
     const isSmall = buggify("small batch");
-    const most = isSmall ? this.source.cache.recordBytes(this.writtenIndex + 1) : BATCH_BYTES_MAX;
+    const most = isSmall ? this.source.cache().recordBytes(this.writtenIndex + 1) : BATCH_BYTES_MAX;
     const room = Math.min(free, most);
     // On a full disk the next segment may not come for long: what fits goes on here.
     const isTrimmed = this.trimDue && this.preallocator.isReady;
     const run =
       this.beginNext || isTrimmed || buggify("early segment")
         ? null
-        : this.source.cache.take(this.writtenIndex + 1, lastIndex, room);
+        : this.source.cache().take(this.writtenIndex + 1, lastIndex, room);
     if (run !== null) {
       this.put(current, run, null);
       return true;
@@ -287,13 +273,13 @@ export class LogWriter {
       firstIndex,
       chainBefore: this.writtenChain,
       firstBatch: this.nextBatch,
-      logStart: start?.firstIndex ?? source.baseIndex + 1,
+      logStart: start?.firstIndex ?? source.baseIndex() + 1,
       firstEntry: this.firstEntry,
       previous: held.at(-1)?.head.creation ?? 0,
       ...source.headAt(firstIndex, toldFrom(held)),
     };
     const headBytes = encodeSegmentHead(fields).length;
-    const least = headBytes + 2 * BATCH_HEAD_BYTES + source.cache.recordBytes(firstIndex);
+    const least = headBytes + 2 * BATCH_HEAD_BYTES + source.cache().recordBytes(firstIndex);
     const prepared = this.preallocator.take(least);
     if (prepared === null) {
       const bytes = this.need === "entries" ? this.nextBytes : options.limits.segmentBytesMin;
@@ -309,7 +295,7 @@ export class LogWriter {
     this.replaced.push(...this.segments.enter(segment));
     this.nextBytes = this.sizeOfNext();
     const room = Math.min(segmentBytes - headBytes - 2 * BATCH_HEAD_BYTES, BATCH_BYTES_MAX);
-    this.put(segment, source.cache.take(firstIndex, lastIndex, room), encodeSegmentHead(head));
+    this.put(segment, source.cache().take(firstIndex, lastIndex, room), encodeSegmentHead(head));
     return true;
   }
 

@@ -2,7 +2,6 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../../base/assert.ts";
-import type { NameRow } from "../../base/leases.ts";
 import { FOUNDINGS_MAX } from "../../base/schema.ts";
 import type {
   ClusterId,
@@ -21,7 +20,10 @@ import {
   orNull,
   StorageDamage,
 } from "../../os/disk.ts";
+import type { NameRow } from "../../protocol/leases.ts";
 import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "../../protocol/record.ts";
+import { Derived, type DerivedHead, advance } from "../../state/replicated-state.ts";
+import { sessionsBefore } from "../../state/session-table.ts";
 import { CLUSTER_NAME_FILE } from "../backup-name.ts";
 import {
   createHardState,
@@ -39,37 +41,25 @@ import {
   logIdOf,
   syncFiles,
   writeIdentity,
+  type Identity,
 } from "../directory/identity.ts";
-import { preparingName } from "../log/preallocation.ts";
-import {
-  findLog,
-  NOT_WHOLE,
-  openStore,
-  replayDerived,
-  type StoreProblem,
-} from "../log/recovery.ts";
-import { Derived, sessionsBefore } from "../log/replicated-state.ts";
-import {
-  ReadMemory,
-  readSegmentHead,
-  type SegmentFile,
-  SegmentList,
-  segmentNames,
-} from "../log/segment-file.ts";
 import {
   BACKUP_INCARNATION,
   BATCH_HEAD_BYTES,
   batchSeed,
-  type DerivedHead,
   encodeBatchHead,
-  encodeSegmentHead,
-  type SegmentHead,
-  segmentName,
-} from "../log/segment-header.ts";
-import { finish, gapText } from "../log/segment-scan.ts";
-import { advance } from "../log/store.ts";
-import type { LogOptions } from "../log/writer.ts";
-import { type Identity, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
+} from "../log/batch-header.ts";
+import { preparingName, segmentNames, segmentName } from "../log/file-names.ts";
+import { findLog, NOT_WHOLE } from "../log/find-segments.ts";
+import { ReadMemory } from "../log/read-buffers.ts";
+import { readSegmentHead, type SegmentFile } from "../log/segment-file.ts";
+import { encodeSegmentHead, type SegmentHead } from "../log/segment-header.ts";
+import { SegmentList } from "../log/segment-list.ts";
+import { gapText } from "../log/segment-scan.ts";
+import { replayDerived } from "../log/state-replay.ts";
+import { finish } from "../log/steps.ts";
+import { openStore, type StoreProblem } from "../open.ts";
+import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
 // ---------------------------------------------------------------------------------------------
 // The log of a directory that no node writes to: a stopped node's, or a backup. Nothing in it is

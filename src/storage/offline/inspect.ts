@@ -6,9 +6,15 @@ import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../../os/dis
 import { isDirectory, openOfflineDisk } from "../../os/file-system.ts";
 import { isNeed } from "../../protocol/format.ts";
 import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "../directory/hard-state.ts";
-import { IDENTITY_FILE, readIdentity, holdsLog } from "../directory/identity.ts";
+import {
+  IDENTITY_FILE,
+  readIdentity,
+  holdsLog,
+  type Identity,
+  type IdentityProblem,
+} from "../directory/identity.ts";
 import { entriesBetween } from "../directory/successor.ts";
-import { isHeaderRepairable } from "../log/header-copies.ts";
+import { segmentNames, creationOf, segmentName } from "../log/file-names.ts";
 import {
   findLog,
   lookAt,
@@ -16,11 +22,11 @@ import {
   scanDirectory,
   type ScanOptions,
   ZEROS,
-} from "../log/recovery.ts";
-import { SegmentFile, segmentNames } from "../log/segment-file.ts";
-import { creationOf, segmentName } from "../log/segment-header.ts";
+} from "../log/find-segments.ts";
+import { isHeaderRepairable } from "../log/header-copies.ts";
+import { SegmentFile } from "../log/segment-file.ts";
 import { gapText, type Scan } from "../log/segment-scan.ts";
-import { type Identity, type IdentityProblem, LOG_LIMITS } from "../types.ts";
+import { LOG_LIMITS } from "../types.ts";
 import {
   isBackupDirectory,
   type LogOwner,

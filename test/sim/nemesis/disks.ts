@@ -6,13 +6,9 @@ import type { LogIndex } from "../../../src/base/types.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { clusterIdOf, readIdentity } from "../../../src/storage/directory/identity.ts";
-import { findLog } from "../../../src/storage/log/recovery.ts";
-import { segmentNames } from "../../../src/storage/log/segment-file.ts";
-import {
-  creationOf,
-  headerCopyName,
-  segmentHeadBytes,
-} from "../../../src/storage/log/segment-header.ts";
+import { segmentNames, creationOf, headerCopyName } from "../../../src/storage/log/file-names.ts";
+import { findLog } from "../../../src/storage/log/find-segments.ts";
+import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/memory-disk.ts";
 import type { Cluster } from "../cluster.ts";

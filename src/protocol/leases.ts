@@ -18,8 +18,8 @@ import {
   u32,
   type ValueOf,
   variants,
-} from "./schema.ts";
-import { printable } from "./text.ts";
+} from "../base/schema.ts";
+import { printable } from "../base/text.ts";
 
 /** A table that is full has to fit into the head of a segment. */
 const NAME_BYTES_MAX = 64;

@@ -1,0 +1,104 @@
+/** The header scrubber. */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import { toDiskError } from "../../os/disk.ts";
+import type { LogOptions } from "../types.ts";
+import { maybeWriteHeaderCopy, restoreHeader } from "./header-copies.ts";
+import type { SegmentFile } from "./segment-file.ts";
+import { isHeaderOf } from "./segment-header.ts";
+import type { SegmentList } from "./segment-list.ts";
+import type { LogWriter } from "./writer.ts";
+
+/** The pause after a check if some headers have not been checked since the start. */
+const FIRST_CHECK_INTERVAL_MS = 50;
+/** The pause after any other check. */
+const CHECK_INTERVAL_MS = 1_000;
+/** Each pause is repeated for every this many bytes of the header, which can have 4 MiB. */
+const BYTES_PER_INTERVAL = 65_536;
+
+/** Checks the headers of an open log in rotation, and whenever one is needed. */
+export class HeaderScrubber {
+  /** The number of headers that were repaired since the log was opened. */
+  repaired = 0;
+  /** The number of headers that were found corrupt together with their copy since then. */
+  unrepairable = 0;
+  readonly #options: Pick<LogOptions, "disk" | "mayTake">;
+  readonly #segments: SegmentList;
+  readonly #writer: LogWriter;
+  /** The segments whose header and copy are both unusable. */
+  readonly #corrupt = new Set<SegmentFile>();
+  /** The segments that may have no copy yet, the most urgent one last. */
+  #unchecked: SegmentFile[];
+  #rotation = 0;
+  #nextCheckMs: MonotonicMs = 0;
+
+  constructor(
+    options: Pick<LogOptions, "disk" | "mayTake">,
+    segments: SegmentList,
+    writer: LogWriter,
+  ) {
+    this.#options = options;
+    this.#segments = segments;
+    this.#writer = writer;
+    this.#unchecked = [...segments.all];
+  }
+
+  /** The segments of the log whose header cannot be repaired. */
+  get corrupt(): readonly SegmentFile[] {
+    for (const segment of this.#corrupt)
+      if (!this.#segments.all.includes(segment)) this.#corrupt.delete(segment);
+    return [...this.#corrupt];
+  }
+
+  /** Schedules the copy of a header that has just become durable. */
+  handleDurable(segment: SegmentFile): void {
+    this.#unchecked = this.#unchecked.filter((old) => this.#segments.of(old.firstIndex) === old);
+    this.#unchecked.push(segment);
+    this.#nextCheckMs = 0;
+  }
+
+  /** Returns when `tick` is due. */
+  nextDeadlineMs(): MonotonicMs {
+    return this.#writer.stopped ? Infinity : this.#nextCheckMs;
+  }
+
+  /** Checks one header and its copy, and repairs whichever is corrupt. */
+  tick(nowMs: MonotonicMs): void {
+    const { all, current } = this.#segments;
+    const segment = this.#unchecked.pop() ?? all[this.#rotation++ % all.length]!;
+    const intervalMs = this.#unchecked.length > 0 ? FIRST_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
+    this.#nextCheckMs = nowMs + intervalMs * Math.ceil(segment.head.headBytes / BYTES_PER_INTERVAL);
+    if (!all.includes(segment) || (segment === current && this.#writer.isWritingHeader)) return;
+    const header = this.read(segment);
+    if (header !== null)
+      this.#guarded(segment, () => maybeWriteHeaderCopy(this.#options, segment, header));
+  }
+
+  /** Returns the verified header of a segment, after repairing it if necessary. Returns null if it
+   *  cannot be repaired or the disk has failed. */
+  read(segment: SegmentFile): Uint8Array | null {
+    return this.#guarded(segment, () => {
+      let header: Uint8Array | null = segment.headOnDisk();
+      if (!isHeaderOf(header, segment.head)) {
+        header = restoreHeader(this.#options.disk, segment);
+        if (header !== null) this.repaired += 1;
+      }
+      if (header === null && !this.#corrupt.has(segment)) this.unrepairable += 1;
+      if (header === null) this.#corrupt.add(segment);
+      else this.#corrupt.delete(segment);
+      return header;
+    });
+  }
+
+  #guarded<T>(segment: SegmentFile, action: () => T): T | null {
+    if (this.#writer.stopped) return null;
+    try {
+      return action();
+    } catch (thrown) {
+      this.#writer.fail(toDiskError(thrown, segment.name));
+      return null;
+    } finally {
+      this.#segments.read(segment);
+    }
+  }
+}
