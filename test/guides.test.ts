@@ -3,9 +3,9 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join, posix } from "node:path";
 import { describe, expect, it } from "vitest";
-import { inspectOptions, runStrictly } from "../src/cli/args/arguments.ts";
-import { loadCommand } from "../src/cli/command.ts";
-import { GUIDE_NAMES } from "../src/cli/guides.ts";
+import { inspectOptions, runStrictly } from "../src/cli/args/parser.ts";
+import { GUIDE_NAMES } from "../src/cli/help/guides.ts";
+import { loadCommand } from "../src/cli/registry.ts";
 import { commandsOf, guidePaths, partsOf, raftCommandsIn, readDocument, root } from "./guides.ts";
 
 const GUIDE_COLUMNS_MAX = 100;

@@ -11,23 +11,16 @@ import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isFull } from "../os/disk.ts";
 import { homeOf } from "../os/host.ts";
 import { dieBy, type EndingSignal, onEndingSignal } from "../os/signals.ts";
-import { inspectOptions, runStrictly } from "./args/arguments.ts";
-import { renderCommandHelp, renderMainHelp } from "./args/help.ts";
-import { SettingsReader } from "./args/options.ts";
+import { SettingsReader } from "./args/argument-reader.ts";
+import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
-import {
-  allCommands,
-  asOwnerText,
-  type CommandContext,
-  GUARD,
-  loadCommand,
-  type RaftCommand,
-  TYPED_NAMES,
-} from "./command.ts";
+import { asOwnerText, type CommandContext, GUARD, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
-import { formatGuide, GUIDE_NAMES, GUIDES } from "./guides.ts";
+import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
+import { renderCommandHelp, renderMainHelp } from "./help/usage.ts";
+import { type Machine, typedExecutable } from "./host/paths.ts";
 import { openTerminal, type ResultsLost } from "./output/terminal.ts";
-import { type Machine, typedExecutable } from "./paths.ts";
+import { allCommands, loadCommand, TYPED_NAMES } from "./registry.ts";
 
 /** A command that changes something and was told to end has this long to say what became of it. */
 const LAST_WORDS_MS = 1_000;

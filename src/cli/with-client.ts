@@ -1,6 +1,7 @@
 /** A client for the length of one command, and its failures in a person's words. */
 
 import { listOf, nodesText } from "../base/lists.ts";
+import { parseTimeout } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
 import { HASTY_MS } from "../client/errors.ts";
@@ -19,18 +20,13 @@ import {
 } from "../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import { userAtHost } from "../os/host.ts";
-import {
-  CLIENT_TIMEOUT_MS,
-  DEFAULT_CLUSTER,
-  flagsOf,
-  LOCAL_CLUSTER,
-  parsePeers,
-  parseTimeout,
-  type SettingsReader,
-} from "./args/options.ts";
+import type { SettingsReader } from "./args/argument-reader.ts";
+import { CLIENT_TIMEOUT_MS, DEFAULT_CLUSTER, flagsOf, LOCAL_CLUSTER } from "./args/options.ts";
+import { parsePeers } from "./args/values.ts";
+import { inheritedClusterId } from "./cluster/inherited-cluster.ts";
+import { readTarget, type Target } from "./cluster/target.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { inheritedClusterId } from "./inherited-cluster.ts";
 import {
   dataOf,
   foundersIn,
@@ -39,10 +35,9 @@ import {
   nodesSeen,
   rememberedAddresses,
   suspendedHere,
-} from "./local-nodes.ts";
+} from "./host/local-nodes.ts";
 import { factLines, togetherHints } from "./output/status-table.ts";
 import { pause } from "./output/terminal.ts";
-import { readTarget, type Target } from "./target.ts";
 
 /** What may be amiss besides is told by `raft status`. */
 const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([

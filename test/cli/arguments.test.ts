@@ -2,22 +2,20 @@
 
 import { shellQuote } from "../../src/base/text.ts";
 import { describe, expect, it } from "vitest";
-import type { Syntax } from "../../src/cli/args/arguments.ts";
-import { COMMAND_NAMES } from "../../src/cli/command.ts";
+import type { Syntax } from "../../src/cli/args/syntax.ts";
+import { COMMAND_NAMES } from "../../src/cli/registry.ts";
 import { lockCommand, onceCommand } from "../../src/cli/commands/lock.ts";
 import { logCommand } from "../../src/cli/commands/log.ts";
 import { sendCommand } from "../../src/cli/commands/send.ts";
 import {
   parseClusterName,
-  parseDuration,
   parseHttp,
   parseNodeId,
   parsePeers,
-  parseTimeout,
   parseVoters,
-  type Parsed,
-  SettingsReader,
-} from "../../src/cli/args/options.ts";
+} from "../../src/cli/args/values.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import { parseDuration, parseTimeout, type Parsed } from "../../src/base/text.ts";
 import { nearestWord } from "../../src/cli/args/suggestions.ts";
 import { lastWords, withoutDetach } from "../../src/cli/commands/up.ts";
 import { parseLine } from "./context.ts";

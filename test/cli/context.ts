@@ -1,12 +1,13 @@
 /** What the tests of the command line share: a machine that is not this one, moments, a
  *  narrator's ear, rows of `raft status`. */
 
-import { inspectOptions, runStrictly, type Syntax } from "../../src/cli/args/arguments.ts";
-import { SettingsReader, type Typed } from "../../src/cli/args/options.ts";
+import { SettingsReader, type Typed } from "../../src/cli/args/argument-reader.ts";
+import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
+import type { Syntax } from "../../src/cli/args/syntax.ts";
 import type { CommandContext, RaftCommand } from "../../src/cli/command.ts";
 import { UsageError } from "../../src/cli/exit-codes.ts";
+import type { Machine } from "../../src/cli/host/paths.ts";
 import { createNarrator } from "../../src/cli/output/event-messages.ts";
-import type { Machine } from "../../src/cli/paths.ts";
 import { emptyRow } from "../../src/client/status.ts";
 import type { ClusterStatus, Receipt, StatusRow } from "../../src/client/types.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";

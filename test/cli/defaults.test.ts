@@ -1,11 +1,12 @@
 /** The default that `--help` shows for an option is the value that the command uses. */
 
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { SettingsReader } from "../../src/cli/args/options.ts";
-import { allCommands, type RaftCommand } from "../../src/cli/command.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import type { RaftCommand } from "../../src/cli/command.ts";
 import { readWish as readBenchOptions } from "../../src/cli/commands/bench.ts";
 import { readWish as readSimulateOptions } from "../../src/cli/commands/simulate.ts";
 import { readLogSettings } from "../../src/cli/output/logger.ts";
+import { allCommands } from "../../src/cli/registry.ts";
 import { readUpSettings } from "../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../src/client/client.ts";
 import { datagramSizes } from "../../src/os/host.ts";

@@ -3,17 +3,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { renderCommandHelp, renderMainHelp } from "../../src/cli/args/help.ts";
-import { FLAG_ENVIRONMENT, FLAGS, SettingsReader } from "../../src/cli/args/options.ts";
-import {
-  COMMAND_NAMES,
-  type CommandContext,
-  loadCommand,
-  type RaftCommand,
-  TYPED_NAMES,
-} from "../../src/cli/command.ts";
-import { completionCommand } from "../../src/cli/commands/completion.ts";
-import { GUIDES } from "../../src/cli/guides.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import { FLAG_ENVIRONMENT, FLAGS } from "../../src/cli/args/options.ts";
+import type { CommandContext, RaftCommand } from "../../src/cli/command.ts";
+import { GUIDES } from "../../src/cli/help/guides.ts";
+import { renderCommandHelp, renderMainHelp } from "../../src/cli/help/usage.ts";
+import { COMMAND_NAMES, loadCommand, TYPED_NAMES } from "../../src/cli/registry.ts";
 import { temporaryFolder } from "../folder.ts";
 import { parseLine } from "./context.ts";
 
@@ -136,7 +131,7 @@ async function scriptFor(shell: string): Promise<string> {
   let script = "";
   const terminal = { out: async (text: string) => void (script += text) };
   const args = new SettingsReader({ _: [shell] }, {});
-  await completionCommand.run(args, { terminal } as unknown as CommandContext);
+  await (await loadCommand("completion"))?.run(args, { terminal } as unknown as CommandContext);
   return script;
 }
 

@@ -1,8 +1,9 @@
 /** `raft retention`: what may be typed, and what is told. */
 
 import { expect, it } from "vitest";
+import { formatAfterChange } from "../../src/cli/cluster/trimming.ts";
 import { formatPolicy, parseKept } from "../../src/cli/commands/retention.ts";
-import { formatAfterChange, formatRetained } from "../../src/cli/commands/trim.ts";
+import { formatRetained } from "../../src/cli/output/retained-log.ts";
 import { type LogEntry, RaftError, SAFE_TO_RETRY } from "../../src/client/types.ts";
 import { at } from "./context.ts";
 

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { nodesHere, nodesNear } from "../../src/cli/local-nodes.ts";
+import { nodesHere, nodesNear } from "../../src/cli/host/local-nodes.ts";
 import { localNodes } from "../../src/cli/with-client.ts";
 import { wipeDirectory } from "../../src/storage/directory/identity.ts";
 import { temporaryFolder } from "../folder.ts";

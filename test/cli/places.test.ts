@@ -12,11 +12,12 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { SettingsReader } from "../../src/cli/args/options.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import { readTarget } from "../../src/cli/cluster/target.ts";
 import { upCommand } from "../../src/cli/commands/up.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
-import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/paths.ts";
-import { findKey, readTarget, usualKeyPaths } from "../../src/cli/target.ts";
+import { findKey, usualKeyPaths } from "../../src/cli/host/key-file.ts";
+import { stateDirectory, typedExecutable, usualDirectory } from "../../src/cli/host/paths.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../src/os/file-system.ts";
 import { renderKeyFile } from "../../src/transport/key-file.ts";

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { recoverHere } from "../../src/cli/commands/recover.ts";
-import { lockOn } from "../../src/cli/local-nodes.ts";
+import { lockOn } from "../../src/cli/host/local-nodes.ts";
 import type { ClientSession } from "../../src/cli/with-client.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { systemClock } from "../../src/os/clock.ts";

@@ -2,10 +2,10 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { SettingsReader } from "../../src/cli/args/options.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import { InputSending, type InputSession } from "../../src/cli/cluster/stdin-sender.ts";
 import type { CommandContext } from "../../src/cli/command.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
-import { InputSending, type InputSession } from "../../src/cli/send-input.ts";
 import { RaftError } from "../../src/client/types.ts";
 import { commandContext, hints, linuxMachine, receipt } from "./context.ts";
 

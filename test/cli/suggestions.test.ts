@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { FLAGS } from "../../src/cli/args/options.ts";
 import { COMMAND_GUESSES, OPTION_GUESSES, suggestCommand } from "../../src/cli/args/suggestions.ts";
-import { loadCommand, TYPED_NAMES } from "../../src/cli/command.ts";
-import { GUIDE_NAMES } from "../../src/cli/guides.ts";
+import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
+import { loadCommand, TYPED_NAMES } from "../../src/cli/registry.ts";
 import { parseLine } from "./context.ts";
 
 async function isAccepted(line: string): Promise<boolean> {

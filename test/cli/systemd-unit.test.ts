@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { Typed } from "../../src/cli/args/options.ts";
+import type { Typed } from "../../src/cli/args/argument-reader.ts";
 import { upCommand } from "../../src/cli/commands/up.ts";
 import { renderKeyFile } from "../../src/transport/key-file.ts";
 import { newKey } from "../../src/transport/key.ts";

@@ -2,7 +2,8 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { nodesUnder, renderReport } from "../../src/cli/commands/verify.ts";
+import { renderReport } from "../../src/cli/commands/verify.ts";
+import { nodesUnder } from "../../src/cli/host/data-search.ts";
 import type { FileReport } from "../../src/storage/offline/inspect.ts";
 import { temporaryFolder } from "../folder.ts";
 import { FRESH_IDENTITY } from "../storage/fixture.ts";

@@ -2,8 +2,8 @@
  *  command in it exists. */
 
 import { describe, expect, it } from "vitest";
-import { renderCommandHelp } from "../../src/cli/args/help.ts";
-import { loadCommand } from "../../src/cli/command.ts";
+import { renderCommandHelp } from "../../src/cli/help/usage.ts";
+import { loadCommand } from "../../src/cli/registry.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
 import {
   commandVoice,

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { GUIDE_NAMES } from "../../src/cli/guides.ts";
+import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
 import { commandsOf, readDocument, sectionOf } from "../guides.ts";
 import { cluster, type World, world } from "./harness.ts";
 

@@ -1,6 +1,6 @@
 /** Programs read what `--json` prints by what `--help` says of it. */
 import { expect, it } from "vitest";
-import { COMMAND_NAMES, loadCommand } from "../../src/cli/command.ts";
+import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
 import { cluster } from "./harness.ts";
 
 /** Each command that takes --json, with the words that make it print; the last ends the node. */

@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { SettingsReader } from "../../src/cli/args/options.ts";
+import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { readLogSettings } from "../../src/cli/output/logger.ts";
 import { readUpSettings } from "../../src/cli/up/node-options.ts";

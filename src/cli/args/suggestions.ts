@@ -5,7 +5,7 @@
  */
 
 import { listOf } from "../../base/lists.ts";
-import type { Syntax } from "./arguments.ts";
+import type { Syntax } from "./syntax.ts";
 
 /** Suggestions, each with the inputs (separated by commas) for which it is made. */
 type Guesses = Readonly<Record<string, string>>;

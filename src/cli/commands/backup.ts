@@ -22,10 +22,10 @@ import {
 import { FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { absolutePath } from "../paths.ts";
+import { BACKUP_MENDED } from "../host/offline-log.ts";
+import { absolutePath } from "../host/paths.ts";
+import { formatRange } from "../output/retained-log.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
-import { formatRange } from "./trim.ts";
-import { BACKUP_MENDED } from "./verify.ts";
 
 const ANOTHER = "Leave the existing directory as it is, and back up to a new, empty directory.";
 

@@ -13,15 +13,11 @@ import {
 } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/clock.ts";
-import {
-  BENCH,
-  CLIENT_TIMEOUT_MS,
-  ENTRY_TIMEOUT_FLAG,
-  flagsOf,
-  parseSeconds,
-  type SettingsReader,
-} from "../args/options.ts";
-import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, flagsOf } from "../args/options.ts";
+import { parseSeconds } from "../args/values.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { agrees } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { type Column, renderTable, right } from "../output/table.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";

@@ -1,48 +1,58 @@
 /** `raft completion SHELL`: what a shell needs to complete commands and flags, made from the same
  *  values as `--help`. */
 
-import { allCommands, type CommandContext, type RaftCommand } from "../command.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { GUIDE_NAMES } from "../guides.ts";
+import { GUIDE_NAMES } from "../help/guides.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
 /** What is completed of a command. */
 type Completed = Pick<RaftCommand, "name" | "summary" | "words" | "args">;
 
-export const completionCommand: RaftCommand = {
-  name: "completion",
-  summary: "Print a shell completion script",
-  notes: [
-    "The script lets your shell complete commands and options when you press Tab.",
-    "For bash, add this line to ~/.bashrc: `source <(raft completion bash)`",
-    "For zsh, add this line to ~/.zshrc, after compinit: `source <(raft completion zsh)`",
-    "For fish, run this once: `raft completion fish > ~/.config/fish/completions/raft.fish`",
-  ],
-  words: { hint: SHELLS.join(" | "), min: 1, max: 1, firstOf: SHELLS },
-  args: {},
-  examples: [
-    ["completion bash", "Print the script for bash"],
-    ["completion zsh", "Print the script for zsh"],
-    ["completion fish", "Print the script for fish"],
-  ],
-  exits: [],
-  async run(args, { terminal }: CommandContext): Promise<ExitCode> {
-    const all = await allCommands();
-    const topics = [...new Set([...GUIDE_NAMES, ...all.map(({ name }) => name)])];
-    const words = { hint: "", min: 0, max: 1, firstOf: topics };
-    const help = {
-      name: "help",
-      summary: "Show a guide or the help for a command",
-      words,
-      args: {},
-    };
-    const commands: readonly Completed[] = [help, ...all];
-    const [shell] = args.words;
-    await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
-    return 0;
-  },
-};
+/**
+ * Creates the declaration of `raft completion`.
+ *
+ * @param loadAllCommands - Loads the commands to complete. The registry passes this function in,
+ *   because importing the registry here would create an import cycle.
+ */
+export function createCompletionCommand(
+  loadAllCommands: () => Promise<readonly RaftCommand[]>,
+): RaftCommand {
+  return {
+    name: "completion",
+    summary: "Print a shell completion script",
+    notes: [
+      "The script lets your shell complete commands and options when you press Tab.",
+      "For bash, add this line to ~/.bashrc: `source <(raft completion bash)`",
+      "For zsh, add this line to ~/.zshrc, after compinit: `source <(raft completion zsh)`",
+      "For fish, run this once: `raft completion fish > ~/.config/fish/completions/raft.fish`",
+    ],
+    words: { hint: SHELLS.join(" | "), min: 1, max: 1, firstOf: SHELLS },
+    args: {},
+    examples: [
+      ["completion bash", "Print the script for bash"],
+      ["completion zsh", "Print the script for zsh"],
+      ["completion fish", "Print the script for fish"],
+    ],
+    exits: [],
+    async run(args, { terminal }: CommandContext): Promise<ExitCode> {
+      const all = await loadAllCommands();
+      const topics = [...new Set([...GUIDE_NAMES, ...all.map(({ name }) => name)])];
+      const words = { hint: "", min: 0, max: 1, firstOf: topics };
+      const help = {
+        name: "help",
+        summary: "Show a guide or the help for a command",
+        words,
+        args: {},
+      };
+      const commands: readonly Completed[] = [help, ...all];
+      const [shell] = args.words;
+      await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
+      return 0;
+    },
+  };
+}
 
 /** zsh reads what bash does once it is told to. Where nothing fits, names of files are offered:
  *  flags do only after a dash. Behind `--` stands a program. */

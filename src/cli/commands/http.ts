@@ -11,16 +11,11 @@ import {
   openGateway,
 } from "../../http/gateway.ts";
 import { ownHosts } from "../../os/host.ts";
-import {
-  CLIENT_TIMEOUT_MS,
-  flagsOf,
-  parseHttp,
-  SEND_TIMEOUT_FLAG,
-  SEND_TIMEOUT_MS,
-} from "../args/options.ts";
+import { CLIENT_TIMEOUT_MS, flagsOf, SEND_TIMEOUT_FLAG, SEND_TIMEOUT_MS } from "../args/options.ts";
+import { parseHttp } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { readTokenFile, type TokenFile } from "../http-token.ts";
+import { readTokenFile, type TokenFile } from "../host/token-file.ts";
 import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
 import { connectToParent } from "../up/gateway-process.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";

@@ -20,22 +20,21 @@ import {
   withFormer,
   type ClusterKey,
 } from "../../transport/key.ts";
-import { flagFor, parseClusterName } from "../args/options.ts";
-import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import { flagFor } from "../args/options.ts";
+import { parseClusterName } from "../args/values.ts";
+import { defaultCluster, findClusterKey, type KeySearch, TARGET_FLAGS } from "../cluster/target.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { agrees } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
-import { nodesNear } from "../local-nodes.ts";
-import { absolutePath, type Machine, pathRules, SERVICE_USER } from "../paths.ts";
 import {
-  defaultCluster,
-  findClusterKey,
   type FoundKey,
-  type KeySearch,
   KEY_FILE_BYTES_MAX,
   readNamedFile,
   serviceKeyPath,
-  TARGET_FLAGS,
   usualKeyPaths,
-} from "../target.ts";
+} from "../host/key-file.ts";
+import { nodesNear } from "../host/local-nodes.ts";
+import { absolutePath, type Machine, pathRules, SERVICE_USER } from "../host/paths.ts";
 
 /** Beside the cluster's own. */
 const CLIENTS_FILE_NAME = "client.key";

@@ -2,9 +2,11 @@
  *  on, without a pause. */
 
 import { addressText } from "../../base/hosts.ts";
+import { parseTimeout } from "../../base/text.ts";
 import { leaderJson } from "../../client/json.ts";
 import type { LeaderAnswer } from "../../client/types.ts";
-import { CLIENT_TIMEOUT_MS, flagFor, FLAGS, parseNodeId, parseTimeout } from "../args/options.ts";
+import { CLIENT_TIMEOUT_MS, flagFor, FLAGS } from "../args/options.ts";
+import { parseNodeId } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";

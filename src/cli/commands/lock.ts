@@ -1,6 +1,7 @@
 /** `raft lock`, `raft once` and `raft consume`: a command runs on one machine at a time, once for a
  *  key, or for every entry. Without a command each lists what there is. */
 
+import { parseDuration } from "../../base/text.ts";
 import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import {
@@ -24,16 +25,18 @@ import {
   PERIOD_MS_MAX,
 } from "../../protocol/leases.ts";
 import { entriesBetween } from "../../storage/directory/successor.ts";
-import { flagFor, FLAGS, parseDuration, parseIndex, type SettingsReader } from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { flagFor, FLAGS } from "../args/options.ts";
+import { parseIndex } from "../args/values.ts";
+import { clusterVariables, inheritedLock } from "../cluster/inherited-cluster.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { clusterVariables, inheritedLock } from "../inherited-cluster.ts";
+import { silenceTeller } from "../output/availability.ts";
 import { type Column, left, renderTable, right } from "../output/table.ts";
 import { Guard, type Program, type Run } from "../supervisor/command-runner.ts";
 import { Holder, moveReader, runEach, runLocked, runOnce } from "../supervisor/lease-runner.ts";
 import { sinceBootMs } from "../supervisor/posix.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
-import { silenceTeller } from "./log.ts";
 
 const JSON_FIELDS: JsonHelp = {
   shape:

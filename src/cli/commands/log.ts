@@ -2,15 +2,15 @@
 
 import { printableJson } from "../../base/text.ts";
 import { entryJson } from "../../client/json.ts";
-import type { FollowOptions, LogEntry, LogPage, RaftError } from "../../client/types.ts";
-import { labeled } from "../../diagnostics/format.ts";
-import { timeOfDay } from "../../os/clock.ts";
-import { flagFor, flagsOf, parseIndex, parseNodeId, type SettingsReader } from "../args/options.ts";
+import type { FollowOptions, LogEntry, LogPage } from "../../client/types.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { flagFor, flagsOf } from "../args/options.ts";
+import { parseIndex, parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { type LogSelection, readOffline } from "../offline.ts";
+import { type LogSelection, readOffline } from "../host/offline-log.ts";
+import { silenceTeller } from "../output/availability.ts";
 import { entryLine } from "../output/receipts.ts";
-import { sayByDay } from "../output/terminal.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 /** Lines are gathered into writes of about this size. */
@@ -135,23 +135,4 @@ async function print(
     await write();
   }
   return 0;
-}
-
-/** Whoever follows the log is told once that nothing new can come, and once that it can again. */
-export function silenceTeller(
-  { explain }: Pick<ClientSession, "explain">,
-  { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,
-): (reason: RaftError | null) => void {
-  const say = sayByDay(terminal, clock);
-  let isSilent = false;
-  return (reason) => {
-    if (isSilent === (reason !== null)) return;
-    isSilent = reason !== null;
-    const explained = reason === null ? null : explain(reason, false);
-    const text =
-      explained instanceof Error
-        ? labeled("warning", `waiting for the cluster: ${explained.message}`)
-        : "The cluster is available again.";
-    say(`${timeOfDay(clock.wallMs())}  ${text}`);
-  };
 }

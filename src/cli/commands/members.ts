@@ -9,10 +9,11 @@ import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
 import { advice, entriesText, spanText } from "../../diagnostics/format.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { flagFor, FLAGS, parseNodeId } from "../args/options.ts";
+import { flagFor, FLAGS } from "../args/options.ts";
+import { parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
+import { statusText } from "../output/status-report.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
-import { statusText } from "./status.ts";
 
 const ACTIONS = ["add", "promote", "remove", "replace"] as const;
 type Action = (typeof ACTIONS)[number];

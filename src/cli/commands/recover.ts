@@ -26,8 +26,11 @@ import { childStart } from "../../storage/directory/successor.ts";
 import { recover } from "../../storage/offline/backup.ts";
 import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
-import { askPerson, type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
+import { stopNode } from "../cluster/stop-node.ts";
+import { type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
+import { askPerson } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { successorNotes } from "../help/successor-notes.ts";
 import {
   dataOf,
   lockOn,
@@ -37,13 +40,11 @@ import {
   nodesRunning,
   nodeSeenIn,
   runningError,
-} from "../local-nodes.ts";
-import { orPlace } from "../offline.ts";
+} from "../host/local-nodes.ts";
+import { orPlace } from "../host/offline-log.ts";
+import { absolutePath } from "../host/paths.ts";
 import { factLines } from "../output/status-table.ts";
-import { absolutePath } from "../paths.ts";
-import { successorNotes } from "../successor-notes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
-import { stopNode } from "./stop.ts";
 
 const RETURN =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";

@@ -28,21 +28,16 @@ import {
 import { creationOf } from "../../storage/log/file-names.ts";
 import { restore } from "../../storage/offline/backup.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
-import {
-  DEFAULT_CLUSTER,
-  flagFor,
-  FLAGS,
-  parseClusterName,
-  parseNodeId,
-  type SettingsReader,
-} from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
+import { parseClusterName, parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { dataOf, defaultDirectory, identityOf, lockOn } from "../local-nodes.ts";
-import { openOffline, orPlace } from "../offline.ts";
-import { absolutePath, isUsualDirectory } from "../paths.ts";
-import { successorNotes } from "../successor-notes.ts";
-import { installedClusters } from "../target.ts";
+import { successorNotes } from "../help/successor-notes.ts";
+import { installedClusters } from "../host/key-file.ts";
+import { dataOf, defaultDirectory, identityOf, lockOn } from "../host/local-nodes.ts";
+import { openOffline, orPlace } from "../host/offline-log.ts";
+import { absolutePath, isUsualDirectory } from "../host/paths.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 export const restoreCommand: RaftCommand = {

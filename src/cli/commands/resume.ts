@@ -10,9 +10,10 @@ import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/requests.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { FLAGS } from "../args/options.ts";
-import { askPerson, type CommandContext, type RaftCommand } from "../command.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { askPerson } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { identityOf, nodesNear } from "../local-nodes.ts";
+import { identityOf, nodesNear } from "../host/local-nodes.ts";
 import { pause } from "../output/terminal.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 

@@ -1,21 +1,20 @@
 /** `raft retention`: shows or sets the retention policy. It asks before it deletes any entries. */
 
-import { wrong } from "../../base/text.ts";
+import { wrong, type Parsed } from "../../base/text.ts";
 import type { KeepRule } from "../../base/types.ts";
 import { ageText, DAY_MS, HOUR_MS, labeled, sizeText } from "../../diagnostics/format.ts";
-import { FLAGS, type Parsed, type SettingsReader } from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { FLAGS } from "../args/options.ts";
+import { confirmTrim, entryFrom, formatAfterChange } from "../cluster/trimming.ts";
 import type { RaftCommand } from "../command.ts";
-import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 import {
-  confirmTrim,
-  entryFrom,
-  formatAfterChange,
   formatRetained,
   formatRetainedJson,
   type Retained,
   RETAINED_JSON_HELP,
   TRIMMED_ENTRIES_NOTE,
-} from "./trim.ts";
+} from "../output/retained-log.ts";
+import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
 const ALL: KeepRule = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };

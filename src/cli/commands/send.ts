@@ -1,24 +1,19 @@
 /** `raft send`: adds entries, each argument one, or one a line from standard input. */
 
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { parseWhole } from "../../base/text.ts";
 import { LOCK_LOST_ADVICE } from "../../client/errors.ts";
 import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import {
-  flagFor,
-  flagsOf,
-  parseWhole,
-  SEND_TIMEOUT_FLAG,
-  SEND_TIMEOUT_MS,
-  type SettingsReader,
-} from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { flagFor, flagsOf, SEND_TIMEOUT_FLAG, SEND_TIMEOUT_MS } from "../args/options.ts";
+import { inheritedLock } from "../cluster/inherited-cluster.ts";
+import { type InputSession, InputSending } from "../cluster/stdin-sender.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { inheritedLock } from "../inherited-cluster.ts";
+import { readNamedFile } from "../host/key-file.ts";
+import { absolutePath, type Machine } from "../host/paths.ts";
 import { receiptText } from "../output/receipts.ts";
-import { absolutePath, type Machine } from "../paths.ts";
-import { type InputSession, InputSending } from "../send-input.ts";
-import { readNamedFile } from "../target.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 /** What a shell's bytes become when they are not UTF-8. */

@@ -2,7 +2,9 @@
  *  is needed to see an election, a partition or a lost datagram. */
 
 import { demonstrate, type Demonstration, type Wish } from "../../sim/demonstration.ts";
-import { flagsOf, parsePart, type SettingsReader, SIMULATE } from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { flagsOf, SIMULATE } from "../args/options.ts";
+import { parsePart } from "../args/values.ts";
 import { type RaftCommand, typedCommand } from "../command.ts";
 
 export const simulateCommand: RaftCommand = {

@@ -7,21 +7,14 @@ import { nameOf, statusFacts } from "../../client/status.ts";
 import { type ClusterStatus, RaftError } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { suspendedText } from "../../diagnostics/directory-errors.ts";
 import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { flagFor, FLAGS, parseIdOr } from "../args/options.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { flagFor, FLAGS } from "../args/options.ts";
+import { parseIdOr } from "../args/values.ts";
+import { stopNode } from "../cluster/stop-node.ts";
+import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import {
-  hasEnded,
-  heldBy,
-  identityOf,
-  nodesNear,
-  nodesRunning,
-  type NodeHere,
-  signalNode,
-} from "../local-nodes.ts";
+import { nodesNear, nodesRunning, type NodeHere } from "../host/local-nodes.ts";
 import { factLines, votersThere } from "../output/status-table.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
@@ -185,55 +178,6 @@ function hidesNodes({ nobody }: RaftError): boolean {
   return (nobody?.facts ?? []).some(
     (fact) => fact.type === "other key" && nobody?.interfaces.includes(fact.host),
   );
-}
-
-interface StopAround {
-  readonly session: ClientSession;
-  readonly before: ClusterStatus | null;
-  /** The nodes of the cluster that run on this machine. */
-  readonly here: readonly NodeHere[];
-  readonly context: CommandContext;
-}
-
-/** Returns whom it has stopped: on this machine when the process has ended, so that the next one
- *  can start. There a node that does not answer is ended as well. */
-export async function stopNode(
-  target: NodeId | "leader",
-  kill: boolean,
-  { session: { client, timeoutMs }, before, here, context }: StopAround,
-): Promise<NodeId> {
-  // The node that responds under this ID may be another one, for example of a restored cluster.
-  const identities = here
-    .filter((node) => node.id === target)
-    .flatMap((node) => identityOf(node.directory) ?? []);
-  const answers = (before?.reports ?? []).some(
-    ({ id, incarnation }) =>
-      id === target &&
-      (identities.length === 0 || identities.some((one) => one.incarnation === incarnation)),
-  );
-  const silent = answers ? undefined : here.find((node) => node.id === target);
-  if (silent !== undefined) {
-    const suspended = kill ? null : suspendedText(silent.held?.holder ?? null);
-    if (suspended !== null)
-      throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
-    signalNode(silent, kill);
-  } else if (target !== "leader") {
-    await client.stop(target, { kill }).catch((error: unknown) => {
-      // A second cluster of the same name may be discovered only after `before` was fetched.
-      const isConflict = error instanceof RaftError && error.fact?.type === "two clusters";
-      const local = here.find((node) => node.id === target);
-      if (!isConflict || local === undefined) throw error;
-      signalNode(local, kill);
-    });
-  }
-  const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
-  const node = here.find((each) => each.id === id);
-  if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
-  const pid = heldBy(node.directory)?.holder?.pid ?? null;
-  const heading = `node ${id} was asked to stop, but its process is still running`;
-  const message =
-    pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
-  throw new CommandError(message, 4);
 }
 
 /** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or

@@ -20,7 +20,8 @@ import {
   readEnd,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
-import { LOCAL_CLUSTER, parseNodeId } from "../args/options.ts";
+import { LOCAL_CLUSTER } from "../args/options.ts";
+import { parseNodeId } from "../args/values.ts";
 import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
@@ -30,7 +31,8 @@ import {
   nodeSeenIn,
   nodesNear,
   takenError,
-} from "../local-nodes.ts";
+} from "../host/local-nodes.ts";
+import { isUsualDirectory, pathRules, placeWithoutSudo } from "../host/paths.ts";
 import { createNarrator } from "../output/event-messages.ts";
 import {
   dropLinesIfBlocked,
@@ -41,7 +43,6 @@ import {
   shortenPlainLine,
 } from "../output/logger.ts";
 import { pause } from "../output/terminal.ts";
-import { isUsualDirectory, pathRules, placeWithoutSudo } from "../paths.ts";
 import { GatewayProcess } from "../up/gateway-process.ts";
 import { runLocal, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";

@@ -1,26 +1,25 @@
 /** `raft verify`: reads everything that stopped nodes of this machine hold, and what running ones
  *  no longer write to, and says whether it is sound. */
 
-import { join } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
-import { rejoinAdvice, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { isDirectory, listDirectories } from "../../os/file-system.ts";
 import { DAMAGE_FILE } from "../../storage/directory/hard-state.ts";
 import {
   type DirectoryReport,
   type FileReport,
   verifyDirectory,
 } from "../../storage/offline/inspect.ts";
-import { DEFAULT_CLUSTER, flagFor } from "../args/options.ts";
+import { flagFor } from "../args/options.ts";
+import { readNamedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { RaftCommand } from "../command.ts";
-import { CommandError } from "../exit-codes.ts";
-import { dataOf, nodeSeenIn, nodesHere, refuseHidden, type NodeHere } from "../local-nodes.ts";
+import { nodesWithData } from "../host/data-search.ts";
+import type { NodeHere } from "../host/local-nodes.ts";
+import { BACKUP_MENDED } from "../host/offline-log.ts";
+import { isUsualDirectory, type Machine } from "../host/paths.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
-import { absolutePath, isUsualDirectory, type Machine, maybeStateDirectory } from "../paths.ts";
-import { readNamedCluster, TARGET_FLAGS } from "../target.ts";
 
 export const verifyCommand: RaftCommand = {
   name: "verify",
@@ -72,51 +71,6 @@ export const verifyCommand: RaftCommand = {
     return isSound ? 0 : 7;
   },
 };
-
-/** The node or the backup in a directory, or those below it; null: the nodes in the usual places.
- *  Throws a CommandError: 2 when there is none, 8 where another release wrote one. */
-export function nodesWithData(
-  typed: string | null,
-  cluster: string | null,
-  machine: Machine,
-): readonly NodeHere[] {
-  const place = typed === null ? null : absolutePath(machine, typed);
-  const found = place === null ? nodesHere(machine, cluster) : nodesUnder(place, cluster);
-  const nodes = found.filter((node) => (cluster ?? node.cluster) === node.cluster);
-  for (const { directory } of nodes) {
-    const need = dataOf(directory)?.need ?? null;
-    if (need !== null)
-      throw new CommandError(`cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
-  }
-  if (nodes.length > 0) return nodes;
-  const looked = place ?? usualPlace(machine, cluster);
-  if (looked !== null) refuseHidden(looked, 2);
-  if (place !== null && !isDirectory(place))
-    throw new CommandError(`directory "${typed}" does not exist`, 2);
-  const what = cluster === null ? "" : ` of cluster "${cluster}"`;
-  const where =
-    typed === null
-      ? "on this machine\nIf the data is not in the default location, specify its directory."
-      : `in ${typed}`;
-  throw new CommandError(`no node data or backup${what} was found ${where}`, 2);
-}
-
-/** Where the data of a cluster, or of all, lies unless another place is named; null: this account
- *  has none. */
-function usualPlace(machine: Machine, cluster: string | null): string | null {
-  const state = maybeStateDirectory(machine);
-  return state === null || cluster === null ? state : join(state, cluster);
-}
-
-/** The node in a directory, or those in the directories of a cluster or of all clusters. */
-export function nodesUnder(directory: string, cluster: string | null, levels = 2): NodeHere[] {
-  const node = nodeSeenIn(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: 1 });
-  if (node !== null) return [node];
-  if (levels === 0) return [];
-  return listDirectories(directory).flatMap((name) =>
-    nodesUnder(join(directory, name), cluster, levels - 1),
-  );
-}
 
 /** What a command needs to mean this directory: nothing where it would look anyway. */
 function dataFlag({ cluster, id, directory }: NodeHere, machine: Machine): string {
@@ -198,11 +152,6 @@ function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints)
 function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
   return files.every((file) => file.verdict !== "damaged" || file.isHeaderRepairable === true);
 }
-
-/** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
- *  have let its entries go. */
-export const BACKUP_MENDED =
-  "Replace the corrupt file with an intact copy if you have one. Otherwise, keep this directory and start a new backup in another one.";
 
 /** Entries come back from another member's copy when they are read; without identity, hard state or
  *  a segment's head a node does not start. */

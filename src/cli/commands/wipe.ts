@@ -8,8 +8,11 @@ import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
 import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/identity.ts";
-import { DEFAULT_CLUSTER, flagFor, FLAGS, parseIdOr } from "../args/options.ts";
-import { agrees, type CommandContext, type RaftCommand } from "../command.ts";
+import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
+import { parseIdOr } from "../args/values.ts";
+import { onlyCluster, readNamedCluster, TARGET_FLAGS } from "../cluster/target.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { agrees } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import {
   dataOf,
@@ -19,9 +22,8 @@ import {
   nodesRunning,
   runningError,
   type NodeHere,
-} from "../local-nodes.ts";
-import { absolutePath } from "../paths.ts";
-import { onlyCluster, readNamedCluster, TARGET_FLAGS } from "../target.ts";
+} from "../host/local-nodes.ts";
+import { absolutePath } from "../host/paths.ts";
 
 export const wipeCommand: RaftCommand = {
   name: "wipe",

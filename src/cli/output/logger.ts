@@ -16,7 +16,7 @@ import { type Parsed, wrong } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { timeOfDay } from "../../os/clock.ts";
-import type { SettingsReader } from "../args/options.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import {
   EVENT_LEVELS,

@@ -9,7 +9,7 @@ import { advice } from "../../diagnostics/format.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { foundersIn, heldBy } from "../local-nodes.ts";
+import { foundersIn, heldBy } from "../host/local-nodes.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
 import { GatewayProcess } from "./gateway-process.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";

@@ -2,32 +2,26 @@
 
 import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
-import { shellQuote } from "../../base/text.ts";
+import { shellQuote, parseDuration } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { DATAGRAM_BYTES_MAX } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
 import {
   DEFAULT_CLUSTER,
   DEFAULT_SIZE,
   flagFor,
   flagsOf,
   LOCAL_CLUSTER,
-  parseDuration,
-  parseHttp,
-  parseNodeId,
-  parsePeers,
-  parseVoters,
   SEND_TIMEOUT_MS,
-  type SettingsReader,
 } from "../args/options.ts";
+import { parseHttp, parseNodeId, parsePeers, parseVoters } from "../args/values.ts";
+import { readTarget, type Target } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { readTokenFile } from "../http-token.ts";
-import type { LogLevel } from "../output/log-events.ts";
-import type { LogSettings } from "../output/logger.ts";
 import {
   absolutePath,
   isUsualDirectory,
@@ -35,8 +29,10 @@ import {
   pathRules,
   serviceDataDirectory,
   usualDirectory,
-} from "../paths.ts";
-import { readTarget, type Target } from "../target.ts";
+} from "../host/paths.ts";
+import { readTokenFile } from "../host/token-file.ts";
+import type { LogLevel } from "../output/log-events.ts";
+import type { LogSettings } from "../output/logger.ts";
 
 export const UP_FLAGS = {
   ...flagsOf("id", "local", "size", "voters"),

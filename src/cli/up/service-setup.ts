@@ -13,25 +13,25 @@ import {
   realPath,
 } from "../../os/file-system.ts";
 import { othersFile } from "../../storage/directory/identity.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
 import {
   type FlagDefinition,
   type FLAGS,
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
-  parseHttp,
-  type SettingsReader,
 } from "../args/options.ts";
+import { parseHttp } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { heldBy, identityOf } from "../local-nodes.ts";
+import { KEY_FILE_NAME } from "../host/key-file.ts";
+import { heldBy, identityOf } from "../host/local-nodes.ts";
 import {
   absolutePath,
   type Machine,
   placeWithoutSudo,
   serviceConfigDirectory,
   serviceDataDirectory,
-} from "../paths.ts";
-import { KEY_FILE_NAME } from "../target.ts";
+} from "../host/paths.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 

@@ -4,7 +4,7 @@ import { dirname } from "node:path/posix";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
-import { SERVICE_USER } from "../paths.ts";
+import { SERVICE_USER } from "../host/paths.ts";
 
 /** Everything that determines a node's unit. All paths are absolute. */
 export interface SystemdService {

@@ -1,15 +1,15 @@
 /** `raft send -`: entries of any number from standard input, in order, in batches, a few under
  *  way at a time where that keeps the order. */
 
-import { ENTRY_BYTES_MAX } from "../base/limits.ts";
-import { splitLines } from "../base/lines.ts";
-import { RaftError, type Receipt } from "../client/types.ts";
-import { advice, entriesText, labeled, shellQuote } from "../diagnostics/format.ts";
-import type { SettingsReader } from "./args/options.ts";
-import type { CommandContext } from "./command.ts";
-import { CommandError, type ExitCode } from "./exit-codes.ts";
-import { placelessReceipt, receiptText, summaryLine } from "./output/receipts.ts";
-import type { ClientSession } from "./with-client.ts";
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { splitLines } from "../../base/lines.ts";
+import { RaftError, type Receipt } from "../../client/types.ts";
+import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/format.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { placelessReceipt, receiptText, summaryLine } from "../output/receipts.ts";
+import type { ClientSession } from "../with-client.ts";
 
 /** Batches of one session that were sent and not yet acknowledged: they enter the log in order
  *  whatever overtakes what. */

@@ -1,11 +1,11 @@
 /** Where things are on this machine: the data, the configuration folder, the folder of the
  *  executable. Pure. */
 
-import { shellQuote } from "../base/text.ts";
+import { shellQuote } from "../../base/text.ts";
 import { posix, win32 } from "node:path";
-import type { NodeId } from "../base/types.ts";
-import { orNull } from "../os/disk.ts";
-import { CommandError } from "./exit-codes.ts";
+import type { NodeId } from "../../base/types.ts";
+import { orNull } from "../../os/disk.ts";
+import { CommandError } from "../exit-codes.ts";
 
 /** What the rules ask of the machine. */
 export interface Machine {

@@ -1,9 +1,10 @@
 /** Formats `raft --help` and `raft COMMAND --help` from the declarations that the parser uses, so
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
-import { COMMAND_GROUPS, type JsonHelp, type RaftCommand } from "../command.ts";
+import { FLAG_ENVIRONMENT, type FlagDefinition } from "../args/options.ts";
+import type { JsonHelp, RaftCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
-import { FLAG_ENVIRONMENT, type FlagDefinition } from "./options.ts";
+import { COMMAND_GROUPS } from "../registry.ts";
 
 const EVERY_COMMANDS_EXITS: readonly ExitCode[] = [0, 1, 2];
 /** The width of the narrowest common terminal. */

@@ -7,9 +7,9 @@
  * another cluster.
  */
 
-import type { ClusterId } from "../base/types.ts";
-import { UsageError } from "./exit-codes.ts";
-import type { Machine } from "./paths.ts";
+import type { ClusterId } from "../../base/types.ts";
+import { UsageError } from "../exit-codes.ts";
+import type { Machine } from "../host/paths.ts";
 
 type Environment = Machine["environment"];
 

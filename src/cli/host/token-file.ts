@@ -1,10 +1,10 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
-import { advice, shellQuote } from "../diagnostics/format.ts";
-import type { SettingsReader } from "./args/options.ts";
-import { CommandError } from "./exit-codes.ts";
+import { advice, shellQuote } from "../../diagnostics/format.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import { CommandError } from "../exit-codes.ts";
+import { readNamedFile } from "./key-file.ts";
 import { absolutePath, type Machine } from "./paths.ts";
-import { readNamedFile } from "./target.ts";
 
 const TOKEN_FILE_BYTES_MAX = 4_096;
 

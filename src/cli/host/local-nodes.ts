@@ -1,18 +1,18 @@
 /** The nodes whose data lies on this machine: whether they run, and what they hold. */
 
 import { join } from "node:path";
-import { type Address, parseAddress, userAndHost } from "../base/hosts.ts";
-import type { NodeId } from "../base/types.ts";
-import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
+import { type Address, parseAddress, userAndHost } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
 import {
   heldSentence,
   isElsewhere,
   type NodeOfCluster,
   suspendedText,
-} from "../diagnostics/directory-errors.ts";
-import { advice } from "../diagnostics/format.ts";
-import { type Clock, hourAndMinute } from "../os/clock.ts";
-import { orNull, toDiskError } from "../os/disk.ts";
+} from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
+import { type Clock, hourAndMinute } from "../../os/clock.ts";
+import { orNull, toDiskError } from "../../os/disk.ts";
 import {
   checkAccess,
   isReadable,
@@ -20,19 +20,24 @@ import {
   listDirectories,
   machineBootId,
   openRealDisk,
-} from "../os/file-system.ts";
-import { userAtHost } from "../os/host.ts";
-import { IDENTITY_FILE, identityIn, isVoid, type Identity } from "../storage/directory/identity.ts";
+} from "../../os/file-system.ts";
+import { userAtHost } from "../../os/host.ts";
+import {
+  IDENTITY_FILE,
+  identityIn,
+  isVoid,
+  type Identity,
+} from "../../storage/directory/identity.ts";
 import {
   acquireLock,
   type DirectoryLock,
   lockHolder,
   type LockHolder,
-} from "../storage/directory/lock.ts";
-import { inspect, type Inspection } from "../storage/offline/inspect.ts";
-import { parseClusterName, parseNodeId } from "./args/options.ts";
-import { CommandError } from "./exit-codes.ts";
-import { pause } from "./output/terminal.ts";
+} from "../../storage/directory/lock.ts";
+import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
+import { parseClusterName, parseNodeId } from "../args/values.ts";
+import { CommandError } from "../exit-codes.ts";
+import { pause } from "../output/terminal.ts";
 import {
   maybeStateDirectory,
   pathRules,

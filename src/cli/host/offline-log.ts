@@ -1,21 +1,26 @@
 /** The log of a directory without a cluster: for `raft log --offline` and `raft restore`. */
 
-import type { LogIndex } from "../base/types.ts";
-import { readLog, type Records } from "../client/reader.ts";
-import type { LogOptions, LogPage } from "../client/types.ts";
-import { corruptionText } from "../diagnostics/directory-errors.ts";
-import { advice, shellQuote } from "../diagnostics/format.ts";
-import { StorageDamage } from "../os/disk.ts";
-import { openOfflineDisk } from "../os/file-system.ts";
-import type { ReadRequest } from "../protocol/requests.ts";
-import { OfflineLog } from "../storage/offline/backup.ts";
-import type { CommandContext } from "./command.ts";
-import { nodesWithData } from "./commands/verify.ts";
-import { CommandError, UsageError } from "./exit-codes.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { readLog, type Records } from "../../client/reader.ts";
+import type { LogOptions, LogPage } from "../../client/types.ts";
+import { corruptionText } from "../../diagnostics/directory-errors.ts";
+import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { StorageDamage } from "../../os/disk.ts";
+import { openOfflineDisk } from "../../os/file-system.ts";
+import type { ReadRequest } from "../../protocol/requests.ts";
+import { OfflineLog } from "../../storage/offline/backup.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, UsageError } from "../exit-codes.ts";
+import { nodesWithData } from "./data-search.ts";
 import { runningError } from "./local-nodes.ts";
 
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };
+
+/** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
+ *  have let its entries go. */
+export const BACKUP_MENDED =
+  "Replace the corrupt file with an intact copy if you have one. Otherwise, keep this directory and start a new backup in another one.";
 
 const NOTHING = new Uint8Array(0);
 const SKIP_CORRUPTION =

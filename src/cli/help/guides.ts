@@ -5,7 +5,7 @@
  * files are compiled into the executable and loaded only when the user asks for them.
  */
 
-import { terminalColumns } from "./output/terminal.ts";
+import { terminalColumns } from "../output/terminal.ts";
 
 interface Guide {
   /** The topic, which is also the file name without `.md`. */
@@ -20,56 +20,56 @@ export const GUIDES: readonly Guide[] = [
   {
     name: "getting-started",
     description: "Set up a cluster in a lab and experiment with Raft",
-    load: () => import("../docs/getting-started.md", { with: { type: "text" } }),
+    load: () => import("../../docs/getting-started.md", { with: { type: "text" } }),
   },
   {
     name: "concepts",
     description: "How raft works, with a glossary of Raft terms",
-    load: () => import("../docs/concepts.md", { with: { type: "text" } }),
+    load: () => import("../../docs/concepts.md", { with: { type: "text" } }),
   },
   {
     name: "guarantees",
     description: "Guarantees, tolerated failures, security and limits",
-    load: () => import("../docs/guarantees.md", { with: { type: "text" } }),
+    load: () => import("../../docs/guarantees.md", { with: { type: "text" } }),
   },
   {
     name: "operations",
     description: "Run as a service, replace machines, back up, recover, upgrade",
-    load: () => import("../docs/operations.md", { with: { type: "text" } }),
+    load: () => import("../../docs/operations.md", { with: { type: "text" } }),
   },
   {
     name: "troubleshooting",
     description: "Common symptoms and messages, and what to do",
-    load: () => import("../docs/troubleshooting.md", { with: { type: "text" } }),
+    load: () => import("../../docs/troubleshooting.md", { with: { type: "text" } }),
   },
   {
     name: "locks",
     description: "Locks, run-once jobs and consumers",
-    load: () => import("../docs/locks.md", { with: { type: "text" } }),
+    load: () => import("../../docs/locks.md", { with: { type: "text" } }),
   },
   {
     name: "http",
     description: "The HTTP API, with examples in several languages",
-    load: () => import("../docs/http.md", { with: { type: "text" } }),
+    load: () => import("../../docs/http.md", { with: { type: "text" } }),
   },
   {
     name: "logging",
     description: "Log levels, formats and event names, with jq examples",
-    load: () => import("../docs/logging.md", { with: { type: "text" } }),
+    load: () => import("../../docs/logging.md", { with: { type: "text" } }),
   },
   {
     name: "metrics",
     description: "Prometheus metrics and example alert rules",
     async load() {
-      const page = await import("../docs/metrics.md", { with: { type: "text" } });
-      const rules = await import("../docs/alerts.yml", { with: { type: "text" } });
+      const page = await import("../../docs/metrics.md", { with: { type: "text" } });
+      const rules = await import("../../docs/alerts.yml", { with: { type: "text" } });
       return { default: `${page.default}\n\`\`\`yaml\n${rules.default}\`\`\`\n` };
     },
   },
   {
     name: "changelog",
     description: "Changes, renamed commands and upgrade notes",
-    load: () => import("../docs/changelog.md", { with: { type: "text" } }),
+    load: () => import("../../docs/changelog.md", { with: { type: "text" } }),
   },
 ];
 
@@ -91,7 +91,7 @@ export async function formatGuide(topic: string, executable: string): Promise<st
   if (guide === undefined) return null;
   const [file, { formatMarkdown }] = await Promise.all([
     guide.load(),
-    import("./output/markdown.ts"),
+    import("../output/markdown.ts"),
   ]);
   const available = terminalColumns();
   const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, COLUMNS_MAX);

@@ -1,0 +1,32 @@
+/** The types with which a command declares the command lines that it accepts. */
+
+import type { FlagDefinition } from "./options.ts";
+
+/** The positional arguments that a command accepts. */
+export interface WordsExpected {
+  /** The arguments as the usage line shows them: "ENTRY... | -". */
+  readonly hint: string;
+  readonly min: number;
+  readonly max: number;
+  /** The allowed values of the first argument, which is usually a subcommand. */
+  readonly firstOf?: readonly string[];
+  /** Returns what the user probably meant by an unexpected argument, or null. */
+  readonly meantBy?: (word: string) => string | null;
+  /** Present if the arguments are log entries, which may be any text. */
+  readonly freeText?: {
+    /** The option that replaces all arguments. */
+    readonly insteadOf: string;
+    /** A sentence that is added to the error if there are no arguments. */
+    readonly missing: string;
+  };
+  /** The name of the first argument ("KEY") if the second one is a program to run. Everything from
+   *  the program on belongs to the program, with or without `--`. */
+  readonly programFor?: string;
+}
+
+/** The part of a command's declaration that determines which command lines are valid. */
+export interface Syntax {
+  readonly name: string;
+  readonly args: Readonly<Record<string, FlagDefinition>>;
+  readonly words: WordsExpected;
+}

@@ -1,0 +1,93 @@
+/** Parsers for the values of options and positional arguments. */
+
+import { type Address, parseAddress, parsePeer, PEER_FORMS } from "../../base/hosts.ts";
+import { MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
+import { listOf } from "../../base/lists.ts";
+import { type Parsed, parseWhole, quoted, wrong } from "../../base/text.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import { clusterNameProblem } from "../../transport/key.ts";
+
+export function parseNodeId(text: string): Parsed<NodeId> {
+  return parseWhole(text, "a node ID", 1, NODE_ID_MAX);
+}
+
+/** Of an entry. */
+export function parseIndex(text: string): Parsed<LogIndex> {
+  return parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER);
+}
+
+/** A node's id, or one of these words. */
+export function parseIdOr<Word extends string>(
+  ...words: readonly Word[]
+): (text: string) => Parsed<NodeId | Word> {
+  return (text) => {
+    const word = words.find((each) => each === text);
+    if (word !== undefined) return { ok: true, value: word };
+    const id = parseNodeId(text);
+    return id.ok
+      ? id
+      : wrong(
+          `expected ${listOf([`a node ID from 1 to ${NODE_ID_MAX}`, ...words.map(quoted)], "or")}`,
+        );
+  };
+}
+
+/** `10%` or `0.1`: 0 to 1. */
+export function parsePart(text: string): Parsed<number> {
+  const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(text);
+  const part = match === null ? Number.NaN : Number(match[1]) / (match[2] === "%" ? 100 : 1);
+  if (part >= 0 && part <= 1) return { ok: true, value: part };
+  return wrong("expected a fraction from 0 to 1 or a percentage, such as 0.1 or 10%");
+}
+
+/** A number of seconds, to the millisecond. */
+export function parseSeconds(text: string, min: number, max: number): Parsed<number> {
+  const seconds = /^\d{1,6}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
+  if (seconds >= min && seconds <= max) return { ok: true, value: seconds };
+  return wrong(`expected a number of seconds from ${min} to ${max}`);
+}
+
+export function parseClusterName(text: string): Parsed<string> {
+  if (clusterNameProblem(text) === null) return { ok: true, value: text };
+  return wrong(
+    "a cluster name must have 1 to 32 letters, digits, dots, underscores or hyphens, and start with a letter or digit",
+  );
+}
+
+/** `1,2,5`: ids, each once, sorted. */
+export function parseVoters(text: string): Parsed<readonly NodeId[]> {
+  const ids: NodeId[] = [];
+  for (const part of text.split(",")) {
+    const id = parseNodeId(part.trim());
+    if (!id.ok)
+      return wrong(`expected node IDs from 1 to ${NODE_ID_MAX} separated by commas, such as 1,2,5`);
+    if (ids.includes(id.value)) return wrong(`node ${id.value} is listed more than once`);
+    ids.push(id.value);
+  }
+  if (ids.length > MEMBERS_MAX) return wrong(`a cluster can have at most ${MEMBERS_MAX} members`);
+  return { ok: true, value: ids.toSorted((a, b) => a - b) };
+}
+
+/** HOST, HOST:PORT or ID=HOST:PORT, with commas between. */
+export function parsePeers(text: string): Parsed<readonly string[]> {
+  const peers = text
+    .split(",")
+    .map((peer) => peer.trim())
+    .filter((peer) => peer !== "");
+  const other = peers.find((peer) => parsePeer(peer) === null);
+  return other === undefined
+    ? { ok: true, value: peers }
+    : wrong(`${quoted(other)} is not ${PEER_FORMS}`);
+}
+
+/** `PORT` (loopback) or `HOST:PORT`. */
+export function parseHttp(text: string): Parsed<Address> {
+  const typed = text.includes(":") ? text : `localhost:${text}`;
+  const address = parseAddress(typed.replace(/^localhost:/, "127.0.0.1:"));
+  if (address !== null) return { ok: true, value: address };
+  if (text.startsWith(":") && parseAddress(`0.0.0.0${text}`) !== null)
+    return wrong(
+      `the host is missing\nUse '0.0.0.0${text}' to listen on all addresses, or '${text.slice(1)}' to accept connections only from this machine.`,
+    );
+  return wrong("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
+}

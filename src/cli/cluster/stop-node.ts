@@ -1,0 +1,59 @@
+/** Stops one node, for `raft stop` and `raft recover`. */
+
+import type { NodeId } from "../../base/types.ts";
+import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import { suspendedText } from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError } from "../exit-codes.ts";
+import { hasEnded, heldBy, identityOf, type NodeHere, signalNode } from "../host/local-nodes.ts";
+import type { ClientSession } from "../with-client.ts";
+
+interface StopAround {
+  readonly session: ClientSession;
+  readonly before: ClusterStatus | null;
+  /** The nodes of the cluster that run on this machine. */
+  readonly here: readonly NodeHere[];
+  readonly context: CommandContext;
+}
+
+/** Returns whom it has stopped: on this machine when the process has ended, so that the next one
+ *  can start. There a node that does not answer is ended as well. */
+export async function stopNode(
+  target: NodeId | "leader",
+  kill: boolean,
+  { session: { client, timeoutMs }, before, here, context }: StopAround,
+): Promise<NodeId> {
+  // The node that responds under this ID may be another one, for example of a restored cluster.
+  const identities = here
+    .filter((node) => node.id === target)
+    .flatMap((node) => identityOf(node.directory) ?? []);
+  const answers = (before?.reports ?? []).some(
+    ({ id, incarnation }) =>
+      id === target &&
+      (identities.length === 0 || identities.some((one) => one.incarnation === incarnation)),
+  );
+  const silent = answers ? undefined : here.find((node) => node.id === target);
+  if (silent !== undefined) {
+    const suspended = kill ? null : suspendedText(silent.held?.holder ?? null);
+    if (suspended !== null)
+      throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
+    signalNode(silent, kill);
+  } else if (target !== "leader") {
+    await client.stop(target, { kill }).catch((error: unknown) => {
+      // A second cluster of the same name may be discovered only after `before` was fetched.
+      const isConflict = error instanceof RaftError && error.fact?.type === "two clusters";
+      const local = here.find((node) => node.id === target);
+      if (!isConflict || local === undefined) throw error;
+      signalNode(local, kill);
+    });
+  }
+  const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
+  const node = here.find((each) => each.id === id);
+  if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
+  const pid = heldBy(node.directory)?.holder?.pid ?? null;
+  const heading = `node ${id} was asked to stop, but its process is still running`;
+  const message =
+    pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
+  throw new CommandError(message, 4);
+}

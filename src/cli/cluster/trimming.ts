@@ -1,0 +1,99 @@
+/** The steps that `raft trim` and `raft retention` share: confirmation and the final report. */
+
+import type { LogIndex } from "../../base/types.ts";
+import type { RaftClient } from "../../client/client.ts";
+import { type KeptLog, type LogOptions, RaftError } from "../../client/types.ts";
+import { labeled } from "../../diagnostics/format.ts";
+import type { CommandContext } from "../command.ts";
+import { agrees } from "../confirmation.ts";
+import {
+  type Retained,
+  type Dated,
+  formatRetained,
+  formatTrimmed,
+  formatWritten,
+} from "../output/retained-log.ts";
+
+/**
+ * Determines whether trimming before `firstIndex` deletes any user entries. If it does, shows them
+ * and asks for confirmation, unless `isConfirmed` is set.
+ */
+export async function confirmTrim(
+  client: Pick<RaftClient, "log" | "names">,
+  current: KeptLog,
+  firstIndex: LogIndex,
+  isConfirmed: boolean,
+  context: CommandContext,
+): Promise<"deletes" | "deletes nothing" | "declined"> {
+  const oldest = await entryFrom(client, current.firstIndex);
+  // `current.lastIndex` is no bound, because the log grows and a new leader may report too little.
+  if (oldest === null || oldest.index >= firstIndex) return "deletes nothing";
+  if (isConfirmed) return "deletes";
+  const to = firstIndex - 1;
+  const newest = (await firstEntryOf(client, { to, last: 1 }, to)) ?? oldest;
+  context.terminal.say(
+    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
+  );
+  for (const warning of await consumerWarnings(client, newest.index))
+    context.terminal.say(labeled("warning", warning));
+  return (await agrees("Continue?", "Nothing was changed.", context)) ? "deletes" : "declined";
+}
+
+/** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */
+async function consumerWarnings(
+  client: Pick<RaftClient, "names">,
+  lastDeleted: LogIndex,
+): Promise<readonly string[]> {
+  try {
+    const consumers = await client.names("reader");
+    return consumers
+      .filter(({ position }) => (position ?? 0) < lastDeleted)
+      .map(
+        ({ name, position }) =>
+          `consumer "${name}" has only processed the log up to index ${position ?? 0}, so entries that it still needs would be deleted`,
+      );
+  } catch (error) {
+    // Trimming is the remedy for a full disk and for corruption, so it must remain possible.
+    if (!(error instanceof RaftError)) throw error;
+    return [
+      `cannot check whether all consumers have processed the entries to be deleted: ${error.message}`,
+    ];
+  }
+}
+
+/** Returns the first user entry at or after `from`, or null if there is none. A corrupt entry is
+ *  not an error, because trimming is the remedy if no member has an intact copy. */
+export function entryFrom(client: Pick<RaftClient, "log">, from: LogIndex): Promise<Dated | null> {
+  return firstEntryOf(client, { from }, from);
+}
+
+/** Returns the first user entry of a range, or null if it has none. If the range is corrupt,
+ *  returns `fallbackIndex` without a time. */
+async function firstEntryOf(
+  client: Pick<RaftClient, "log">,
+  range: LogOptions,
+  fallbackIndex: LogIndex,
+): Promise<Dated | null> {
+  try {
+    const next = await client.log(range).next();
+    return next.done === true ? null : next.value;
+  } catch (error) {
+    if (error instanceof RaftError && error.exitCode === 7)
+      return { index: fallbackIndex, timeMs: null };
+    throw error;
+  }
+}
+
+/** Describes the retained log after a successful change. A failed read must not fail the command,
+ *  because its error would say that nothing was changed. */
+export async function formatAfterChange(
+  client: Pick<RaftClient, "log">,
+  log: Retained,
+): Promise<string> {
+  try {
+    return formatRetained(log, await entryFrom(client, log.firstIndex));
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${error.what}`;
+  }
+}

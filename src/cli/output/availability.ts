@@ -1,0 +1,27 @@
+/** Reports when the cluster becomes unavailable and when it is available again. */
+
+import type { RaftError } from "../../client/types.ts";
+import { labeled } from "../../diagnostics/format.ts";
+import { timeOfDay } from "../../os/clock.ts";
+import type { CommandContext } from "../command.ts";
+import type { ClientSession } from "../with-client.ts";
+import { sayByDay } from "./terminal.ts";
+
+/** Whoever follows the log is told once that nothing new can come, and once that it can again. */
+export function silenceTeller(
+  { explain }: Pick<ClientSession, "explain">,
+  { terminal, clock }: Pick<CommandContext, "terminal" | "clock">,
+): (reason: RaftError | null) => void {
+  const say = sayByDay(terminal, clock);
+  let isSilent = false;
+  return (reason) => {
+    if (isSilent === (reason !== null)) return;
+    isSilent = reason !== null;
+    const explained = reason === null ? null : explain(reason, false);
+    const text =
+      explained instanceof Error
+        ? labeled("warning", `waiting for the cluster: ${explained.message}`)
+        : "The cluster is available again.";
+    say(`${timeOfDay(clock.wallMs())}  ${text}`);
+  };
+}

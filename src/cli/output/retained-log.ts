@@ -1,0 +1,74 @@
+/** Describes the retained part of the log for `raft trim` and `raft retention`. */
+
+import type { LogIndex } from "../../base/types.ts";
+import type { KeptLog, LogEntry } from "../../client/types.ts";
+import { dayOf, sizeText } from "../../diagnostics/format.ts";
+import type { JsonHelp } from "../command.ts";
+
+/** The help paragraph about what happens to trimmed entries. */
+export const TRIMMED_ENTRIES_NOTE =
+  "Trimmed entries are permanently deleted from every node. To keep a copy, run `raft backup` first. Reading a trimmed entry is an error; `raft log` without --from starts at the oldest remaining entry. The log is stored in files of up to 32 MB, and disk space is freed only when all entries in a file have been trimmed.";
+
+/** The help text for the output of {@link formatRetainedJson}. */
+export const RETAINED_JSON_HELP: JsonHelp = {
+  shape: "{cluster, bytes, ageMs, first, last, logBytes}",
+  fields: [
+    [
+      "bytes, ageMs",
+      "Size limit and age limit of the retention policy; null if there is no such limit",
+    ],
+    ["first, last", "Indexes of the oldest and newest entry in the log"],
+    ["logBytes", "Size of the log on each node; null if this command has just trimmed the log"],
+  ],
+};
+
+/** The retained part of the log. `bytes` is null while a trim is still freeing space. */
+export type Retained = Omit<KeptLog, "bytes"> & { readonly bytes: number | null };
+
+/** The index and timestamp of an entry. `timeMs` is null if the entry is corrupt. */
+export type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
+
+/** Describes the retained log. `oldest` is its first user entry, or null if it has none. */
+export function formatRetained(
+  { firstIndex, lastIndex, gaps, bytes }: Retained,
+  oldest: Dated | null,
+): string {
+  const trimmed = formatTrimmed(firstIndex);
+  if (oldest === null) return `${trimmed}The log contains no entries.`;
+  const size = bytes === null ? "" : ` (${sizeText(bytes)} on each node)`;
+  const age =
+    oldest.timeMs === null
+      ? "The oldest entry is corrupt."
+      : `The oldest entry was written on ${dayOf(oldest.timeMs)}.`;
+  const range =
+    firstIndex < lastIndex ? `indexes ${firstIndex} to ${lastIndex}` : `index ${firstIndex}`;
+  const skipped = gaps
+    .filter(({ to }) => to >= firstIndex)
+    .map(
+      ({ from, to }) =>
+        `\nA restore or recovery left a gap: there are no entries at indexes ${from} to ${to}.`,
+    );
+  return `${trimmed}The log covers ${range}${size}. ${age}${skipped.join("")}`;
+}
+
+/** Returns the `--json` output of `raft trim` and `raft retention`. */
+export function formatRetainedJson(cluster: string, log: Retained): string {
+  const entries = { first: log.firstIndex, last: log.lastIndex, logBytes: log.bytes };
+  return JSON.stringify({ cluster, ...log.rule, ...entries });
+}
+
+export function formatTrimmed(firstIndex: LogIndex): string {
+  return firstIndex > 1 ? `Entries before index ${firstIndex} have been trimmed.\n` : "";
+}
+
+/** Returns "entry 2" or "entries 2 to 4". */
+export function formatRange(first: LogIndex, last: LogIndex): string {
+  return first < last ? `entries ${first} to ${last}` : `entry ${first}`;
+}
+
+/** Returns " (written on 26 Dec)" or a range of days, or "" if either entry is corrupt. */
+export function formatWritten(oldest: Dated, newest: Dated): string {
+  if (oldest.timeMs === null || newest.timeMs === null) return "";
+  const [first, last] = [dayOf(oldest.timeMs), dayOf(newest.timeMs)];
+  return first === last ? ` (written on ${first})` : ` (written from ${first} to ${last})`;
+}

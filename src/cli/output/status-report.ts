@@ -1,0 +1,59 @@
+/** Formats the output of `raft status` and `raft members`, with what this machine knows. */
+
+import { isLoopback } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import { statusJson } from "../../client/json.ts";
+import type { ClusterStatus, StatusRow } from "../../client/types.ts";
+import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
+import { connectedInterfaces, userAtHost } from "../../os/host.ts";
+import { clusterIdOf } from "../../storage/directory/identity.ts";
+import type { CommandContext } from "../command.ts";
+import { identityOf, type NodeHere, nodesNear, suspendedHere } from "../host/local-nodes.ts";
+import type { ClientSession } from "../with-client.ts";
+import { renderStatus } from "./status-table.ts";
+import { terminalColumns } from "./terminal.ts";
+
+/** The table, the verdict, and what to do. */
+export function statusText(
+  status: ClusterStatus,
+  { hints }: ClientSession,
+  { machine }: CommandContext,
+  asJson = false,
+  removed: NodeId | null = null,
+): string {
+  if (asJson) return JSON.stringify(statusJson(status));
+  const near = status.healthy ? [] : nodesNear(machine);
+  const suspended = suspendedHere(near, status.cluster);
+  const columns = terminalColumns();
+  const shown = withLocalSuccessors(status, near);
+  const lines = [renderStatus(shown, hints, columns, suspended, removed)];
+  const isRemote = ({ role, address }: StatusRow): boolean =>
+    role === "unreachable" && address !== null && !isLoopback(address.host);
+  if (status.rows.some(isRemote) && connectedInterfaces().length === 0) lines.push(NO_NETWORK);
+  return brokenAtWords(lines.join("\n\n"), columns);
+}
+
+const NO_NETWORK = labeled(
+  "warning",
+  "this machine has no network connection\nThe nodes on other machines may be running normally. Check this machine's cable or Wi-Fi first.",
+);
+
+/** Marks the members whose data on this machine was recovered into another cluster. The other
+ *  members know that only if they have seen the recovered node running. */
+function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): ClusterStatus {
+  const leader = status.reports.find(({ id }) => id === status.leader);
+  const logId = leader?.parent?.clusterId ?? leader?.clusterId;
+  const rows = status.rows.map((row) => {
+    const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
+    const founding = node === undefined ? null : (identityOf(node.directory)?.founding ?? null);
+    const parent = founding?.parent ?? null;
+    if (node === undefined || founding === null || parent === null) return row;
+    if (parent.clusterId !== logId || parent.index <= (leader?.parent?.index ?? 0)) return row;
+    const { dataDir } = node;
+    return {
+      ...row,
+      successor: { clusterId: clusterIdOf(founding), userHost: userAtHost(), dataDir },
+    };
+  });
+  return { ...status, rows };
+}

@@ -1,0 +1,79 @@
+/** Lists the commands of the executable and loads them on demand. */
+
+import type { RaftCommand } from "./command.ts";
+
+type Load = () => Promise<RaftCommand>;
+
+/**
+ * All commands, in the groups and order of `raft --help`. A command's code is loaded only when it
+ * is needed, so that startup stays fast.
+ *
+ * This table replaces citty's `subCommands`, which would parse the whole command line once more for
+ * the parent command, discard the exit code, and load every command after a typo.
+ */
+const GROUPS: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
+  "Basic commands": {
+    up: async () => (await import("./commands/up.ts")).upCommand,
+    send: async () => (await import("./commands/send.ts")).sendCommand,
+    log: async () => (await import("./commands/log.ts")).logCommand,
+    status: async () => (await import("./commands/status.ts")).statusCommand,
+    stop: async () => (await import("./commands/stop.ts")).stopCommand,
+  },
+  "Cluster management": {
+    members: async () => (await import("./commands/members.ts")).membersCommand,
+    leader: async () => (await import("./commands/leader.ts")).leaderCommand,
+    "transfer-leader": async () => (await import("./commands/leader.ts")).transferCommand,
+    clusters: async () => (await import("./commands/clusters.ts")).clustersCommand,
+    key: async () => (await import("./commands/key.ts")).keyCommand,
+  },
+  "Data management": {
+    retention: async () => (await import("./commands/retention.ts")).keepCommand,
+    trim: async () => (await import("./commands/trim.ts")).trimCommand,
+    backup: async () => (await import("./commands/backup.ts")).backupCommand,
+    restore: async () => (await import("./commands/restore.ts")).restoreCommand,
+    recover: async () => (await import("./commands/recover.ts")).recoverCommand,
+    resume: async () => (await import("./commands/resume.ts")).resumeCommand,
+    verify: async () => (await import("./commands/verify.ts")).verifyCommand,
+    wipe: async () => (await import("./commands/wipe.ts")).wipeCommand,
+  },
+  Coordination: {
+    lock: async () => (await import("./commands/lock.ts")).lockCommand,
+    once: async () => (await import("./commands/lock.ts")).onceCommand,
+    consume: async () => (await import("./commands/lock.ts")).eachCommand,
+  },
+  Tools: {
+    http: async () => (await import("./commands/http.ts")).httpCommand,
+    bench: async () => (await import("./commands/bench.ts")).benchCommand,
+    simulate: async () => (await import("./commands/simulate.ts")).simulateCommand,
+    completion: async () =>
+      (await import("./commands/completion.ts")).createCompletionCommand(allCommands),
+    version: async () => (await import("./commands/version.ts")).versionCommand,
+  },
+};
+
+const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
+
+/** The headings of `raft --help`, each with the names of its commands. */
+export const COMMAND_GROUPS = Object.entries(GROUPS).map(([title, group]) => {
+  return { title, names: Object.keys(group) };
+});
+
+/** Other names of commands. */
+const ALIASES: Readonly<Record<string, string>> = { down: "stop" };
+
+/** Every command's own name. */
+export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()];
+
+/** Names and aliases: what may be typed. */
+export const TYPED_NAMES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
+
+/** The command of that name or alias, or null. */
+export async function loadCommand(typed: string): Promise<RaftCommand | null> {
+  const name = Object.hasOwn(ALIASES, typed) ? ALIASES[typed] : typed;
+  return (await COMMANDS.get(name ?? "")?.()) ?? null;
+}
+
+/** All of them, for help and for shells. */
+export async function allCommands(): Promise<readonly RaftCommand[]> {
+  return Promise.all([...COMMANDS.values()].map((load) => load()));
+}
