@@ -2,8 +2,7 @@
 
 import { addressText } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
-import type { NodeMetrics } from "../node/metrics.ts";
-import type { NodeMeasures } from "../node/types.ts";
+import type { NodeMetrics, NodeMeasures } from "../node/types.ts";
 import type { NodeReport } from "../protocol/requests.ts";
 
 /** The state of a node at one moment. It travels as JSON, so its histograms have no methods. */

@@ -17,7 +17,7 @@ import {
 } from "../protocol/requests.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
-import type { Answer } from "./types.ts";
+import type { Answer } from "./responses.ts";
 
 /** Responses that only send the client to another node, or make it wait and retry. */
 const REDIRECTS: ReadonlySet<RefusalCode> = new Set([

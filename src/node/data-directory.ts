@@ -49,6 +49,7 @@ import {
   type StoreProblem,
 } from "../storage/open.ts";
 import type { Need, LogLimits } from "../storage/types.ts";
+import type { Past } from "./events.ts";
 import { StartError } from "./types.ts";
 
 /** Where data directories are. */
@@ -79,13 +80,6 @@ interface DataDirectoryOptions extends Refused {
 
 /** What the lock's text says; the ground adds the process. */
 type Holder = Omit<LockHolder, "pid" | "machineBootId">;
-
-/** What a directory held before this start. */
-export interface Past {
-  readonly entries: number;
-  readonly foundedMs: WallMs | null;
-  readonly lastUsedMs: WallMs;
-}
 
 /** Locks the directory and reads whose it is. Throws StartError with a sentence (exit 7 or 8). */
 export function openDataDirectory(options: DataDirectoryOptions): DataDirectory {

@@ -13,7 +13,7 @@ import { type Beacon, isDiscoveryDatagram } from "../discovery/beacon.ts";
 import type { Hint } from "../discovery/discovered-nodes.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import { HostLimit } from "../discovery/rate-limiter.ts";
-import { afterArrivals, type Clock, MAINTENANCE_SLACK_MS } from "../os/clock.ts";
+import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { NodeReport } from "../protocol/requests.ts";
@@ -21,14 +21,15 @@ import type { CoreEvent } from "../raft/types.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";
+import { Announcer } from "./announcer.ts";
 import type { NodeEnd } from "./events.ts";
 import { MemberWatch } from "./member-watch.ts";
-import { collectMetrics, type NodeMetrics } from "./metrics.ts";
-import { Announcer, KEEP_ALIVE_MS } from "./peers.ts";
+import { collectMetrics } from "./metrics.ts";
+import { KEEP_ALIVE_MS } from "./peers.ts";
+import { CATCH_UP_BYTES_A_TURN } from "./replica/catch-up.ts";
 import { Member } from "./replica/replica.ts";
-import { CATCH_UP_BYTES_A_TURN } from "./replica/replication.ts";
 import { coreEventLine, MessageTrace } from "./trace.ts";
-import type { NodeMeasures, NodeParts, RunningNode } from "./types.ts";
+import type { NodeMetrics, NodeMeasures, NodeParts, RunningNode } from "./types.ts";
 
 /** How often a node checks its peers and its directory for problems while something is changing. */
 const CHECK_INTERVAL_MS = 100;
@@ -354,139 +355,4 @@ export class NodeLoop implements RunningNode {
   kill(): void {
     void this.#parts.ending.close({ type: "killed" });
   }
-}
-
-// ---------------------------------------------------------------------------------------------
-// When the loop takes its next turn, and how long it kept others waiting: nothing leaves a node
-// before a turn ends, no heartbeat either.
-
-/** Far less than the silence after which a leader is given up. */
-const STOPPED_MS = 50;
-/** A timer that is earlier than necessary by this much is set again. This spares an idle follower
- *  the wakeups for election deadlines that heartbeats have long since moved. */
-const TIMER_EARLY_MS_MAX = 100;
-
-/** Asked for by whatever comes in, and due at the smallest deadline of all parts: a node has this
- *  one timer. */
-export class Turns {
-  readonly pauses: Pauses;
-  readonly #clock: Clock;
-  readonly #take: () => void;
-  #isAsked = false;
-  #isOver = false;
-  /** When the timer ends; Infinity: it is not set. */
-  #dueMs: MonotonicMs = Infinity;
-  #cancel: () => void = () => {};
-  /** When the last turn ended. */
-  #tookMs: MonotonicMs = 0;
-
-  /** `take`: one turn. */
-  constructor(clock: Clock, pauses: Pauses, take: () => void) {
-    this.#clock = clock;
-    this.pauses = pauses;
-    this.#take = take;
-  }
-
-  /** One more, after everything that has already arrived. */
-  ask(): void {
-    if (this.#isAsked || this.#isOver) return;
-    this.#isAsked = true;
-    this.pauses.due(this.#clock.monotonicMs());
-    const take = (): void => {
-      this.#isAsked = false;
-      if (this.#isOver) return;
-      this.#take();
-      this.#tookMs = this.#clock.monotonicMs();
-    };
-    this.#clock.soon(() => {
-      // The process may have been stopped: a disk's answer comes before what waits in the sockets.
-      if (this.#clock.monotonicMs() - this.#tookMs >= STOPPED_MS) this.#clock.soon(take);
-      else take();
-    });
-  }
-
-  /** Schedules an iteration for `deadlineMs` at the latest. Deadlines move into the future with
-   *  every datagram, so a timer that is only slightly early is left as it is. */
-  by(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
-    // Some say 0 for "as soon as possible": nobody has waited since then.
-    const dueMs = Math.max(deadlineMs, nowMs);
-    const earlyMs = dueMs - this.#dueMs;
-    if (this.#isOver || (earlyMs >= 0 && earlyMs < TIMER_EARLY_MS_MAX)) return;
-    this.#cancel();
-    this.#dueMs = dueMs;
-    this.#cancel = afterArrivals(this.#clock, dueMs - nowMs, () => {
-      this.#dueMs = Infinity;
-      this.pauses.due(dueMs);
-      this.ask();
-    });
-  }
-
-  /** There are no more. */
-  stop(): void {
-    this.#isOver = true;
-    this.#cancel();
-  }
-}
-
-/** The processor time used until then is looked up no more often than this. */
-const SAMPLE_MS = 100;
-/** A machine that is always overloaded is told so now and then, and each time that it gets
- *  worse. */
-const SAY_AGAIN_MS = 60_000;
-/** A start is work for machine and disk, and others count on a node only when it has taken part for
- *  so long. */
-const SETTLING_MS = 5_000;
-
-/** How long this process kept others waiting, and why: the one place that knows. A turn is due when
- *  something has arrived or a time is up. */
-export class Pauses {
-  /** Since the start. */
-  longestMs = 0;
-  readonly #tellMs: number;
-  readonly #processorMs: () => number;
-  #dueMs: MonotonicMs = Infinity;
-  #sample = { atMs: -Infinity, processorMs: 0 };
-  /** null: no turn yet. */
-  #settledMs: MonotonicMs | null = null;
-  #said = { atMs: -Infinity, pauseMs: 0 };
-
-  /** `tellMs`: a pause of this length is worth a sentence. `processorMs`: what this process has
-   *  used so far. */
-  constructor(tellMs: number, processorMs: () => number) {
-    this.#tellMs = tellMs;
-    this.#processorMs = processorMs;
-  }
-
-  /** A turn is wanted, since then. */
-  due(sinceMs: MonotonicMs): void {
-    if (sinceMs < this.#dueMs) this.#dueMs = sinceMs;
-  }
-
-  /** The turn that began at `startMs` is over. Returns what there is to say about the pause, if
-   *  anybody counts on this node. */
-  turned(startMs: MonotonicMs, endMs: MonotonicMs, isMember: boolean): string | null {
-    const pauseMs = endMs - this.#dueMs;
-    this.#dueMs = Infinity;
-    if (!isMember || this.#settledMs === null) this.#settledMs = endMs + SETTLING_MS;
-    if (pauseMs > this.longestMs) this.longestMs = pauseMs;
-    const isLong = pauseMs >= this.#tellMs;
-    if (!isLong && endMs - this.#sample.atMs < SAMPLE_MS) return null;
-    const processorMs = this.#processorMs();
-    const isBusy = processorMs - this.#sample.processorMs >= pauseMs / 2;
-    this.#sample = { atMs: endMs, processorMs };
-    const isNews = pauseMs > this.#said.pauseMs || endMs - this.#said.atMs >= SAY_AGAIN_MS;
-    if (!isLong || endMs < this.#settledMs || !isNews) return null;
-    this.#said = { atMs: endMs, pauseMs };
-    const why = causeOf(endMs - startMs >= pauseMs / 2, isBusy);
-    const seconds = (pauseMs / 1_000).toFixed(2);
-    return `this node was unresponsive for ${seconds} s, which is long enough to trigger an election\n${why}`;
-  }
-}
-
-function causeOf(isInTurn: boolean, isBusy: boolean): string {
-  if (isInTurn)
-    return isBusy ? "It was busy processing its log." : "It was waiting for the disk or for a CPU.";
-  return isBusy
-    ? "It was busy processing incoming messages."
-    : "Its process was suspended or got no CPU time.";
 }

@@ -3,36 +3,10 @@
  * scrape, so a node that is not monitored does no work for it.
  */
 
-import type { LogIndex, NodeId } from "../base/types.ts";
+import type { NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
-import type { RefusalCode } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
-import type { NodeParts } from "./types.ts";
-
-/** How often one kind of corruption has occurred since the node started. */
-export interface CorruptionCounts {
-  readonly found: number;
-  readonly repaired: number;
-  /** The number that exists now. Trimming also removes corruption, without repairing it. */
-  readonly unrepaired: number;
-}
-
-/** The part of a node's state that only monitoring needs. It is sent to the gateway as JSON. */
-export interface NodeMetrics {
-  /** The number of voters that respond to this node, including itself. */
-  readonly reachableVoters: number;
-  /** The number of rejections of clients' append requests, by error code. */
-  readonly rejectedAppends: Partial<Record<RefusalCode, number>>;
-  /** The transport's counts of what it has dropped, by its own detailed reasons. */
-  readonly dropped: Readonly<Record<string, number>>;
-  /** The number of datagrams that were dropped because the node could not keep up with them. */
-  readonly queueDrops: number;
-  /** Corrupt ranges of entries, and corrupt segment headers. */
-  readonly corruption: Readonly<Record<"entries" | "header", CorruptionCounts>>;
-  /** The index of the last committed entry that a client appended, or 0 if there is none. */
-  readonly lastClientIndex: LogIndex;
-  readonly consumers: readonly { readonly name: string; readonly offset: LogIndex }[];
-}
+import type { NodeParts, NodeMetrics, CorruptionCounts } from "./types.ts";
 
 /** The longest wait for other voters. The gateway gives up on a scrape after 2 s. */
 const PROBE_TIMEOUT_MS_MAX = 1_000;

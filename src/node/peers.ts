@@ -1,6 +1,6 @@
 /** The peers of this node: where they were met, what they last said, and who of them leads. */
 
-import { type Address, addressText, isLoopback, outerAddress, sameAddress } from "../base/hosts.ts";
+import { type Address, isLoopback, outerAddress, sameAddress } from "../base/hosts.ts";
 import type {
   BootId,
   FoundingRecord,
@@ -10,7 +10,6 @@ import type {
   NodeIdentity,
 } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { Discovery } from "../discovery/discovery.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
@@ -18,14 +17,11 @@ import { isChildOf } from "../storage/directory/successor.ts";
 import { LIVE_MS } from "../transport/connection-table.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";
+import { AddressBook } from "./address-book.ts";
 import { sameRecord } from "./bootstrap/bootstrap-record.ts";
+import type { Seen } from "./log-positions.ts";
 import type { Member } from "./replica/replica.ts";
-import type { Seen } from "./replica/replication.ts";
 import { type NodeEdges, toldDirectory } from "./types.ts";
-
-/** Known or typed addresses are dialed again this often while not connected, so that two stateful
- *  firewalls that drop everything unasked let the pair through to each other. */
-const DIAL_AGAIN_MS = 5_000;
 
 /** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
 export const KEEP_ALIVE_MS = 8_000;
@@ -35,9 +31,6 @@ const MET_MS = 2 * KEEP_ALIVE_MS;
 
 /** Whoever lives answers a hello sooner. */
 const ANSWERED_MS = 250;
-
-/** More addresses than any cluster has; the one added longest ago makes room. */
-const ADDRESSES_MAX = 256;
 
 /** Processes that said goodbye and may still have datagrams under way. */
 const GONE_MAX = 64;
@@ -317,79 +310,4 @@ export class Peers {
 function addressOf(node: Connection | undefined): Address | null {
   const remote = node?.remote;
   return remote?.kind === "node" ? outerAddress(remote.address, remote.hello.addresses) : null;
-}
-
-/** Addresses worth dialing: typed, remembered, heard. Hints only; a node is believed after it
- *  was met. */
-export class AddressBook {
-  readonly #dialedMs = new Map<string, { readonly address: Address; dialedMs: MonotonicMs }>();
-
-  add(address: Address): void {
-    const key = addressText(address);
-    if (this.#dialedMs.has(key)) return;
-    this.#dialedMs.set(key, { address, dialedMs: -Infinity });
-    const oldest = this.#dialedMs.keys().next();
-    if (this.#dialedMs.size > ADDRESSES_MAX && !oldest.done) this.#dialedMs.delete(oldest.value);
-  }
-
-  /** Those to dial now: never, or not for a while, and nobody is met there. */
-  due(isMet: (address: Address) => boolean, nowMs: MonotonicMs): Address[] {
-    const due: Address[] = [];
-    for (const known of this.#dialedMs.values()) {
-      if (nowMs - known.dialedMs < DIAL_AGAIN_MS || isMet(known.address)) continue;
-      known.dialedMs = nowMs;
-      due.push(known.address);
-    }
-    return due;
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// When a node asks who is there, and when it says that it leads. Steady state needs neither: both
-// are hints.
-
-/** A new leader says so in a burst: one lost datagram hides nobody. */
-const BURST_MS = [0, 100, 400] as const;
-/** ... and this often while it holds a quorum. */
-const ANNOUNCE_MS = 3_000;
-/** While somebody is missing everybody is asked this often. */
-const QUERY_MISSING_MS = 1_000;
-const QUERY_COMPLETE_MS = 5_000;
-/** An election is over by then, unless nobody is where he was. */
-const QUERY_LEADERLESS_MS = 50;
-
-export class Announcer {
-  readonly #discovery: Discovery;
-  readonly #peers: Peers;
-  #queryAtMs: MonotonicMs = 0;
-  #announceAtMs: MonotonicMs[] = [];
-
-  constructor(discovery: Discovery, peers: Peers) {
-    this.#discovery = discovery;
-    this.#peers = peers;
-  }
-
-  /** This node leads, another one does, or nobody. */
-  leaderChanged(nowMs: MonotonicMs): void {
-    const core = this.#peers.membership?.core;
-    const leads = core?.role === "leader";
-    this.#announceAtMs = leads ? BURST_MS.map((delayMs) => nowMs + delayMs) : [];
-    if (core?.leader === null)
-      this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + QUERY_LEADERLESS_MS);
-  }
-
-  /** Call in every turn. */
-  tick(nowMs: MonotonicMs): void {
-    const announceAtMs = this.#announceAtMs[0];
-    if (announceAtMs !== undefined && nowMs >= announceAtMs) {
-      this.#announceAtMs.shift();
-      if (this.#announceAtMs.length === 0) this.#announceAtMs.push(nowMs + ANNOUNCE_MS);
-      this.#discovery.announce();
-    }
-    if (nowMs >= this.#queryAtMs) {
-      const missing = this.#peers.somebodyMissing();
-      this.#queryAtMs = nowMs + (missing ? QUERY_MISSING_MS : QUERY_COMPLETE_MS);
-      if (missing) this.#discovery.query();
-    }
-  }
 }

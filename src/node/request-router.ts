@@ -22,7 +22,8 @@ import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
 import type { Caller } from "./events.ts";
 import type { Asker } from "./outgoing-requests.ts";
 import type { Member } from "./replica/replica.ts";
-import { type Answer, type NodeEdges, type NodeParts, refused } from "./types.ts";
+import { type Answer, refused } from "./responses.ts";
+import type { NodeEdges, NodeParts } from "./types.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */
 const PASS_ON_MS = 5_000;

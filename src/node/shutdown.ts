@@ -11,7 +11,7 @@ import { DiskFailure, StorageDamage } from "../os/disk.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Core } from "../raft/types.ts";
-import { claimOfId } from "./bootstrap/bootstrap-record.ts";
+import { claimOfId } from "./bootstrap/id-conflict.ts";
 import { diskFailedText } from "./data-directory.ts";
 import type { NodeEnd } from "./events.ts";
 import { type NodeEdges, type NodeParts, StartError } from "./types.ts";

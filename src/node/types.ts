@@ -2,10 +2,10 @@
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { NodeId, NodeIdentity } from "../base/types.ts";
+import type { NodeId, NodeIdentity, LogIndex } from "../base/types.ts";
 import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
 import type { Clock, Entropy } from "../os/clock.ts";
-import type { NodeReport, RefusalCode, Response } from "../protocol/requests.ts";
+import type { NodeReport, RefusalCode } from "../protocol/requests.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -13,12 +13,12 @@ import type { UdpSocket } from "../transport/types.ts";
 import type { Formation } from "./bootstrap/bootstrap-state.ts";
 import type { Founding } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { Turns } from "./event-loop.ts";
-import type { FactWatch, NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
-import type { NodeMetrics } from "./metrics.ts";
+import type { FactWatch } from "./diagnostic-tracker.ts";
+import type { NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
 import type { Outgoing } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import type { Service } from "./request-router.ts";
+import type { Turns } from "./scheduler.ts";
 import type { SelfDescription } from "./self-description.ts";
 import type { Ending } from "./shutdown.ts";
 
@@ -52,14 +52,6 @@ export interface NodeOptions {
   readonly onEvent: NodeEventListener;
   /** Awaited at the start of a graceful shutdown, while the node still serves requests. */
   readonly beforeStop?: () => Promise<void>;
-}
-
-/** Where the answer to a request goes. */
-export type Answer = (response: Response) => void;
-
-/** Why not. Who leads is added where the answer leaves this node (request-router.ts). */
-export function refused(code: RefusalCode, text = "", number: number | null = null): Response {
-  return { type: "refused", code, text, leader: null, number };
 }
 
 /** Where the node's data is, as others are told; null: in the usual place. */
@@ -102,6 +94,31 @@ export interface NodeMeasures {
   readonly syncs: Histogram;
   /** How long entries took to be on the disks of a majority while it led, ms. */
   readonly appends: Histogram;
+}
+
+/** The part of a node's state that only monitoring needs. It is sent to the gateway as JSON. */
+export interface NodeMetrics {
+  /** The number of voters that respond to this node, including itself. */
+  readonly reachableVoters: number;
+  /** The number of rejections of clients' append requests, by error code. */
+  readonly rejectedAppends: Partial<Record<RefusalCode, number>>;
+  /** The transport's counts of what it has dropped, by its own detailed reasons. */
+  readonly dropped: Readonly<Record<string, number>>;
+  /** The number of datagrams that were dropped because the node could not keep up with them. */
+  readonly queueDrops: number;
+  /** Corrupt ranges of entries, and corrupt segment headers. */
+  readonly corruption: Readonly<Record<"entries" | "header", CorruptionCounts>>;
+  /** The index of the last committed entry that a client appended, or 0 if there is none. */
+  readonly lastClientIndex: LogIndex;
+  readonly consumers: readonly { readonly name: string; readonly offset: LogIndex }[];
+}
+
+/** How often one kind of corruption has occurred since the node started. */
+export interface CorruptionCounts {
+  readonly found: number;
+  readonly repaired: number;
+  /** The number that exists now. Trimming also removes corruption, without repairing it. */
+  readonly unrepaired: number;
 }
 
 /** Why a node could not start; the executable maps `exitCode`. */

@@ -2,9 +2,10 @@
 
 import type { Random } from "../base/random.ts";
 import type { Enter, NodeId } from "../base/types.ts";
+import type { NodeEnvironment } from "../node/environment.ts";
 import type { NodeLoop } from "../node/event-loop.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
-import { type NodeEnvironment, startNodeIn } from "../node/start.ts";
+import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
 import {
   type Disk,

@@ -3,7 +3,8 @@
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { DEFAULT_TIMINGS, openKey } from "../../src/index.ts";
-import { startNodeIn, systemEnvironment } from "../../src/node/start.ts";
+import { systemEnvironment } from "../../src/node/environment.ts";
+import { startNodeIn } from "../../src/node/start.ts";
 import { cluster, until, type World } from "./harness.ts";
 
 /** Writes into the clipboard, then a line of its own, and turns the text round. */

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { AdminAudit } from "../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
-import { refused } from "../../src/node/types.ts";
+import { refused } from "../../src/node/responses.ts";
 import type { AdminRequest, Response } from "../../src/protocol/requests.ts";
 import type { Connection } from "../../src/transport/types.ts";
 

@@ -1,7 +1,7 @@
 /** Whatever a member is asked has one answer, wherever the leadership goes meanwhile. */
 
 import { expect, it } from "vitest";
-import type { Answer } from "../../src/node/types.ts";
+import type { Answer } from "../../src/node/responses.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import type { MembershipChange } from "../../src/raft/types.ts";

@@ -2,7 +2,8 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { AppendQueue } from "../../src/node/replica/append-queue.ts";
-import { GroupCommit, type MemberParts } from "../../src/node/replica/replica.ts";
+import { GroupCommit } from "../../src/node/replica/group-commit.ts";
+import type { MemberParts } from "../../src/node/replica/replica.ts";
 import { encodePayloads, NO_CLIENT } from "../../src/protocol/record.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import type { Core, Role } from "../../src/raft/types.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord } from "../../src/base/types.ts";
-import { childrenHeard, heirOf } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { childrenHeard, heirOf } from "../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../src/storage/directory/identity.ts";
 import { FOUNDING } from "../storage/fixture.ts";

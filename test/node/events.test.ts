@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import type { Fact } from "../../src/diagnostics/diagnostics.ts";
-import { FactWatch } from "../../src/node/events.ts";
+import { FactWatch } from "../../src/node/diagnostic-tracker.ts";
 
 // ---------------------------------------------------------------------------------------------
 // When a fact is told: not at once, then ever more seldom.

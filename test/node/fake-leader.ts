@@ -1,7 +1,7 @@
 /** The core and the log of a leader, as lists in memory. */
 
 import type { MemberParts } from "../../src/node/replica/replica.ts";
-import { type Answer, refused } from "../../src/node/types.ts";
+import { type Answer, refused } from "../../src/node/responses.ts";
 import { readU32 } from "../../src/protocol/bytes.ts";
 import {
   encodePayloads,

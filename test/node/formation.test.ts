@@ -8,8 +8,9 @@ import {
   obstaclesOf,
   type PresentCluster,
 } from "../../src/node/bootstrap/bootstrap-diagnostics.ts";
-import { claimOfId, foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
+import { foundingRecord } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../src/node/bootstrap/bootstrap-state.ts";
+import { claimOfId } from "../../src/node/bootstrap/id-conflict.ts";
 import type { NodeHello } from "../../src/protocol/hello.ts";
 import { clusterIdOf } from "../../src/storage/directory/identity.ts";
 import { CLUSTER, hear, helloOf } from "./formation-world.ts";

@@ -1,7 +1,8 @@
 /** A member's one timer, the smallest deadline of all its parts; and what operators are told. */
 
 import { expect, it } from "vitest";
-import { type Member, HandOver } from "../../src/node/replica/replica.ts";
+import { HandOver } from "../../src/node/replica/leadership-transfer.ts";
+import type { Member } from "../../src/node/replica/replica.ts";
 import type { KeepRequest, Response } from "../../src/protocol/requests.ts";
 import type { Core } from "../../src/raft/types.ts";
 import { Rolls } from "../fuzz/bytes.ts";

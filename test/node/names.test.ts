@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { Names } from "../../src/node/replica/leases.ts";
 import type { MemberParts } from "../../src/node/replica/replica.ts";
-import { type Answer, refused } from "../../src/node/types.ts";
+import { type Answer, refused } from "../../src/node/responses.ts";
 import {
   hasUnknownOutcome,
   type NameAsk,

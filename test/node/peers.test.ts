@@ -3,9 +3,10 @@
 
 import { describe, expect, it } from "vitest";
 import type { FoundingRecord } from "../../src/base/types.ts";
-import { AddressBook, Peers } from "../../src/node/peers.ts";
+import { AddressBook } from "../../src/node/address-book.ts";
+import { peerReports } from "../../src/node/peer-reports.ts";
+import { Peers } from "../../src/node/peers.ts";
 import type { Member } from "../../src/node/replica/replica.ts";
-import { peerReports } from "../../src/node/self-description.ts";
 import type { NodeEdges } from "../../src/node/types.ts";
 import type { Connection } from "../../src/transport/types.ts";
 import { leaderOfThree } from "./fake-status.ts";

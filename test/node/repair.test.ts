@@ -1,7 +1,8 @@
 /** Asking other members for what this disk lost, and the search for it. */
 
 import { describe, expect, it } from "vitest";
-import { Repair, Scrub } from "../../src/node/replica/repair.ts";
+import { Repair } from "../../src/node/replica/repair.ts";
+import { Scrub } from "../../src/node/replica/scrubber.ts";
 import type { LogStore } from "../../src/storage/log/store.ts";
 import type { Connection } from "../../src/transport/types.ts";
 import { appendText, begun, flipInside, flushed } from "../storage/fixture.ts";

@@ -1,9 +1,10 @@
 /** Where bytes meet outlines: a follower verifies, compares chains, keeps what the core says. */
 
 import { describe, expect, it } from "vitest";
-import { ChainCheck } from "../../src/node/replica/repair.ts";
+import { ChainCheck } from "../../src/node/replica/divergence-check.ts";
+import { raftProblem } from "../../src/node/replica/frame-validation.ts";
 import type { MemberParts } from "../../src/node/replica/replica.ts";
-import { raftProblem, Replication } from "../../src/node/replica/replication.ts";
+import { Replication } from "../../src/node/replica/replication.ts";
 import type { Frame } from "../../src/protocol/frames.ts";
 import {
   chainSeed,

@@ -1,8 +1,8 @@
 /** How a node handles the request to stop waiting for a successor cluster. */
 
 import { describe, expect, it } from "vitest";
-import type { Child } from "../../src/node/bootstrap/bootstrap-record.ts";
 import { Founding } from "../../src/node/bootstrap/bootstrapper.ts";
+import type { Child } from "../../src/node/bootstrap/successors.ts";
 import type { NodeEdges } from "../../src/node/types.ts";
 
 const NOW_MS = 100_000;

@@ -1,7 +1,8 @@
 /** When a node takes a turn, and what it says of the time in which nothing left it. */
 
 import { describe, expect, it } from "vitest";
-import { Pauses, Turns } from "../../src/node/event-loop.ts";
+import { Pauses } from "../../src/node/pause-monitor.ts";
+import { Turns } from "../../src/node/scheduler.ts";
 import { VirtualTime } from "../client/virtual-time.ts";
 
 /** A pause from 1,000 to 1,500 ms: the turn begins at `startMs`, and this process used so much

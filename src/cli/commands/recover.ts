@@ -15,7 +15,7 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
-import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
+import { heirOf } from "../../node/bootstrap/successors.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
 import { openRealDisk } from "../../os/file-system.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";

@@ -5,7 +5,7 @@ import { listOf, nodesText } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
-import { heirOf } from "../../node/bootstrap/bootstrap-record.ts";
+import { heirOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/identity.ts";
 import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";

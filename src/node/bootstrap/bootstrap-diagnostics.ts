@@ -12,8 +12,9 @@ import type { Member, RaftTimings } from "../../raft/types.ts";
 import { newerOf } from "../../storage/directory/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
 import { timingsText } from "../types.ts";
-import { type Founder, heirOf, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
+import { type Founder, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
 import type { Formation } from "./bootstrap-state.ts";
+import { heirOf } from "./successors.ts";
 
 /** A founded cluster as it is now. Its founding record says only how it began: every founder may
  *  have been replaced since. */

@@ -3,27 +3,17 @@
 
 import { assert } from "../../base/assert.ts";
 import { isLoopback, userAndHost } from "../../base/hosts.ts";
-import type {
-  ClusterId,
-  FoundingRecord,
-  LogIndex,
-  MonotonicMs,
-  NodeId,
-  WallMs,
-} from "../../base/types.ts";
+import type { ClusterId, FoundingRecord, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { Hint } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import { readHead } from "../../protocol/record.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { LIVE_MS } from "../../transport/connection-table.ts";
 import type { Connection } from "../../transport/types.ts";
-import type { Asker } from "../outgoing-requests.ts";
 import { KEEP_ALIVE_MS } from "../peers.ts";
 import type { NodeEdges } from "../types.ts";
 import {
@@ -32,7 +22,9 @@ import {
   otherTimings,
   type PresentCluster,
 } from "./bootstrap-diagnostics.ts";
-import { type Child, childrenHeard, type Founder, heirOf } from "./bootstrap-record.ts";
+import type { Founder } from "./bootstrap-record.ts";
+import { type Child, childrenHeard, heirOf } from "./successors.ts";
+import { LeftBehind } from "./superseded.ts";
 
 /** Whoever is there has answered by then. */
 const LISTEN_MS = 1_000;
@@ -317,63 +309,4 @@ function knowsLeader({ state }: Beacon): boolean {
 
 function isSame(one: Founder, other: Founder): boolean {
   return one.id === other.id && one.incarnation === other.incarnation;
-}
-
-// ---------------------------------------------------------------------------------------------
-// What people are told at a member whose cluster was founded anew without it: what only it holds,
-// and how to read that.
-
-/** The child is asked again while nobody has answered. */
-const ASK_AGAIN_MS = 1_000;
-
-class LeftBehind {
-  readonly #parts: NodeEdges;
-  /** Up to there the child has what this log has; null: not known, or it differs before. */
-  #sharedTo: LogIndex | null = null;
-  #isCompared = false;
-  #askAtMs: MonotonicMs = -Infinity;
-
-  constructor(parts: NodeEdges) {
-    this.#parts = parts;
-  }
-
-  /** Call about ten times a second. */
-  facts({ clusterId }: Child): readonly Fact[] {
-    const { options, directory, peers } = this.#parts;
-    if (!this.#isCompared) this.#ask(clusterId);
-    const lastIndex = peers.membership?.log.lastIndex ?? 0;
-    const shared = this.#sharedTo;
-    const entries = shared === null ? null : lastIndex - shared;
-    const { id, dataDir } = options;
-    const from = (shared ?? 0) + 1;
-    const own = directory.clusterId ?? "";
-    return [{ type: "left behind", id, own, child: clusterId, entries, from, dataDir }];
-  }
-
-  /** The same chain at an index means the same entries up to there. A log that ends earlier than
-   *  the other one proves nothing by that. */
-  #ask(clusterId: Child["clusterId"]): void {
-    const { endpoint, peers, outgoing, clock } = this.#parts;
-    const log = peers.membership?.log;
-    const nowMs = clock.monotonicMs();
-    if (log === undefined || nowMs < this.#askAtMs) return;
-    for (const connection of endpoint.nodes()) {
-      const { founding } = connection.remote.hello;
-      if (founding === null || clusterIdOf(founding) !== clusterId) continue;
-      const from = Math.min(log.lastIndex, founding.parent?.index ?? 0);
-      const here = log.chainAt(from);
-      // It is looked for meanwhile.
-      if (here === undefined) return;
-      const request = { type: "read", from, bytesMax: 1, consistency: "stale", waitMs: 0 } as const;
-      this.#askAtMs = nowMs + ASK_AGAIN_MS;
-      const asker: Asker = (response) => {
-        if (response?.type !== "records" || response.bytes.length === 0) return;
-        const there = readHead(response.bytes, 0);
-        this.#isCompared = true;
-        if (typeof there !== "string" && there.chain === here.chain) this.#sharedTo = from;
-      };
-      outgoing.ask(connection, request, asker, this.#askAtMs);
-      return;
-    }
-  }
 }

@@ -23,7 +23,7 @@ import {
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/requests.ts";
-import type { Answer } from "../types.ts";
+import type { Answer } from "../responses.ts";
 import type { MemberParts } from "./replica.ts";
 import { type Pending, refusal } from "./retention.ts";
 

@@ -14,7 +14,7 @@ import { eachPayload, readHead, RECORD_KIND } from "../../protocol/record.ts";
 import type { ReadRequest, Response } from "../../protocol/requests.ts";
 import type { LogRead } from "../../storage/types.ts";
 import type { Asker } from "../outgoing-requests.ts";
-import { type Answer, refused } from "../types.ts";
+import { type Answer, refused } from "../responses.ts";
 import type { MemberParts } from "./replica.ts";
 
 /** Reads waiting at once; more are refused as "busy". */

@@ -35,24 +35,25 @@ import { entriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenStore } from "../../storage/open.ts";
 import type { Connection } from "../../transport/types.ts";
-import { heirOf } from "../bootstrap/bootstrap-record.ts";
-import type { NodeMetrics } from "../metrics.ts";
-import { type Answer, DEFAULT_LIMITS, type NodeEdges, refused } from "../types.ts";
+import { heirOf } from "../bootstrap/successors.ts";
+import { noteSeen } from "../log-positions.ts";
+import { type Answer, refused } from "../responses.ts";
+import { type NodeMetrics, DEFAULT_LIMITS, type NodeEdges } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
+import { catchUpBytesPerMs, isOld } from "./catch-up.ts";
+import { ChainCheck } from "./divergence-check.ts";
+import { raftProblem } from "./frame-validation.ts";
+import { GroupCommit } from "./group-commit.ts";
+import { STUCK_TIMEOUTS, HandOver } from "./leadership-transfer.ts";
 import { Names } from "./leases.ts";
 import { Machines } from "./member-resources.ts";
 import { Reads } from "./reads.ts";
-import { ChainCheck, Repair, Scrub } from "./repair.ts";
-import {
-  assertTermHeld,
-  catchUpBytesPerMs,
-  isOld,
-  noteSeen,
-  raftProblem,
-  Replication,
-} from "./replication.ts";
+import { Repair } from "./repair.ts";
+import { Replication } from "./replication.ts";
 import { Keeping, type Pending } from "./retention.ts";
+import { Scrub } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
+import { assertTermHeld } from "./term-check.ts";
 
 /** What a member consists of, each part given some of those before it. */
 export interface MemberParts extends NodeEdges {
@@ -641,120 +642,3 @@ const LEADERS_OWN: ReadonlySet<RaftMessage["type"]> = new Set([
   "heartbeat",
   "installSnapshot",
 ]);
-
-const GROUP_BYTES_MAX = 262_144;
-/** The leader sends no more than the window before it hears what is durable here: a batch has to be
- *  written while the next one comes in. */
-const BATCHES_PER_WINDOW = 4;
-const GROUP_WAIT_MS = 4;
-
-/** Lets a follower that is behind write in large batches.
- *
- *  What is committed already is durable at a majority: nobody waits for this disk. A sync and its
- *  acknowledgement cost the same for one datagram as for many, so what was appended waits a little
- *  for more. One entry that is not known to be committed ends the waiting, for the leader may need
- *  this very disk. */
-export class GroupCommit {
-  /** A batch of this size waits no longer. */
-  readonly #enoughBytes: number;
-  #untilMs: MonotonicMs = Infinity;
-
-  /** `receiveWindowBytes`: what others may have in flight to this node. */
-  constructor(receiveWindowBytes: number) {
-    this.#enoughBytes = Math.min(GROUP_BYTES_MAX, receiveWindowBytes / BATCHES_PER_WINDOW);
-  }
-
-  /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
-  goesOn(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
-    const { unflushedBytes, writing } = log;
-    const isWanted = core.role !== "follower" || core.commitIndex < core.lastIndex;
-    if (!isWanted && !writing && unflushedBytes !== 0 && unflushedBytes < this.#enoughBytes) {
-      if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
-      if (nowMs < this.#untilMs) return true;
-    }
-    this.#untilMs = Infinity;
-    return false;
-  }
-
-  nextDeadlineMs(): MonotonicMs {
-    return this.#untilMs;
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// A leader that is of no use lets another one lead, though a majority still answers it.
-//
-//  - *Its disk is full*, so it can take no entries: voters that have room take turns. It is full
-//    when half of what stays free is gone, so leaders do not change where disks hover at a limit.
-//  - *Its snapshot is corrupt*, so it cannot help a follower that is behind the start of its log.
-//  - *It commits nothing*, though another voter holds more than that durably: of those that it
-//    reaches too few can write. Others may be better placed. Where nobody else has written anything
-//    the disks are slow, and an election would wait for them, too.
-//
-// A hand-over may fail, or the next election bring the leadership back. So a leader tries again,
-// but half as often every time: each one writes an entry, and where all disks are full there is
-// little room left for those.
-
-const PAUSE_MIN_MS = 1_000;
-const PAUSE_MAX_MS = 300_000;
-/** Entries wait for so many of the longest election timeouts, and none is committed: twice as long
- *  as a leader's own disk may take, for one slow disk is no reason to move. */
-const STUCK_TIMEOUTS = 8;
-
-type Leader = Pick<
-  Core,
-  "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
->;
-
-export class HandOver {
-  readonly #stuckMs: number;
-  #pauseMs = PAUSE_MIN_MS;
-  #notBeforeMs: MonotonicMs = 0;
-  /** Whose turn was the last one for a full disk, this node's at first. One may fail. */
-  #lastTo: NodeId;
-  #commitIndex: LogIndex = 0;
-  /** Since when another voter holds what is not committed. */
-  #waitingSinceMs: MonotonicMs = 0;
-
-  constructor(self: NodeId, electionMaxMs: number) {
-    this.#lastTo = self;
-    this.#stuckMs = STUCK_TIMEOUTS * electionMaxMs;
-  }
-
-  /** Call in every turn. `heirs`: voters that have room, if this node's disk is full or its
-   *  snapshot is corrupt; else null. */
-  maybeHandOver(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
-    if (heirs === null && !this.#isStuck(core, nowMs)) {
-      this.#pauseMs = PAUSE_MIN_MS;
-      this.#notBeforeMs = 0;
-      return;
-    }
-    if (core.role !== "leader" || nowMs < this.#notBeforeMs) return;
-    const isOrdered =
-      heirs === null
-        ? core.transferLeadership(null, nowMs).ok
-        : this.#orderNext(core, heirs, nowMs);
-    if (!isOrdered) return;
-    this.#notBeforeMs = nowMs + this.#pauseMs;
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MAX_MS);
-  }
-
-  #isStuck(core: Leader, nowMs: MonotonicMs): boolean {
-    const { role, commitIndex, configuration } = core;
-    const isHeld = configuration.members.some(
-      ({ id, role: part }) => part === "voter" && (core.matchIndexOf(id) ?? 0) > commitIndex,
-    );
-    if (role !== "leader" || !isHeld || commitIndex !== this.#commitIndex) {
-      this.#commitIndex = commitIndex;
-      this.#waitingSinceMs = nowMs;
-    }
-    return nowMs - this.#waitingSinceMs >= this.#stuckMs;
-  }
-
-  #orderNext(core: Leader, heirs: readonly NodeId[], nowMs: MonotonicMs): boolean {
-    const next = heirs.filter((id) => id > this.#lastTo);
-    const to = [...next, ...heirs].find((id) => core.transferLeadership(id, nowMs).ok);
-    this.#lastTo = to ?? this.#lastTo;
-    return to !== undefined;
-  }
-}

@@ -3,24 +3,17 @@
  *  The core never sees payloads. Here its outlines meet the records: a leader reads what it was
  *  ordered to send, a follower verifies the chain, asks the core what to keep, and keeps that. */
 
-import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
-import type {
-  Incarnation,
-  LogIndex,
-  MonotonicMs,
-  NodeId,
-  NodeIdentity,
-  Term,
-} from "../../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import { decisionAt, termOf, verifyRecords, type RecordHead } from "../../protocol/record.ts";
-import type { Append, Core, RaftMessage, RecordOutline, SendOrder } from "../../raft/types.ts";
-import { decodeSegmentHead } from "../../storage/log/segment-header.ts";
+import type { Append, Core, RecordOutline, SendOrder } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
+import { CATCH_UP_APPEND_BYTES, isOld } from "./catch-up.ts";
 import type { MemberParts } from "./replica.ts";
+import { assertTermHeld, assertTermIs } from "./term-check.ts";
 
 /** Room in a datagram for header, tag, timestamps and the append's own fields. */
 const APPEND_OVERHEAD_BYTES = 160;
@@ -252,129 +245,4 @@ function chainDiffersAt(
   }
   const here = index === log.lastIndex ? log.lastChain : log.chainAt(index)?.chain;
   return here !== undefined && here !== chain ? index : null;
-}
-
-// ---------------------------------------------------------------------------------------------
-// What the core remembers of terms, held against the records themselves.
-//
-// The core decides by (index, term) and never reads a record, so a wrong memory of terms would make
-// it truncate what it acknowledged, or name a wrong term in front of what it sends. A record says
-// its own term, under its chain. So before anything follows from two terms that differ, the record
-// is asked; that is rare, and costs nothing else. The argument is in src/raft/README.md.
-
-/** Ends this node, as a bug does, when its own record at `index` is of another term than its core
- *  remembers. Says nothing where the terms are a guess, or the record cannot be read. */
-export function assertTermHeld(core: Core, log: LogStore, index: LogIndex): void {
-  const read = core.termsKnown ? log.read(index, 1) : null;
-  if (read !== null) assertTermIs(core, index, termOf(read.bytes));
-}
-
-/** The same for a record that was read already and is of `term`. */
-function assertTermIs(core: Core, index: LogIndex, term: Term): void {
-  const remembered = core.termAt(index);
-  assert(
-    remembered === undefined || remembered === term,
-    `the files of this node contradict each other: entry ${index} is stored with term ${term}, but the log's metadata says term ${remembered}. ` +
-      "The node stopped without truncating or sending any entry. Wipe this node and replace it as a member",
-  );
-}
-
-// ---------------------------------------------------------------------------------------------
-// Catching up: orders for records that are committed already, for a follower that is behind.
-//
-// To read, seal and send them takes the leader a fifth of a millisecond for a datagram of 60,000
-// bytes, and nobody waits for them. So they are fulfilled when everything else of the turn has left
-// and the write has begun, a bounded number of bytes in one turn: then whatever arrived meanwhile
-// has its turn first.
-//
-// A heartbeat that the same turn asks for later (a read came in) leaves before them, and bears a
-// later round: its answer makes them count as lost, so they may be sent once more
-// (src/raft/progress.ts). That costs one append and breaks nothing.
-
-/** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
- *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
-const CATCH_UP_BYTES_PER_MS = 65_536;
-const CATCH_UP_DATAGRAMS_PER_MS = 24;
-
-/** The pace for a peer that is sent datagrams of so many bytes. */
-export function catchUpBytesPerMs(datagramBytesMax: number): number {
-  if (buggify("slow catch-up")) return 100;
-  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * datagramBytesMax);
-}
-
-/** After so much another turn goes on. */
-export const CATCH_UP_BYTES_A_TURN = 65_536;
-/** So much travels in one append even where a datagram is smaller, in parts: an append costs the
- *  same for one record as for many. */
-const CATCH_UP_APPEND_BYTES = 32_768;
-
-/** Whether what is ordered is committed already. */
-export function isOld(order: SendOrder): boolean {
-  return order.fromIndex <= order.commitIndex;
-}
-
-// ---------------------------------------------------------------------------------------------
-// Validation: what a raft frame must be before the core and the log see it. A datagram was opened,
-// so whoever sent it holds the key; its disk may have rotted all the same, and one frame must not
-// end a node.
-
-/** No cluster gets here: a thousand elections a second take 8,900 years. Terms and rounds are
- *  counted upwards from what others say, and must stay exact. */
-const COUNT_MAX = 2 ** 48;
-
-/** Why the frame is dropped, or null. */
-export function raftProblem(
-  { message, bytes }: Extract<Frame, { type: "raft" }>,
-  log: LogStore,
-): string | null {
-  if (message.term > COUNT_MAX || message.round > COUNT_MAX)
-    return "the term or round number is out of range";
-  if (message.type !== "installSnapshot") return null;
-  const head = decodeSegmentHead(bytes ?? new Uint8Array(0));
-  if (typeof head === "string") return head;
-  if (head.derived === null) return "the snapshot does not contain the replicated state";
-  if (head.clusterId !== log.clusterId) return "the snapshot belongs to another cluster";
-  const isMeant = head.firstIndex === message.lastIndex + 1 && head.termBefore === message.lastTerm;
-  return isMeant ? null : "the snapshot does not match the index and term in the message";
-}
-
-/** How much of the log the sender was seen to hold. */
-function lastIndexIn(message: RaftMessage): LogIndex {
-  switch (message.type) {
-    case "append":
-      return message.prevIndex;
-    case "heartbeat":
-      return message.commitIndex;
-    case "appendReply":
-    case "heartbeatReply":
-      return message.durableIndex;
-    case "vote":
-    case "preVote":
-    case "installSnapshot":
-      return message.lastIndex;
-    default:
-      return 0;
-  }
-}
-
-/** What a data directory was last known to hold: shown to people when it is silent. */
-export interface Seen {
-  readonly incarnation: Incarnation;
-  term: Term;
-  lastIndex: LogIndex;
-}
-
-/** Takes from a message what its sender holds. */
-export function noteSeen(
-  lastSeen: Map<NodeId, Seen>,
-  { id, incarnation }: NodeIdentity,
-  message: RaftMessage,
-): void {
-  const before = lastSeen.get(id);
-  const seen =
-    before?.incarnation === incarnation ? before : { incarnation, term: 0, lastIndex: 0 };
-  // A pre-vote names the term that its sender would campaign in, not one that it is in.
-  if (message.type !== "preVote") seen.term = Math.max(seen.term, message.term);
-  seen.lastIndex = Math.max(seen.lastIndex, lastIndexIn(message));
-  lastSeen.set(id, seen);
 }

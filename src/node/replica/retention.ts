@@ -12,7 +12,7 @@ import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../../prot
 import type { KeepRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { refused } from "../types.ts";
+import { refused } from "../responses.ts";
 import { ExpirySearches } from "./expiry.ts";
 import type { MemberParts } from "./replica.ts";
 

@@ -2,7 +2,8 @@
 
 import { PAYLOADS_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../src/base/types.ts";
-import { HELD_MAX, WAITERS_MAX } from "../../../src/node/replica/append-queue.ts";
+import { WAITERS_MAX } from "../../../src/node/replica/append-queue.ts";
+import { HELD_MAX } from "../../../src/node/replica/held-requests.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../src/node/types.ts";
 import type { Core, Role } from "../../../src/raft/types.ts";

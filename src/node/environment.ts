@@ -1,0 +1,82 @@
+/**
+ * What a node needs of its environment: time, entropy, a disk and a network. Here is this
+ * machine's; a simulation brings its own, and everything above is the same code.
+ */
+
+import type { Address } from "../base/hosts.ts";
+import type { Enter } from "../base/types.ts";
+import { type DiscoveryEnvironment, systemDiscovery } from "../discovery/discovery.ts";
+import { type Clock, systemClock } from "../os/clock.ts";
+import {
+  hasFullSync,
+  isNetworkDisk,
+  lookForSpace,
+  machineBootId,
+  openRealDisk,
+} from "../os/file-system.ts";
+import { datagramSizes, ownHosts, processorMs, userAtHost } from "../os/host.ts";
+import { acquireLock } from "../storage/directory/lock.ts";
+import { LOG_LIMITS } from "../storage/types.ts";
+import {
+  type OpenUdpResult,
+  openUdpSocket,
+  type UdpSocketOptions,
+} from "../transport/udp-socket.ts";
+import type { DataGround } from "./data-directory.ts";
+
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  /** Discovery's entropy is the node's too. */
+  readonly discovery: DiscoveryEnvironment;
+  /** "ana@lab-07" */
+  readonly userHost: string;
+  /** This machine's addresses, the most useful first. */
+  readonly ownHosts: (loopbackOnly: boolean) => readonly string[];
+  /** How large a sealed datagram to an address may be, given what was typed. */
+  readonly datagramSizes: (mtuBytes: number | null) => (address: Address) => number;
+  /** Processor time that this process has used. */
+  readonly processorMs: () => number;
+  readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
+  readonly data: DataGround;
+}
+
+const NO_FULL_SYNC =
+  "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
+
+/** This machine as a node's environment. Whatever happens here goes into the node through
+ *  `enter`. */
+export function systemEnvironment(enter: Enter): NodeEnvironment {
+  return {
+    clock: {
+      ...systemClock,
+      after: (delayMs, run) => systemClock.after(delayMs, () => enter(run)),
+      soon: (run) => systemClock.soon(() => enter(run)),
+    },
+    discovery: {
+      ...systemDiscovery,
+      openLan: (options) =>
+        systemDiscovery.openLan({
+          ...options,
+          onDatagram: (...arrived) => enter(() => options.onDatagram(...arrived)),
+        }),
+    },
+    userHost: userAtHost(),
+    ownHosts,
+    datagramSizes,
+    processorMs,
+    openUdpSocket: (options) =>
+      openUdpSocket({
+        ...options,
+        onDatagram: (...arrived) => enter(() => options.onDatagram(...arrived)),
+      }),
+    data: {
+      lock: (path, holder) =>
+        acquireLock(path, { ...holder, pid: process.pid, machineBootId: machineBootId() }),
+      openDisk: (path) => openRealDisk(path, true, enter),
+      isNetworkDisk,
+      lookForSpace: (path, done) => lookForSpace(path, (space) => enter(() => done(space))),
+      limits: LOG_LIMITS,
+      syncProblem: hasFullSync() ? null : NO_FULL_SYNC,
+    },
+  };
+}

@@ -1,0 +1,84 @@
+/** What a node says of the others, as `raft status` and GET /status show it. */
+
+import { outerAddress } from "../base/hosts.ts";
+import type { MonotonicMs } from "../base/types.ts";
+import type { PeerReport } from "../protocol/requests.ts";
+import type { CoreStatus } from "../raft/core.ts";
+import type { Member } from "../raft/types.ts";
+import type { NodeConnection } from "../transport/types.ts";
+import type { NodeEdges } from "./types.ts";
+
+/** One row per configured member (or founder) other than this node and per stranger, by id; under
+ *  one id the member first. What another process under a member's id does is the stranger's. */
+export function peerReports(
+  { self, formation, peers, endpoint, clock }: NodeEdges,
+  status: CoreStatus | null,
+): PeerReport[] {
+  const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+  const members = status?.configuration.members ?? [];
+  const configured = status === null ? formation.founderIds : members.map(({ id }) => id);
+  // Whoever belongs to another cluster waits for nobody here.
+  const strangers = [...peers.memories.values()].flatMap(({ hello }) =>
+    peers.isForeign(hello) ? [] : hello.id,
+  );
+  const ids = [...new Set([...configured, ...strangers])];
+  const rows = ids
+    .filter((id) => id !== self.id)
+    .map((id): PeerReport => {
+      const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
+      const { connection, memory, lastHeardMs, stopped } = peers.sightOf(id);
+      const { userHost, address, dataDir } = peers.nameOf(id);
+      const progress = status?.peers.find((peer) => peer.id === id);
+      const last = peers.lastSeen.get(id);
+      const seen = incarnation === null || last?.incarnation === incarnation ? last : undefined;
+      return {
+        id,
+        incarnation: incarnation ?? memory?.hello.incarnation ?? null,
+        userHost,
+        address,
+        rttMs: connection?.rttMs ?? null,
+        lastContactMs: lastHeardMs === null ? null : Math.max(0, nowMs - lastHeardMs),
+        lastHeardWallMs: lastHeardMs === null ? null : wallMs - (nowMs - lastHeardMs),
+        stopped,
+        dataDir,
+        matchIndex:
+          seen === undefined && progress === undefined
+            ? null
+            : Math.max(progress?.matchIndex ?? 0, seen?.lastIndex ?? 0),
+        term: seen?.term ?? null,
+        member: configured.includes(id),
+        successor: peers.successorOf(id),
+      };
+    });
+  return [...rows, ...impostors(members, endpoint.nodes(), nowMs)].sort((a, b) => a.id - b.id);
+}
+
+/** Processes under a member's id with other data: wiped, or another seat. */
+function impostors(
+  members: readonly Member[],
+  connections: readonly NodeConnection[],
+  nowMs: MonotonicMs,
+): PeerReport[] {
+  return connections.flatMap(({ remote, rttMs, lastHeardMs }) => {
+    // Whoever has answered one hello and nothing else may have ended: its id was taken.
+    if (rttMs === null) return [];
+    const { id, incarnation } = remote.identity;
+    const named = members.find((member) => member.id === id);
+    if (named === undefined || named.incarnation === incarnation) return [];
+    return {
+      id,
+      incarnation,
+      userHost: remote.hello.userHost,
+      address: outerAddress(remote.address, remote.hello.addresses),
+      rttMs,
+      lastContactMs: Math.max(0, nowMs - lastHeardMs),
+      lastHeardWallMs: null,
+      stopped: false,
+      dataDir: remote.hello.dataDir,
+      matchIndex: null,
+      term: null,
+      member: false,
+      successor: undefined,
+    };
+  });
+}

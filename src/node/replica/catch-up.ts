@@ -1,0 +1,37 @@
+/**
+ * Catching up: orders for records that are committed already, for a follower that is behind.
+ *
+ * To read, seal and send them takes the leader a fifth of a millisecond for a datagram of 60,000
+ * bytes, and nobody waits for them. So they are fulfilled when everything else of the turn has left
+ * and the write has begun, a bounded number of bytes in one turn: then whatever arrived meanwhile
+ * has its turn first.
+ *
+ * A heartbeat that the same turn asks for later (a read came in) leaves before them, and bears a
+ * later round: its answer makes them count as lost, so they may be sent once more
+ * (src/raft/progress.ts). That costs one append and breaks nothing.
+ */
+
+import { buggify } from "../../base/buggify.ts";
+import type { SendOrder } from "../../raft/types.ts";
+
+/** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
+ *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
+const CATCH_UP_BYTES_PER_MS = 65_536;
+const CATCH_UP_DATAGRAMS_PER_MS = 24;
+
+/** The pace for a peer that is sent datagrams of so many bytes. */
+export function catchUpBytesPerMs(datagramBytesMax: number): number {
+  if (buggify("slow catch-up")) return 100;
+  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * datagramBytesMax);
+}
+
+/** After so much another turn goes on. */
+export const CATCH_UP_BYTES_A_TURN = 65_536;
+/** So much travels in one append even where a datagram is smaller, in parts: an append costs the
+ *  same for one record as for many. */
+export const CATCH_UP_APPEND_BYTES = 32_768;
+
+/** Whether what is ordered is committed already. */
+export function isOld(order: SendOrder): boolean {
+  return order.fromIndex <= order.commitIndex;
+}

@@ -1,0 +1,29 @@
+/**
+ * Validation: what a raft frame must be before the core and the log see it. A datagram was opened,
+ * so whoever sent it holds the key; its disk may have rotted all the same, and one frame must not
+ * end a node.
+ */
+
+import type { Frame } from "../../protocol/frames.ts";
+import { decodeSegmentHead } from "../../storage/log/segment-header.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+
+/** No cluster gets here: a thousand elections a second take 8,900 years. Terms and rounds are
+ *  counted upwards from what others say, and must stay exact. */
+const COUNT_MAX = 2 ** 48;
+
+/** Why the frame is dropped, or null. */
+export function raftProblem(
+  { message, bytes }: Extract<Frame, { type: "raft" }>,
+  log: LogStore,
+): string | null {
+  if (message.term > COUNT_MAX || message.round > COUNT_MAX)
+    return "the term or round number is out of range";
+  if (message.type !== "installSnapshot") return null;
+  const head = decodeSegmentHead(bytes ?? new Uint8Array(0));
+  if (typeof head === "string") return head;
+  if (head.derived === null) return "the snapshot does not contain the replicated state";
+  if (head.clusterId !== log.clusterId) return "the snapshot belongs to another cluster";
+  const isMeant = head.firstIndex === message.lastIndex + 1 && head.termBefore === message.lastTerm;
+  return isMeant ? null : "the snapshot does not match the index and term in the message";
+}

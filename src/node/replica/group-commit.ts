@@ -1,0 +1,44 @@
+/** Delays the writes of a follower that is catching up, so that it syncs larger batches. */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import { Core } from "../../raft/core.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+
+const GROUP_BYTES_MAX = 262_144;
+/** The leader sends no more than the window before it hears what is durable here: a batch has to be
+ *  written while the next one comes in. */
+const BATCHES_PER_WINDOW = 4;
+const GROUP_WAIT_MS = 4;
+
+/** Lets a follower that is behind write in large batches.
+ *
+ *  What is committed already is durable at a majority: nobody waits for this disk. A sync and its
+ *  acknowledgement cost the same for one datagram as for many, so what was appended waits a little
+ *  for more. One entry that is not known to be committed ends the waiting, for the leader may need
+ *  this very disk. */
+export class GroupCommit {
+  /** A batch of this size waits no longer. */
+  readonly #enoughBytes: number;
+  #untilMs: MonotonicMs = Infinity;
+
+  /** `receiveWindowBytes`: what others may have in flight to this node. */
+  constructor(receiveWindowBytes: number) {
+    this.#enoughBytes = Math.min(GROUP_BYTES_MAX, receiveWindowBytes / BATCHES_PER_WINDOW);
+  }
+
+  /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
+  goesOn(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
+    const { unflushedBytes, writing } = log;
+    const isWanted = core.role !== "follower" || core.commitIndex < core.lastIndex;
+    if (!isWanted && !writing && unflushedBytes !== 0 && unflushedBytes < this.#enoughBytes) {
+      if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;
+      if (nowMs < this.#untilMs) return true;
+    }
+    this.#untilMs = Infinity;
+    return false;
+  }
+
+  nextDeadlineMs(): MonotonicMs {
+    return this.#untilMs;
+  }
+}

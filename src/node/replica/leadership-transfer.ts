@@ -1,0 +1,81 @@
+/**
+ * A leader that is of no use lets another one lead, though a majority still answers it.
+ *
+ *  - *Its disk is full*, so it can take no entries: voters that have room take turns. It is full
+ *    when half of what stays free is gone, so leaders do not change where disks hover at a limit.
+ *  - *Its snapshot is corrupt*, so it cannot help a follower that is behind the start of its log.
+ *  - *It commits nothing*, though another voter holds more than that durably: of those that it
+ *    reaches too few can write. Others may be better placed. Where nobody else has written anything
+ *    the disks are slow, and an election would wait for them, too.
+ *
+ * A hand-over may fail, or the next election bring the leadership back. So a leader tries again,
+ * but half as often every time: each one writes an entry, and where all disks are full there is
+ * little room left for those.
+ */
+
+import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
+import { Core } from "../../raft/core.ts";
+
+const PAUSE_MIN_MS = 1_000;
+const PAUSE_MAX_MS = 300_000;
+/** Entries wait for so many of the longest election timeouts, and none is committed: twice as long
+ *  as a leader's own disk may take, for one slow disk is no reason to move. */
+export const STUCK_TIMEOUTS = 8;
+
+type Leader = Pick<
+  Core,
+  "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
+>;
+
+export class HandOver {
+  readonly #stuckMs: number;
+  #pauseMs = PAUSE_MIN_MS;
+  #notBeforeMs: MonotonicMs = 0;
+  /** Whose turn was the last one for a full disk, this node's at first. One may fail. */
+  #lastTo: NodeId;
+  #commitIndex: LogIndex = 0;
+  /** Since when another voter holds what is not committed. */
+  #waitingSinceMs: MonotonicMs = 0;
+
+  constructor(self: NodeId, electionMaxMs: number) {
+    this.#lastTo = self;
+    this.#stuckMs = STUCK_TIMEOUTS * electionMaxMs;
+  }
+
+  /** Call in every turn. `heirs`: voters that have room, if this node's disk is full or its
+   *  snapshot is corrupt; else null. */
+  maybeHandOver(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
+    if (heirs === null && !this.#isStuck(core, nowMs)) {
+      this.#pauseMs = PAUSE_MIN_MS;
+      this.#notBeforeMs = 0;
+      return;
+    }
+    if (core.role !== "leader" || nowMs < this.#notBeforeMs) return;
+    const isOrdered =
+      heirs === null
+        ? core.transferLeadership(null, nowMs).ok
+        : this.#orderNext(core, heirs, nowMs);
+    if (!isOrdered) return;
+    this.#notBeforeMs = nowMs + this.#pauseMs;
+    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MAX_MS);
+  }
+
+  #isStuck(core: Leader, nowMs: MonotonicMs): boolean {
+    const { role, commitIndex, configuration } = core;
+    const isHeld = configuration.members.some(
+      ({ id, role: part }) => part === "voter" && (core.matchIndexOf(id) ?? 0) > commitIndex,
+    );
+    if (role !== "leader" || !isHeld || commitIndex !== this.#commitIndex) {
+      this.#commitIndex = commitIndex;
+      this.#waitingSinceMs = nowMs;
+    }
+    return nowMs - this.#waitingSinceMs >= this.#stuckMs;
+  }
+
+  #orderNext(core: Leader, heirs: readonly NodeId[], nowMs: MonotonicMs): boolean {
+    const next = heirs.filter((id) => id > this.#lastTo);
+    const to = [...next, ...heirs].find((id) => core.transferLeadership(id, nowMs).ok);
+    this.#lastTo = to ?? this.#lastTo;
+    return to !== undefined;
+  }
+}
