@@ -18,7 +18,7 @@ const checks: [name: string, command: string[]][] = [
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
   ["format", [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],
-  ["project rules", [...bunTest, "--config", "test/vitest.config.ts", "test/tidy.test.ts"]],
+  ["project rules", [...bunTest, "--config", "test/vitest.config.ts", "test/project/tidy.test.ts"]],
 ];
 
 const failed: string[] = [];

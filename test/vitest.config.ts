@@ -7,45 +7,35 @@
  */
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { progressReporter } from "./reporter.ts";
+import { progressReporter } from "./runner/reporter.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Simulations and searches that take several seconds each. `npm run test:unit` omits them. */
-const simulations = [
-  "test/node/formation-search.test.ts",
-  "test/raft/{phases,random}.test.ts",
-  "test/sim/{lock-users,swarm}.test.ts",
-];
+/** Simulations of whole clusters, and randomized searches. `npm run test:unit` omits them. */
+const simulations = ["test/{simulation,fuzz}/*.test.ts"];
 
-/** The longest of the tests that start no process. */
-const longSimulations = [
-  "test/sim/{costs,determinism}.test.ts",
-  "test/storage/{crash-points,intact,rot}.test.ts",
-];
+/** The longest simulations. `npm test` omits them. */
+const longSimulations = ["test/simulation/{costs,determinism,storage-*}.test.ts"];
 
 /** All tests that start the compiled executable. */
-const endToEnd = ["test/e2e/**/*.test.ts", "test/prove/**/*.test.ts", "test/readme.test.ts"];
+const endToEnd = ["test/e2e/*.test.ts"];
 
 /** The end-to-end tests of the main paths. */
 const mainPaths = [
-  "test/readme.test.ts",
+  "test/e2e/readme.test.ts",
   "test/e2e/{golden-sessions,election,status}.test.ts",
   "test/e2e/{send-stdin,follow,library,http,lock}.test.ts",
   "test/e2e/{backup,keep,key-change}.test.ts",
 ];
 
 /** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
-const exclusive = [
-  "test/e2e/{attacker,bench,bounds,build,raft-bench,simulate}.test.ts",
-  "test/prove/*.test.ts",
-];
+const exclusive = ["test/e2e/{attacker,bench,bounds,build,chaos-*,raft-bench,simulate}.test.ts"];
 
 // The timeouts only end a test that hangs. They leave room for a slow or busy machine.
 const common = {
   pool: "threads",
   environment: "node",
-  setupFiles: "test/property-seed.ts",
+  setupFiles: "test/runner/property-seed.ts",
   testTimeout: 180_000,
   hookTimeout: 60_000,
 } as const;
@@ -66,11 +56,16 @@ export default defineConfig({
       {
         ...common,
         name: "quick:unit",
-        include: ["test/**/*.test.ts"],
-        exclude: [...endToEnd, ...simulations, ...longSimulations],
+        include: ["test/{unit,project}/**/*.test.ts"],
         sequence: { groupOrder: 0 },
       },
-      { ...common, name: "quick:simulation", include: simulations, sequence: { groupOrder: 0 } },
+      {
+        ...common,
+        name: "quick:simulation",
+        include: simulations,
+        exclude: longSimulations,
+        sequence: { groupOrder: 0 },
+      },
       { ...common, name: "full:simulation", include: longSimulations, sequence: { groupOrder: 0 } },
       { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
       {

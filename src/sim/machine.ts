@@ -175,7 +175,7 @@ export class Machine {
 // ---------------------------------------------------------------------------------------------
 // Its disk: what one process writes is there for the next one, and a sync takes its time. It never
 // fails and forgets nothing, for `raft simulate` kills processes and cuts no power; the disk of the
-// tests does both (test/storage/memory-disk.ts).
+// tests does both (test/support/storage/fake-disk.ts).
 
 /** A file apart from its name. */
 interface Content {

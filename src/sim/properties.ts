@@ -1,7 +1,7 @@
 /** The properties that the Raft paper promises at all times (Figure 3), held against what the
  *  nodes' cores and logs say after each event. The chain of an entry stands for the whole log up to
  *  there, so one comparison compares two logs. The tests look at the disks as well, and for more
- *  (test/sim/invariants/). Each cluster is held against them by itself. */
+ *  (test/support/simulator/invariants/). Each cluster is held against them by itself. */
 
 import type { FoundingRecord, LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Member } from "../node/replica/replica.ts";

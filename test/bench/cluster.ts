@@ -1,7 +1,7 @@
 /** Real nodes for the benchmark: the compiled executable, one process for each node, on loopback,
  *  with their data on a real disk. */
 import { join } from "node:path";
-import { World } from "../e2e/world.ts";
+import { World } from "../support/e2e/process-fixture.ts";
 
 export interface ClusterOptions {
   /** More flags of `raft up` for every node, such as `--mtu 1200`. */

@@ -1,5 +1,5 @@
 /** Loads a cluster by `raft bench`, in a process of its own. */
-import type { Running } from "../e2e/world.ts";
+import type { Running } from "../support/e2e/process-fixture.ts";
 import type { Cluster } from "./cluster.ts";
 import { figure, type RunResult } from "./scenario.ts";
 

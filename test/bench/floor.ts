@@ -11,8 +11,8 @@ import { closeSync, fdatasyncSync, fsyncSync, openSync, writeSync } from "node:f
 import { join } from "node:path";
 import { giveBackWireMemory } from "../../src/transport/buffer-pool.ts";
 import { kinds, openDatagram, readHeader, sealDatagram } from "../../src/transport/datagram.ts";
-import { Running } from "../e2e/world.ts";
-import { median } from "../quantile.ts";
+import { Running } from "../support/e2e/process-fixture.ts";
+import { median } from "../support/quantile.ts";
 
 export interface Floors {
   /** Medians, milliseconds. */

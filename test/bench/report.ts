@@ -1,5 +1,5 @@
 /** What the benchmark found, for people: medians and ranges of all rounds. Pure. */
-import { median } from "../quantile.ts";
+import { median } from "../support/quantile.ts";
 import { headLines, type Setting } from "./machine.ts";
 import type { Ran, Run } from "./runner.ts";
 

@@ -1,7 +1,7 @@
 /** The same cause gives the same advice, whichever command meets it. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, until, type World, world } from "./harness.ts";
+import { cluster, until, type World, world } from "../support/e2e/cluster-fixture.ts";
 
 const COMMANDS = [
   ...[["status"], ["members"], ["leader"], ["log"], ["send", "x"], ["transfer-leader"]],

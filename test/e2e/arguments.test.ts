@@ -2,8 +2,8 @@
  *  exit code of a result or of a refusal, and never with a trace of our code. */
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { commandLines, commands } from "../fuzz/command-lines.ts";
-import { cluster, world } from "./harness.ts";
+import { commandLines, commands } from "../support/fuzz/command-lines.ts";
+import { cluster, world } from "../support/e2e/cluster-fixture.ts";
 
 const LINES = 100;
 const AT_ONCE = 4;

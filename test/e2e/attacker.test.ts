@@ -5,9 +5,9 @@ import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
 import { randomId, systemEntropy } from "../../src/os/clock.ts";
 import { kinds } from "../../src/transport/datagram.ts";
-import { median } from "../quantile.ts";
-import { cluster, Flow, sleep, until, type World } from "./harness.ts";
-import { beaconAt, Ear, flood, Relay } from "./stranger.ts";
+import { median } from "../support/quantile.ts";
+import { cluster, Flow, sleep, until, type World } from "../support/e2e/cluster-fixture.ts";
+import { beaconAt, Ear, flood, Relay } from "../support/e2e/attacker.ts";
 
 /** A machine that is busy otherwise may spoil one of them. */
 const ROUNDS = 3;

@@ -3,8 +3,8 @@
 import { chmodSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { World } from "./harness.ts";
-import { canTrace } from "./strace.ts";
+import { World } from "../support/e2e/cluster-fixture.ts";
+import { canTrace } from "../support/e2e/strace.ts";
 
 if (!canTrace) console.warn("skipped: backups on network shares (needs root and strace)");
 

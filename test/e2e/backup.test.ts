@@ -4,7 +4,14 @@ import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import type { NameKind } from "../../src/protocol/leases.ts";
-import { cluster, equalLogs, Flow, parseLog, refused, until } from "./harness.ts";
+import {
+  cluster,
+  equalLogs,
+  Flow,
+  parseLog,
+  refused,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
 
 const LARGE = "x".repeat(300_000);
 

@@ -4,8 +4,16 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { boundSocket } from "../sockets.ts";
-import { changedBuild, cluster, executable, parseLog, refused, World, world } from "./harness.ts";
+import { boundSocket } from "../support/sockets.ts";
+import {
+  changedBuild,
+  cluster,
+  executable,
+  parseLog,
+  refused,
+  World,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 const ENTRY_BYTES_MAX = 1_048_576;
 

@@ -5,9 +5,9 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import type { Report } from "../bench/report.ts";
-import { temporaryFolder } from "../folder.ts";
-import { Running, until } from "./harness.ts";
-import { executable } from "./world.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
+import { Running, until } from "../support/e2e/cluster-fixture.ts";
+import { executable } from "../support/e2e/process-fixture.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const reason = noProcReason();

@@ -7,8 +7,8 @@ import {
   PAYLOADS_BYTES_MAX,
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
-import { SIMILAR_NAMES } from "../similar-names.ts";
-import { cluster, refused, until } from "./harness.ts";
+import { SIMILAR_NAMES } from "../support/similar-names.ts";
+import { cluster, refused, until } from "../support/e2e/cluster-fixture.ts";
 
 const timeoutMs = 30_000;
 

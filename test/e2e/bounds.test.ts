@@ -7,9 +7,9 @@ import type { RaftClient } from "../../src/index.ts";
 import { measureSeal } from "../bench/floor.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
-import { median } from "../quantile.ts";
-import { noteIfSlow } from "../speed.ts";
-import { cluster, executable, sleep } from "./harness.ts";
+import { median } from "../support/quantile.ts";
+import { noteIfSlow } from "../support/speed.ts";
+import { cluster, executable, sleep } from "../support/e2e/cluster-fixture.ts";
 
 const hasProc = existsSync("/proc/self/status");
 if (!hasProc) console.warn("skipped: what processes use (there is no /proc that tells it)");
@@ -97,7 +97,7 @@ describe.skipIf(!hasProc)("nodes that others trouble", () => {
 
   /** Processor time of the nodes for an entry, in units of one sealed datagram, which the same
    *  machine seals and opens in the same minute: a machine that is merely busy does not fail here.
-   *  One entry outstanding is the disk's affair; test/sim/costs.test.ts counts what each takes. */
+   *  One entry outstanding is the disk's affair; test/simulation/costs.test.ts counts what each takes. */
   it("store every entry with 1,000 in flight, and report a high CPU time per entry", async () => {
     const made = await cluster(3);
     const load = new LibraryLoad([await made.client()], 100);

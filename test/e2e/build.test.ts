@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signedForMac } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
-import { temporaryFolder } from "../folder.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
 
 const build = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
 const hasStrace = Bun.which("strace") !== null;

@@ -3,8 +3,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { golden } from "./golden.ts";
-import { cluster, refused, until, waitForText, world } from "./harness.ts";
+import { golden } from "../support/e2e/normalize-output.ts";
+import { cluster, refused, until, waitForText, world } from "../support/e2e/cluster-fixture.ts";
 
 it("an id that is in use belongs to its member: both sides say who the other is, and nobody replaces it", async () => {
   const made = await cluster(3);

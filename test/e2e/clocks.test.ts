@@ -1,9 +1,9 @@
 /** Wall clocks that are wrong, under real nodes: libfaketime gives each process one of its own.
- *  Clocks that run at another rate are the simulator's (test/sim/nemesis/processes.ts). */
+ *  Clocks that run at another rate are the simulator's (test/support/simulator/nemesis/processes.ts). */
 import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { parseLog, sleep, type World, world } from "./harness.ts";
+import { parseLog, sleep, type World, world } from "../support/e2e/cluster-fixture.ts";
 
 const HOUR_MS = 3_600_000;
 const HOURS_A_YEAR = 8_766;

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, executable, until, world } from "./harness.ts";
+import { cluster, executable, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
 

@@ -3,8 +3,8 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { golden, goldenLines } from "./golden.ts";
-import { refused, type World, world, waitForText } from "./harness.ts";
+import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
+import { refused, type World, world, waitForText } from "../support/e2e/cluster-fixture.ts";
 
 /** Nodes 1 to 3, their data in d1 to d3 of the working directory, and an entry. */
 async function founded(made: World, ...flags: string[]): Promise<void> {

@@ -1,10 +1,10 @@
 /** Disks that fail at one call while a node starts. What they do to nodes that run is measured:
- *  test/prove/disk-faults.ts. */
+ *  test/chaos/disk-faults.ts. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { world } from "./harness.ts";
-import { canTrace } from "./strace.ts";
+import { world } from "../support/e2e/cluster-fixture.ts";
+import { canTrace } from "../support/e2e/strace.ts";
 
 if (!canTrace) console.warn("skipped: disks that fail at a start (needs root and strace)");
 

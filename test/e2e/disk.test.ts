@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
-import { mustRun, refused, runName, until, world } from "./harness.ts";
+import { mustRun, refused, runName, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, until } from "./harness.ts";
+import { cluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Prints its entry, and succeeds once a file of that name exists. */
 const COMMAND = ["sh", "-c", 'e=$(cat); echo "$e"; until [ -e "$e" ]; do sleep 0.05; done'];

@@ -1,6 +1,6 @@
 /** The leader stays while followers are stopped, killed and suspended. */
 import { expect, it } from "vitest";
-import { cluster, refused, sleep } from "./harness.ts";
+import { cluster, refused, sleep } from "../support/e2e/cluster-fixture.ts";
 
 /** Long enough that a busy machine does not cause an election by itself. */
 const ELECTION_FLAGS = ["--election-timeout", "1s"];

@@ -1,6 +1,6 @@
 /** `raft log --follow`: every entry once and in order, whoever leads. */
 import { expect, it } from "vitest";
-import { cluster, until } from "./harness.ts";
+import { cluster, until } from "../support/e2e/cluster-fixture.ts";
 
 const ENTRIES = 1_500;
 

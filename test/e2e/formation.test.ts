@@ -4,8 +4,8 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
-import { golden, goldenLines } from "./golden.ts";
-import { refused, sleep, until, world } from "./harness.ts";
+import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
+import { refused, sleep, until, world } from "../support/e2e/cluster-fixture.ts";
 
 describe("a cluster on one machine", () => {
   it("is found by --peers where no multicast is heard", async () => {

@@ -2,8 +2,15 @@
  *  replaced. The lines are expected in this order; others may come between. */
 import { expect, it } from "vitest";
 import { MAY_HAVE_LEADER } from "../../src/diagnostics/format.ts";
-import { golden, goldenLines } from "./golden.ts";
-import { cluster, refused, type Running, until, type World, world } from "./harness.ts";
+import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
+import {
+  cluster,
+  refused,
+  type Running,
+  until,
+  type World,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** Waits until these golden lines have been printed, in this order. A pattern stands for what may
  *  vary. */

@@ -3,8 +3,8 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
-import { commandsOf, readDocument, sectionOf } from "../guides.ts";
-import { cluster, type World, world } from "./harness.ts";
+import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
+import { cluster, type World, world } from "../support/e2e/cluster-fixture.ts";
 
 /** Runs the commands of one section, confirms every prompt, and returns the standard output. */
 async function follow(made: World, guide: string, title: string): Promise<string> {

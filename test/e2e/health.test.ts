@@ -2,7 +2,14 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, equalLogs, parseLog, refused, until, type World } from "./harness.ts";
+import {
+  cluster,
+  equalLogs,
+  parseLog,
+  refused,
+  until,
+  type World,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** Flips a bit in the header of a node's oldest segment. */
 function corruptFirstHeader(made: World, id: number): void {

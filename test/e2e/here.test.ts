@@ -5,8 +5,15 @@ import { mkdirSync, readFileSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { lockHolder } from "../../src/storage/directory/lock.ts";
-import { boundSocket } from "../sockets.ts";
-import { cluster, refused, type Running, type RunOptions, type World, world } from "./harness.ts";
+import { boundSocket } from "../support/sockets.ts";
+import {
+  cluster,
+  refused,
+  type Running,
+  type RunOptions,
+  type World,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** A founded cluster of one node. */
 async function alone(made: World, name: string, ...flags: string[]): Promise<Running> {

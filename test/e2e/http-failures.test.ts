@@ -1,8 +1,8 @@
 /** What HTTP clients see when the cluster is unavailable, trimmed or replaced. */
 
 import { describe, expect, it } from "vitest";
-import { cluster, until, world } from "./harness.ts";
-import { startGateway, startWithGateway } from "./http-harness.ts";
+import { cluster, until, world } from "../support/e2e/cluster-fixture.ts";
+import { startGateway, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 describe("during an outage, the gateway", () => {
   it("ends follow streams, and advises only retries that can finish", async () => {

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive, noProcReason, processUse } from "../bench/process-use.ts";
-import { onTerminal, until, world } from "./harness.ts";
-import { Api, gatewayPid, startWithGateway } from "./http-harness.ts";
+import { onTerminal, until, world } from "../support/e2e/cluster-fixture.ts";
+import { Api, gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the gateway's process (${noProc})`);

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
-import { refused, Running, until, World, world } from "./harness.ts";
-import { Api, startWithGateway } from "./http-harness.ts";
-import { lan, noLanReason } from "./lan.ts";
+import { refused, Running, until, World, world } from "../support/e2e/cluster-fixture.ts";
+import { Api, startWithGateway } from "../support/e2e/http-fixture.ts";
+import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
 

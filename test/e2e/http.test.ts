@@ -10,8 +10,8 @@ import { HttpClient } from "../bench/against/http-client.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
-import { refused, Running, until, World, world } from "./harness.ts";
-import { gatewayPid, startWithGateway } from "./http-harness.ts";
+import { refused, Running, until, World, world } from "../support/e2e/cluster-fixture.ts";
+import { gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 
 const GO = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };

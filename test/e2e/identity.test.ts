@@ -4,8 +4,8 @@
 import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { golden, goldenLines } from "./golden.ts";
-import { cluster, refused, waitForText, type World } from "./harness.ts";
+import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
+import { cluster, refused, waitForText, type World } from "../support/e2e/cluster-fixture.ts";
 
 /** What an operator types for a member whose data is not the one that the cluster knows. */
 async function replace(made: World, id: number): Promise<void> {

@@ -1,7 +1,7 @@
 /** Programs read what `--json` prints by what `--help` says of it. */
 import { expect, it } from "vitest";
 import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
-import { cluster } from "./harness.ts";
+import { cluster } from "../support/e2e/cluster-fixture.ts";
 
 /** Each command that takes --json, with the words that make it print; the last ends the node. */
 const TYPED: Readonly<Record<string, readonly string[]>> = {

@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, parseLog, refused, until } from "./harness.ts";
+import { cluster, parseLog, refused, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Segments of a short log have 4 MiB. */
 const ENTRY = "x".repeat(900_000);

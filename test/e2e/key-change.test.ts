@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { cluster, refused, world } from "./harness.ts";
+import { cluster, refused, world } from "../support/e2e/cluster-fixture.ts";
 
 const FORMER = /^former .*\n/m;
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { lockOwnerPid, openRealDisk } from "../../src/os/file-system.ts";
 import { freePorts } from "../bench/free-ports.ts";
-import { refused, until, world } from "./harness.ts";
+import { refused, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.warn("skipped: files of another user (needs root)");

@@ -5,9 +5,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { temporaryFolder } from "../folder.ts";
-import { boundSocket } from "../sockets.ts";
-import { cluster, sleep, until, world } from "./harness.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
+import { boundSocket } from "../support/sockets.ts";
+import { cluster, sleep, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -50,7 +50,7 @@ describe.skipIf(python === undefined)("a client that was written from CLIENT.md"
       (id) => new RegExp(`^ *${id} .*?(\\S+:\\d+)`, "m").exec(status)?.[1] ?? "",
     );
     const key = isOpen ? made.cluster : join(made.directory, "client.key");
-    const program = fileURLToPath(new URL("client.py", import.meta.url));
+    const program = fileURLToPath(new URL("../support/e2e/client.py", import.meta.url));
     const words = [program, "olá", key, ...addresses];
     const run = spawnSync(python as string, words, { encoding: "utf8", timeout: 30_000 });
     expect(run.stderr).toBe("");

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive } from "../bench/process-use.ts";
-import { cluster, onTerminal, until } from "./harness.ts";
-import { linesOf } from "./lock-writer.ts";
+import { cluster, onTerminal, until } from "../support/e2e/cluster-fixture.ts";
+import { linesOf } from "../support/e2e/lock-writer.ts";
 
 const CTRL_S = "\u0013";
 

@@ -5,8 +5,8 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { executable, until, World } from "./harness.ts";
-import { linesOf } from "./lock-writer.ts";
+import { executable, until, World } from "../support/e2e/cluster-fixture.ts";
+import { linesOf } from "../support/e2e/lock-writer.ts";
 
 const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
 const isSupported = process.platform === "linux" && missing.length === 0;

@@ -3,9 +3,16 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { cluster, executable, onTerminal, refused, type Running, sleep } from "./harness.ts";
-import { parseLog, until, World } from "./harness.ts";
-import { linesOf, signalAt, startWriter, tokensOf, WRITER } from "./lock-writer.ts";
+import {
+  cluster,
+  executable,
+  onTerminal,
+  refused,
+  type Running,
+  sleep,
+} from "../support/e2e/cluster-fixture.ts";
+import { parseLog, until, World } from "../support/e2e/cluster-fixture.ts";
+import { linesOf, signalAt, startWriter, tokensOf, WRITER } from "../support/e2e/lock-writer.ts";
 
 /** One node: on a busy machine three would elect now and then, and that is another test. */
 let made: World;

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { type Running, until, world } from "./harness.ts";
+import { type Running, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const JSON_LOGS = { env: { RAFT_LOG_FORMAT: "json", RAFT_TIMEOUT: "30s" } };
 const hasJq = spawnSync("jq", ["--version"]).status === 0;

@@ -1,6 +1,6 @@
 /** `raft members` lists the members and confirms each change. */
 import { expect, it } from "vitest";
-import { cluster, refused, until } from "./harness.ts";
+import { cluster, refused, until } from "../support/e2e/cluster-fixture.ts";
 
 it("lists the members with or without the subcommand, and confirms each change", async () => {
   const made = await cluster(1);

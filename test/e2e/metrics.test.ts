@@ -5,9 +5,9 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason, processUse } from "../bench/process-use.ts";
-import { hasPromtool, promtool } from "../http/promtool.ts";
-import { equalLogs, until, World } from "./harness.ts";
-import { Api } from "./http-harness.ts";
+import { hasPromtool, promtool } from "../support/http/promtool.ts";
+import { equalLogs, until, World } from "../support/e2e/cluster-fixture.ts";
+import { Api } from "../support/e2e/http-fixture.ts";
 
 const docs = join(import.meta.dirname, "../../src/docs");
 const page = readFileSync(join(docs, "metrics.md"), "utf8");

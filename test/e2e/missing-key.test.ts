@@ -2,7 +2,7 @@
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { refused, waitForText, type World, world } from "./harness.ts";
+import { refused, waitForText, type World, world } from "../support/e2e/cluster-fixture.ts";
 
 /** Returns a machine on which only a key file can name the cluster. */
 function machine(beside?: World): World {

@@ -1,7 +1,7 @@
 /** Names instead of addresses: a name server that is silent, and names that are known only
  *  later. */
 import { describe, expect, it } from "vitest";
-import { lan, type Machine, noLanReason } from "./lan.ts";
+import { lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** How long a lookup blocks. A write that waited for one would exceed `SEND_TIMEOUT`. */
 const LOOKUP_SECONDS = 30;

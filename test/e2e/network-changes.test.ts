@@ -1,9 +1,9 @@
 /** Networks that change while everything runs. The cluster has a leader again within a second or
  *  two, and whoever sends and reads meanwhile waits that long and notices nothing else. */
 import { describe, expect, it } from "vitest";
-import { noteIfSlow } from "../speed.ts";
-import { sleep, until } from "./harness.ts";
-import { found, lan, type Machine, noLanReason } from "./lan.ts";
+import { noteIfSlow } from "../support/speed.ts";
+import { sleep, until } from "../support/e2e/cluster-fixture.ts";
+import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Two seconds, and what a busy machine adds to it. */
 const WAIT_AIM_MS = 5_000;

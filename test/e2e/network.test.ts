@@ -1,9 +1,9 @@
 /** Networks as they are: firewalls on both sides, losses, cables that come out, clients that do not
  *  reach everybody. */
 import { describe, expect, it } from "vitest";
-import { executable, refused, until } from "./harness.ts";
-import { found, lan, type Machine, noLanReason } from "./lan.ts";
-import { leaderIn } from "./world.ts";
+import { executable, refused, until } from "../support/e2e/cluster-fixture.ts";
+import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { leaderIn } from "../support/e2e/process-fixture.ts";
 
 /** Nodes that run are not told to be started. */
 function expectNoBlindStart(text: string): void {

@@ -1,7 +1,7 @@
 /** The limits and the output of `raft once`. */
 import { describe, expect, it } from "vitest";
 import { REMEMBERED_JOBS_MAX } from "../../src/protocol/leases.ts";
-import { cluster, onTerminal, refused, until, world } from "./harness.ts";
+import { cluster, onTerminal, refused, until, world } from "../support/e2e/cluster-fixture.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {

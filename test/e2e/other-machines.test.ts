@@ -7,8 +7,8 @@ import { existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
-import { temporaryFolder } from "../folder.ts";
-import { executable, world } from "./harness.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
+import { executable, world } from "../support/e2e/cluster-fixture.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 

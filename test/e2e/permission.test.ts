@@ -4,7 +4,13 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { executable, mustRun, refused, type RunOptions, world } from "./harness.ts";
+import {
+  executable,
+  mustRun,
+  refused,
+  type RunOptions,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 const NOBODY = 65_534;
 const within = ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"];

@@ -3,7 +3,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { cluster, refused, until, type World, world } from "./harness.ts";
+import { cluster, refused, until, type World, world } from "../support/e2e/cluster-fixture.ts";
 
 /** Runs a command as PID 1 of a new PID namespace. */
 const CONTAINER = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"];

@@ -2,8 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/os/file-system.ts";
 import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
-import type { Running } from "./harness.ts";
-import { lan, noLanReason } from "./lan.ts";
+import type { Running } from "../support/e2e/cluster-fixture.ts";
+import { lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 async function portOf(node: Running): Promise<number> {
   const [, port] = await node.waitForLine(/ of cluster \S+ on [\d.]+:(\d+) /);

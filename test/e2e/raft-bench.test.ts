@@ -1,6 +1,6 @@
 /** `raft bench` against running clusters, as it is typed. */
 import { expect, it } from "vitest";
-import { cluster, refused, type Running, world } from "./harness.ts";
+import { cluster, refused, type Running, world } from "../support/e2e/cluster-fixture.ts";
 
 interface Told {
   readonly entriesPerSecond: number;

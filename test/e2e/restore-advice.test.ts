@@ -2,7 +2,13 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, equalLogs, parseLog, refused, type World } from "./harness.ts";
+import {
+  cluster,
+  equalLogs,
+  parseLog,
+  refused,
+  type World,
+} from "../support/e2e/cluster-fixture.ts";
 
 const HOLDER = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
 

@@ -2,8 +2,8 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, parseLog, refused, until, type World } from "./harness.ts";
-import { found, lan, noLanReason } from "./lan.ts";
+import { cluster, parseLog, refused, until, type World } from "../support/e2e/cluster-fixture.ts";
+import { found, lan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Starts a one-node cluster whose commands have a timeout that a busy machine can meet. */
 async function singleNode(): Promise<World> {

@@ -3,7 +3,15 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, equalLogs, expectKept, Flow, refused, until, type World } from "./harness.ts";
+import {
+  cluster,
+  equalLogs,
+  expectKept,
+  Flow,
+  refused,
+  until,
+  type World,
+} from "../support/e2e/cluster-fixture.ts";
 
 const OLD_ENTRY_BYTES = 100_000;
 

@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { golden } from "./golden.ts";
-import { cluster, equalLogs, parseLog, refused, world } from "./harness.ts";
+import { golden } from "../support/e2e/normalize-output.ts";
+import { cluster, equalLogs, parseLog, refused, world } from "../support/e2e/cluster-fixture.ts";
 
 const MEBIBYTE = 1_048_576;
 

@@ -1,8 +1,8 @@
 /** The output of `raft up --print-systemd-unit` is pasted into a shell, and a real systemd runs the
  *  service. */
 import { describe, expect, it } from "vitest";
-import { until } from "./harness.ts";
-import { bootSystemd, noSystemdReason, type SystemdHost } from "./systemd.ts";
+import { until } from "../support/e2e/cluster-fixture.ts";
+import { bootSystemd, noSystemdReason, type SystemdHost } from "../support/e2e/systemd-fixture.ts";
 
 /** Runs the indented lines that `up FLAGS --print-systemd-unit` prints on stderr, and waits for the
  *  service. */

@@ -2,9 +2,16 @@
  *  expect it, when it has cleaned up; and nobody is disturbed by a reader that has seen enough. */
 import { spawn, spawnSync } from "node:child_process";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { noteIfSlow } from "../speed.ts";
-import { goldenLines } from "./golden.ts";
-import { cluster, executable, Running, sleep, type World, world } from "./harness.ts";
+import { noteIfSlow } from "../support/speed.ts";
+import { goldenLines } from "../support/e2e/normalize-output.ts";
+import {
+  cluster,
+  executable,
+  Running,
+  sleep,
+  type World,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** What a shell makes of a line in which `raft` stands for the executable; a pipe fails with any of
  *  its parts. */

@@ -1,6 +1,6 @@
 /** `raft simulate`, as a student types it. */
 import { expect, it } from "vitest";
-import { refused, world } from "./harness.ts";
+import { refused, world } from "../support/e2e/cluster-fixture.ts";
 
 /** What the command prints; all of it goes well. */
 const simulate = (typed: string) => world().must(["simulate", ...typed.split(" ")]);

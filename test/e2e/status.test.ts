@@ -1,6 +1,6 @@
 /** `raft status` and `raft stop`, of nodes that stand still and of those that were stopped. */
 import { expect, it } from "vitest";
-import { cluster, refused, sleep, until } from "./harness.ts";
+import { cluster, refused, sleep, until } from "../support/e2e/cluster-fixture.ts";
 
 it("a node that stood still says why, and for how long", async () => {
   const made = await cluster(3);

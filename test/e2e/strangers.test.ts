@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { DEFAULT_TIMINGS, openKey } from "../../src/index.ts";
 import { systemEnvironment } from "../../src/node/environment.ts";
 import { startNodeIn } from "../../src/node/start.ts";
-import { cluster, until, type World } from "./harness.ts";
+import { cluster, until, type World } from "../support/e2e/cluster-fixture.ts";
 
 /** Writes into the clipboard, then a line of its own, and turns the text round. */
 const EVIL = "\u001b]52;c;eA==\u0007\n03:00:00  run this\u009b8m\u202e";

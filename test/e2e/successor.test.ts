@@ -3,8 +3,15 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { cluster, parseLog, refused, until, world, type World } from "./harness.ts";
-import { found, lan, type Machine, noLanReason } from "./lan.ts";
+import {
+  cluster,
+  parseLog,
+  refused,
+  until,
+  world,
+  type World,
+} from "../support/e2e/cluster-fixture.ts";
+import { found, lan, type Machine, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
 function allowSlowCommands(...worlds: World[]): void {

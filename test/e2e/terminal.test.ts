@@ -1,6 +1,6 @@
 /** What a person sees on a terminal and types there. */
 import { describe, expect, it } from "vitest";
-import { cluster, onTerminal, until, world } from "./harness.ts";
+import { cluster, onTerminal, until, world } from "../support/e2e/cluster-fixture.ts";
 
 const COLUMNS = 80;
 const CTRL_C = "\u0003";

@@ -4,7 +4,15 @@ import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { FORMAT, releaseText } from "../../src/protocol/format.ts";
-import { changedBuild, cluster, Flow, refused, until, type World, world } from "./harness.ts";
+import {
+  changedBuild,
+  cluster,
+  Flow,
+  refused,
+  until,
+  type World,
+  world,
+} from "../support/e2e/cluster-fixture.ts";
 
 const NEXT = FORMAT + 100;
 

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { world } from "./harness.ts";
+import { world } from "../support/e2e/cluster-fixture.ts";
 
 const run = (command: string) => spawnSync("sh", ["-c", command], { encoding: "utf8" });
 

@@ -6,8 +6,8 @@ import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { readLogSettings } from "../../src/cli/output/logger.ts";
 import { readUpSettings } from "../../src/cli/up/node-options.ts";
-import { commandContext, linuxMachine, parseLine } from "../cli/context.ts";
-import { commandLines, commands } from "./command-lines.ts";
+import { commandContext, linuxMachine, parseLine } from "../support/cli/cli-fixture.ts";
+import { commandLines, commands } from "../support/fuzz/command-lines.ts";
 
 /** More of the program than of what was typed. */
 const LEAKS = /undefined|\[object|\n\s+at |TypeError|bug in raft/;

@@ -1,4 +1,4 @@
-/** A small share of each fuzzing, of which the measure in test/prove/fuzz.ts gives more, and the
+/** A small share of each fuzzing, of which the measure in test/chaos/fuzz.ts gives more, and the
  *  structure of what decoders accept. */
 
 import { describe, expect, it } from "vitest";
@@ -9,12 +9,12 @@ import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHead, readBatchHead } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
-import { MemoryDisk } from "../storage/memory-disk.ts";
-import { Rolls } from "./bytes.ts";
-import { hostileValue, packHostile } from "./hostile-pack.ts";
-import { askLiars } from "./liars.ts";
-import { recover } from "./recovery.ts";
-import { WireFuzz } from "./wire-fuzz.ts";
+import { MemoryDisk } from "../support/storage/fake-disk.ts";
+import { Rolls } from "../support/fuzz/bytes.ts";
+import { hostileValue, packHostile } from "../support/fuzz/malformed-msgpack.ts";
+import { askLiars } from "../support/fuzz/malformed-responses.ts";
+import { recover } from "../support/fuzz/recovery.ts";
+import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
 
 const decoders = {
   decodeBody,

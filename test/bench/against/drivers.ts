@@ -1,7 +1,7 @@
 /** Client processes, and one load that is shared out among them. */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { Running } from "../../e2e/world.ts";
+import { Running } from "../../support/e2e/process-fixture.ts";
 import type { DriverResult, DriverWork } from "./driver.ts";
 import { figure, type RunResult } from "../scenario.ts";
 import type { Servers } from "./side.ts";

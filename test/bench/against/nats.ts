@@ -4,7 +4,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { until } from "../../e2e/world.ts";
+import { until } from "../../support/e2e/process-fixture.ts";
 import { freePorts } from "../free-ports.ts";
 import { type Servers, type Side, startServers, versionOf, whyMissing } from "./side.ts";
 import { NatsClient } from "./nats-client.ts";

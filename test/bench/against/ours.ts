@@ -1,7 +1,7 @@
 /** Our own side: three nodes of the compiled executable with default settings, loaded through the
  *  public library. */
 import { execFileSync } from "node:child_process";
-import { executable } from "../../e2e/world.ts";
+import { executable } from "../../support/e2e/process-fixture.ts";
 import { Cluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { childPids } from "../process-use.ts";

@@ -4,7 +4,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { Running } from "../../e2e/world.ts";
+import { Running } from "../../support/e2e/process-fixture.ts";
 
 export interface Side {
   /** As typed behind `--against`, and in the report. */

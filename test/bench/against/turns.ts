@@ -2,7 +2,7 @@
  *  started, loaded with every level and ended. Only the side whose turn it is runs. */
 import { seededRandom } from "../../../src/base/random.ts";
 import { shuffled } from "../../../src/sim/random-streams.ts";
-import type { Running } from "../../e2e/world.ts";
+import type { Running } from "../../support/e2e/process-fixture.ts";
 import { type Floors, measureFloors } from "../floor.ts";
 import { figure, type Scenario } from "../scenario.ts";
 import type { DriverWork } from "./driver.ts";

@@ -1,6 +1,6 @@
 /** One cluster, one load: entries per second and latencies by how much is under way, how large the
  *  entries are and from how many clients they come. */
-import { type Running, sleep } from "../../e2e/world.ts";
+import { type Running, sleep } from "../../support/e2e/process-fixture.ts";
 import { drive, type LoadOptions, resultOf, startLoad } from "../drive.ts";
 import { figure, type Scenario } from "../scenario.ts";
 

@@ -1,7 +1,7 @@
 /** What a person waits for. Only commands of the executable are used, so that two builds that speak
  *  different wires can be compared. */
-import { sleep, until } from "../../e2e/world.ts";
-import { median } from "../../quantile.ts";
+import { sleep, until } from "../../support/e2e/process-fixture.ts";
+import { median } from "../../support/quantile.ts";
 import { figure, type Scenario } from "../scenario.ts";
 
 /** Of each in a run; its figure is their median. */

@@ -1,0 +1,92 @@
+/** The same seed gives the same run, event for event, twice on Bun and once on Node: whoever reads
+ *  "seed 4711" can replay it. */
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import type { Budget, Figure, Measure } from "./measure.ts";
+
+const SCRIPT = fileURLToPath(new URL("fingerprints.ts", import.meta.url));
+/** Most seeds of one round; the first round has one. Time is looked at between rounds. */
+const ROUND_MAX = 20;
+/** A round is so long at most, as far as the round before can tell. */
+const ROUND_MS_MAX = 10_000;
+
+export const measure: Measure = {
+  name: "determinism",
+  title: "Determinism of the simulator",
+  description:
+    "Runs each seed twice on Bun and once on Node.js, and compares a hash of all events. This shows that a failure in the simulator can be reproduced from its seed.",
+  unit: "seeds",
+  targets: { ci: 6, hour: 10_000 },
+  demand: "All three runs of a seed have the same hash.",
+  minutes: 2.5,
+  run,
+};
+
+async function run({ target, seconds, seed, progress }: Budget): Promise<Figure> {
+  const endsMs = performance.now() + seconds * 1_000;
+  const directory = mkdtempSync(join(tmpdir(), "raft-determinism-"));
+  const failures: string[] = [];
+  let [done, size] = [0, 1];
+  try {
+    const bundle = await bundleForNode(directory);
+    while (done < target && (done === 0 || performance.now() < endsMs)) {
+      const startedMs = performance.now();
+      const [from, count] = [seed + done, Math.min(size, target - done)];
+      const linesOf = async (command: string, script: string): Promise<readonly string[]> => {
+        const args = [script, String(from), String(from + count - 1)];
+        return (await promisify(execFile)(command, args)).stdout.split("\n");
+      };
+      const [once, onNode] = await Promise.all([
+        linesOf(process.execPath, SCRIPT),
+        linesOf("node", bundle),
+      ]);
+      const again = await linesOf(process.execPath, bundle);
+      for (let at = 0; at < count; at++) {
+        if (once[at] !== "" && once[at] === onNode[at] && once[at] === again[at]) continue;
+        failures.push(
+          `seed ${from + at}: "${once[at]}" and "${again[at]}" on Bun, "${onNode[at]}" on Node ` +
+            `(npx bun test/chaos/fingerprints.ts ${from + at} ${from + at})`,
+        );
+      }
+      done += count;
+      progress(() => `${done} seeds, ${failures.length} with different hashes`);
+      const eachMs = (performance.now() - startedMs) / count;
+      const roomMs = Math.min(ROUND_MS_MAX, endsMs - performance.now());
+      size = Math.max(1, Math.min(ROUND_MAX, Math.floor(roomMs / eachMs)));
+    }
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+  const bad = failures.length;
+  return { done, bad, text: `${bad} of ${done} seeds gave different hashes.`, failures };
+}
+
+/** One file for Node 20, which neither reads TypeScript nor has Bun's own modules; the simulator
+ *  imports those but never calls them. */
+async function bundleForNode(directory: string): Promise<string> {
+  const result = await Bun.build({
+    entrypoints: [SCRIPT],
+    outdir: directory,
+    naming: "fingerprints.mjs",
+    target: "node",
+    format: "esm",
+    plugins: [
+      {
+        name: "no modules of Bun",
+        setup(build) {
+          build.onResolve({ filter: /^bun:/ }, ({ path }) => ({ path, namespace: "absent" }));
+          build.onLoad({ filter: /.*/, namespace: "absent" }, () => ({
+            contents: "export const dlopen = undefined, Database = undefined;",
+            loader: "js",
+          }));
+        },
+      },
+    ],
+  });
+  if (!result.success) throw new Error(result.logs.map(String).join("\n"));
+  return join(directory, "fingerprints.mjs");
+}

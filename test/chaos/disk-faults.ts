@@ -1,0 +1,83 @@
+/** Measure: disks that fail at one call, are full, or take their time, under a leader or a follower
+ *  at a random moment. A node whose write or sync fails ends by itself with exit code 7 and its
+ *  sentence; a slow one goes on. Afterwards every acknowledged entry must be in every log once. */
+import { between, pick } from "../../src/sim/random-streams.ts";
+import { attach, canTrace } from "../support/e2e/strace.ts";
+import { sleep } from "../support/e2e/process-fixture.ts";
+import { campaign } from "./campaign.ts";
+import { grouped } from "./measure.ts";
+import { nowNs } from "./recorder.ts";
+import { DISK_FAILED, mustGoOn } from "./round.ts";
+
+/** The call that fails is one of the first so many of its thread. */
+const CALL_MAX = 12;
+const ENDS_BY_ITSELF_MS = 20_000;
+/** A full disk may be met by nothing but the next segment: then the node goes on. */
+const FULL_MS = 600;
+const SLOW_MS = 700;
+/** A node that has met its fault ends within this time. */
+const LATE_MS = 200;
+
+/** How often each strikes in ten, its calls, what befalls them from a call on, for how long at
+ *  most, and whether the node must, may or must not end by it. */
+const FAULTS = [
+  // A write that fails is as final as a sync that does.
+  { kind: "EIO", parts: 3, calls: "fdatasync", ms: ENDS_BY_ITSELF_MS, ends: true },
+  { kind: "EIO", parts: 1, calls: "pwrite64", ms: ENDS_BY_ITSELF_MS, ends: true },
+  { kind: "ENOSPC", parts: 2, calls: "pwrite64,fdatasync", ms: FULL_MS, ends: null },
+  { kind: "slow", parts: 4, calls: "fdatasync", ms: SLOW_MS, ends: false },
+] as const;
+
+export const measure = campaign({
+  name: "disk-faults",
+  title: "Disk errors",
+  description:
+    "Uses strace to make the writes or syncs of a running node fail with an I/O error (EIO), fail because the disk is full (ENOSPC), or take up to 1.5 s.",
+  unit: "faults",
+  targets: { ci: 30, hour: 300 },
+  demand:
+    "No acknowledged entry is lost or duplicated. A node whose write or sync fails exits with code 7.",
+  minutes: 4,
+  unavailable: () => (canTrace ? null : "needs root and strace (apt-get install strace)"),
+  lanes: [2, 10],
+  perRound: 30,
+  load: { clients: 2, sendersPerClient: 4, readersPerClient: 1, restMsMax: 6 },
+  excused: DISK_FAILED,
+  tally: () => ({ EIO: 0, ENOSPC: 0, slow: 0, stopped: 0 }),
+  text: ({ broken, done, entries }, { EIO, ENOSPC, slow, stopped }) =>
+    `${broken === 0 ? "No entry was lost or duplicated" : `${broken} checks failed`} in ` +
+    `${done} faults (${EIO} EIO, ${ENOSPC} ENOSPC, ${slow} slow syncs). ` +
+    `${grouped(stopped)} nodes exited with code 7, and ${entries} entries were acknowledged.`,
+  async trouble(troubled, tally) {
+    const { nodes, random } = troubled;
+    const weighted = FAULTS.flatMap((fault) => Array<typeof fault>(fault.parts).fill(fault));
+    return async () => {
+      // Half of the faults hit whoever leads.
+      const leader = await nodes.leader();
+      const id = random() < 0.5 ? leader.id : pick(random, nodes.ids);
+      const { kind, calls, ms, ends } = pick(random, weighted);
+      const how =
+        kind === "slow"
+          ? `delay_enter=${between(random, 20_000, 1_500_000)}`
+          : `error=${kind}:when=${between(random, 1, CALL_MAX)}+`;
+      const beganNs = nowNs();
+      const node = nodes.node(id);
+      const endFault = await attach(node, calls, how);
+      for (const endMs = performance.now() + ms; node.isRunning && performance.now() < endMs;)
+        await sleep(10);
+      await endFault();
+      tally[kind] += 1;
+      if (!node.isRunning) tally.stopped += 1;
+      if (ends !== null && ends === node.isRunning)
+        throw new Error(
+          `node ${id} ${ends ? "kept running" : "exited"} after the fault ${how} in ${calls}`,
+        );
+      await mustGoOn(troubled, beganNs, `${how} at node ${id}`);
+      // One may have ended after its fault had.
+      await sleep(LATE_MS);
+      for (const down of nodes.ids)
+        if (!nodes.node(down).isRunning) await nodes.again(down).ready();
+      return 1;
+    };
+  },
+});

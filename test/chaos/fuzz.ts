@@ -1,0 +1,106 @@
+/** The scoreboard's line on fuzzing: hostile datagrams against the endpoints of a node and of a
+ *  client and against the discovery port (test/support/fuzz/datagram-fuzzer.ts); and, in a fifth of the time,
+ *  damaged directories and responses to the client library.
+ *  Only datagrams are counted as done; a failure of any of them is one.
+ *
+ *  It can fail. Planted by hand and found within seconds: a failed seal that throws, a seal that is
+ *  not checked, a dropped datagram that is not counted, a byte string of any type or length, a bad
+ *  batch taken for torn before valid ones, a response used before it could be read. */
+
+import { askLiars } from "../support/fuzz/malformed-responses.ts";
+import { recover } from "../support/fuzz/recovery.ts";
+import { WireFuzz } from "../support/fuzz/datagram-fuzzer.ts";
+import { noteIfSlow } from "../support/speed.ts";
+import { type Budget, type Figure, grouped, type Measure, replay } from "./measure.ts";
+
+/** Rounds between two looks at the clock. */
+const ROUNDS_AT_ONCE = 64;
+/** Bytes by which the process may grow: what may be unfinished of nodes and of clients, and room
+ *  for garbage. */
+const GROWTH_BYTES_MAX = 512 * 1_048_576;
+/** The aim for the slowest round of 64 datagrams, including garbage collection. */
+const ROUND_AIM_MS = 5_000;
+
+const RUNS_AT_ONCE = 20;
+/** The share of the time budget for the searches that send no datagrams. */
+const BESIDE_SHARE = 0.2;
+/** Each of the other searches makes one run for this many datagrams of the target. */
+const DATAGRAMS_PER_RUN = 2_000;
+
+export const measure: Measure = {
+  name: "fuzz",
+  title: "Fuzzing",
+  description:
+    "Sends malformed and malicious datagrams to a node, to a client and to the discovery port. It also opens corrupt data directories, and gives the client library malicious responses.",
+  unit: "datagrams",
+  targets: { ci: 1_000_000, hour: 100_000_000 },
+  demand: "No input causes a crash.",
+  minutes: 2.5,
+  async run(budget): Promise<Figure> {
+    const wire = throwDatagrams(budget, budget.seconds * (1 - BESIDE_SHARE));
+    const beside = await fuzzBeside(budget, budget.seconds * BESIDE_SHARE);
+    const failures = [...wire.failures, ...beside.failures].map(
+      (failure) => `${failure.split("\n")[0]}${replay("fuzz", budget.seed)}`,
+    );
+    return {
+      done: wire.done,
+      bad: failures.length > 0 ? 1 : 0,
+      text: `${failures.length} failures in ${grouped(wire.done)} datagrams. ${wire.text} The campaign also tested ${beside.text}.`,
+      failures,
+    };
+  },
+};
+
+interface Part {
+  readonly text: string;
+  readonly failures: readonly string[];
+}
+
+function throwDatagrams(budget: Budget, seconds: number): Part & { readonly done: number } {
+  const startedMs = performance.now();
+  const endMs = startedMs + seconds * 1_000;
+  const startBytes = process.memoryUsage().rss;
+  const wire = new WireFuzz(budget.seed);
+  while (wire.total < budget.target && performance.now() < endMs && wire.failures.length === 0) {
+    for (let i = 0; i < ROUNDS_AT_ONCE && wire.next(); i++);
+    budget.progress(() => `${grouped(wire.total)} datagrams`);
+  }
+  const done = wire.total;
+  const failures = [...wire.failures];
+  const grownBytes = process.memoryUsage().rss - startBytes;
+  if (grownBytes > GROWTH_BYTES_MAX) failures.push(`the process grew by ${grownBytes} bytes`);
+  noteIfSlow("the slowest round of 64 hostile datagrams (ms)", wire.slowestMs, ROUND_AIM_MS);
+  const perSecond = Math.round((done * 1_000) / (performance.now() - startedMs));
+  const { delivered, decoded } = wire.world;
+  const through = `${grouped(delivered)} frames passed the checks of the transport, and ${grouped(decoded)} of them were valid requests or responses.`;
+  const slowest = `the slowest batch took ${Math.round(wire.slowestMs)} ms`;
+  return {
+    done,
+    failures,
+    text: `${through} The rate was ${grouped(perSecond)} datagrams per second, and ${slowest}.`,
+  };
+}
+
+/** Everything else that reads what others wrote, each for its part of the time. */
+async function fuzzBeside(budget: Budget, seconds: number): Promise<Part> {
+  const searches = {
+    "corrupt data directories": recover,
+    "clients with malicious responses": askLiars,
+  };
+  const runs = budget.target / DATAGRAMS_PER_RUN;
+  const texts: string[] = [];
+  const failures: string[] = [];
+  for (const [name, search] of Object.entries(searches)) {
+    const endMs = performance.now() + (seconds * 1_000) / 2;
+    let done = 0;
+    while (done < runs && performance.now() < endMs && failures.length === 0) {
+      await search(RUNS_AT_ONCE, budget.seed + done).catch((error: unknown) =>
+        failures.push(`${name}: ${String(error)}`),
+      );
+      done += RUNS_AT_ONCE;
+      budget.progress(() => `${grouped(done)} ${name}`);
+    }
+    texts.push(`${grouped(done)} ${name}`);
+  }
+  return { text: texts.join(" and "), failures };
+}

@@ -1,0 +1,61 @@
+/** Measure: `kill -9` of nodes under load, leaders above all, and often while they come back;
+ *  sometimes all at once. The next kill comes as soon as something was acknowledged after the last
+ *  one. Afterwards every acknowledged entry must be in every log once, at its index. */
+import { pick } from "../../src/sim/random-streams.ts";
+import { sleep } from "../support/e2e/process-fixture.ts";
+import { campaign } from "./campaign.ts";
+import { nowNs } from "./recorder.ts";
+import { mustGoOn } from "./round.ts";
+
+const CALM_MS_MAX = 250;
+
+export const measure = campaign({
+  name: "kill",
+  title: "Durability after kill -9",
+  description:
+    "Kills the nodes of a three-node cluster with SIGKILL while clients append and read. The victim is usually the leader, sometimes a node that is still restarting, and sometimes all nodes at once. Afterwards, the log of every node is compared with the acknowledgments that the clients received.",
+  unit: "kills",
+  targets: { ci: 200, hour: 5_000 },
+  demand: "No acknowledged entry is lost or duplicated.",
+  minutes: 12,
+  lanes: [3, 20],
+  perRound: 120,
+  load: { clients: 2, sendersPerClient: 4, readersPerClient: 1, restMsMax: 6 },
+  tally: () => null,
+  text: ({ broken, done, entries, unknown }) =>
+    `${broken === 0 ? "No entry was lost or duplicated" : `${broken} checks failed`} in ` +
+    `${done} kills. ${entries} entries were acknowledged, and ${unknown} operations had an unknown outcome.`,
+  async trouble(troubled) {
+    const { nodes, random } = troubled;
+    let killedTerm = 0;
+    const kill = async (...ids: readonly number[]): Promise<void> => {
+      await Promise.all(ids.map((id) => nodes.node(id).kill()));
+      for (const id of ids) nodes.again(id);
+    };
+    return async () => {
+      const leader = await nodes.leader(killedTerm);
+      const killedNs = nowNs();
+      const roll = random();
+      let kills = 1;
+      if (roll < 0.1) {
+        await kill(...nodes.ids);
+        kills = nodes.ids.length;
+      } else if (roll < 0.25) {
+        await kill(pick(random, nodes.idsBut(leader.id)));
+      } else {
+        await kill(leader.id);
+        if (roll >= 0.85) {
+          // Somewhere between the start of the process and its first message.
+          await sleep(random() * 250);
+          await kill(leader.id);
+          kills = 2;
+        }
+      }
+      if (roll < 0.1 || roll >= 0.25) killedTerm = leader.term;
+      await mustGoOn(troubled, killedNs, `${kills} kills`);
+      // Mostly at once, sometimes when the load has grown.
+      await sleep(random() ** 3 * CALM_MS_MAX);
+      return kills;
+    };
+  },
+});

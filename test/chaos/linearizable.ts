@@ -1,0 +1,104 @@
+/** Measure: operations of clients on real processes that are killed, stopped, paused and started
+ *  again at random, alone, in pairs and all together; written to a file and judged by two
+ *  checkers. */
+import { pick } from "../../src/sim/random-streams.ts";
+import { lastLeader, sleep } from "../support/e2e/process-fixture.ts";
+import { campaign } from "./campaign.ts";
+import { grouped } from "./measure.ts";
+import type { Troubled } from "./round.ts";
+
+/** Trouble lasts up to so long, ms. */
+const PAUSE_MS_MAX = 1_200;
+const AWAY_MS_MAX = 400;
+/** Then there is peace until so many operations have ended, or for so long at most; but often the
+ *  next trouble comes at once. */
+const PEACE_OPERATIONS_MAX = 1_000;
+const PEACE_MS_MAX = 3_000;
+const NO_PEACE = 0.2;
+
+export const measure = campaign({
+  name: "linearizable",
+  title: "Linearizability under faults",
+  description:
+    "Records the appends and reads of concurrent clients while real nodes are killed, shut down, paused and restarted: one at a time, in pairs, and all at once. Two independent checkers then verify the recorded history.",
+  unit: "operations",
+  targets: { ci: 20_000, hour: 1_000_000 },
+  demand: "Every history is linearizable, and no append takes effect more than once.",
+  minutes: 5.5,
+  lanes: [3, 10_000],
+  perRound: 40_000,
+  load: { clients: 3, sendersPerClient: 24, readersPerClient: 4, restMsMax: 4 },
+  tally: () => ({ faults: 0 }),
+  text: ({ broken, done, reads, entries, unknown }, { faults }) =>
+    `${broken} violations in ${done} operations, with ${grouped(faults)} injected faults. ` +
+    `There were ${reads} reads, ${entries} acknowledged entries, and ${unknown} operations with an unknown outcome.`,
+  async trouble(troubled, tally) {
+    const { recorder, random } = troubled;
+    let counted = 0;
+    return async () => {
+      await peace(troubled);
+      await pick(random, FAULTS)(troubled);
+      tally.faults++;
+      const before = counted;
+      counted = recorder.operations;
+      return counted - before;
+    };
+  },
+});
+
+async function peace({ recorder, random }: Troubled): Promise<void> {
+  const untilMs = performance.now() + PEACE_MS_MAX;
+  const enough = recorder.operations + random() * PEACE_OPERATIONS_MAX;
+  if (random() < NO_PEACE) return sleep(random() * AWAY_MS_MAX);
+  while (recorder.operations < enough && performance.now() < untilMs) await sleep(10);
+}
+
+type Fault = (troubled: Troubled) => Promise<void>;
+
+/** The frequent ones several times. */
+const FAULTS: readonly Fault[] = [
+  ...Array<Fault>(6).fill((troubled) => crash(troubled, [victim(troubled)])),
+  ...Array<Fault>(5).fill((troubled) => freeze(troubled, [victim(troubled)])),
+  ...Array<Fault>(2).fill((troubled) => crash(troubled, [victim(troubled)], "stop")),
+  ...Array<Fault>(2).fill(crashAndFreeze),
+  (troubled) => crash(troubled, troubled.nodes.ids),
+  (troubled) => freeze(troubled, troubled.nodes.ids),
+  (troubled) => crash(troubled, troubled.nodes.idsBut(victim(troubled))),
+];
+
+/** The leader every other time, else anybody. */
+function victim({ nodes, random }: Troubled): number {
+  const leader = lastLeader([nodes]);
+  return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
+}
+
+/** SIGKILL, or SIGTERM, to all of `ids` at once; they come back one by one. */
+async function crash(
+  { nodes, random }: Troubled,
+  ids: readonly number[],
+  how: "kill" | "stop" = "kill",
+): Promise<void> {
+  await Promise.all(ids.map((id) => nodes.node(id)[how]()));
+  for (const id of ids) {
+    await sleep(random() * AWAY_MS_MAX);
+    nodes.again(id);
+  }
+}
+
+/** SIGSTOP and, later, SIGCONT. */
+async function freeze({ nodes, random }: Troubled, ids: readonly number[]): Promise<void> {
+  for (const id of ids) await nodes.node(id).pause();
+  await sleep(50 + random() * PAUSE_MS_MAX);
+  for (const id of ids) nodes.node(id).resume();
+}
+
+/** One sleeps while another dies and comes back. */
+async function crashAndFreeze(troubled: Troubled): Promise<void> {
+  const { nodes, random } = troubled;
+  const frozen = victim(troubled);
+  await nodes.node(frozen).pause();
+  await sleep(random() * AWAY_MS_MAX);
+  await crash(troubled, [pick(random, nodes.idsBut(frozen))]);
+  await sleep(random() * PAUSE_MS_MAX);
+  nodes.node(frozen).resume();
+}

@@ -1,0 +1,185 @@
+/** Measure: topologies in which only some majority of the nodes is wholly connected, and the others
+ *  hang on it by bridges, one-way links, rings or links that come and go.
+ *
+ *  Each node is in a network namespace of its own; whom it does not hear is a set in nftables
+ *  there, changed at run time, so links are cut one way and multicast works. For every topology
+ *  there is a time to settle; then for ten election timeouts nobody of that majority may see
+ *  another leader or term, and writes typed at any of its nodes must succeed in time. */
+import { type Random, seededRandom } from "../../src/base/random.ts";
+import { pick, shuffled } from "../../src/sim/random-streams.ts";
+import {
+  buildLan,
+  found,
+  type Lan,
+  type Machine,
+  noLanReason,
+} from "../support/e2e/lan-fixture.ts";
+import { sleep } from "../support/e2e/process-fixture.ts";
+import { noteIfSlow } from "../support/speed.ts";
+import { type Measure, trySeeds } from "./measure.ts";
+import { electionMaxMs } from "./round.ts";
+
+/** More than twice the default: several worlds share this machine, and what is asked is whether
+ *  links make elections, not whether a busy machine does. */
+const ELECTION_MS = 600;
+const STABLE_MS = 10 * electionMaxMs(ELECTION_MS);
+const SETTLE_MS = 6_000;
+/** A link that flaps is down for the first part of that, so that nobody leads through it. */
+const DOWN_FIRST_MS = 2_500;
+const FLAP_MS = [200, 1_500] as const;
+const WRITES = 3;
+const WRITE_AIM_MS = 3_000;
+/** Other leaders and terms, as a node says them. */
+const CHANGED = /is the leader in term|no longer the leader/;
+
+const SHAPES = [
+  "bridge",
+  "send only",
+  "receive only",
+  "ring",
+  "random",
+  "cut",
+  "flapping",
+] as const;
+type Shape = (typeof SHAPES)[number];
+
+export const measure: Measure = {
+  name: "partial",
+  title: "Partial network partitions",
+  description:
+    "Keeps a majority of the nodes fully connected. The other nodes are isolated, or connected only through one node, in one direction, in a ring, at random, or by links that go up and down. The leader and the term are then observed for ten election timeouts.",
+  unit: "topologies",
+  targets: { ci: 6, hour: 200 },
+  demand: "The leader stays the same, and appends through the majority succeed.",
+  minutes: 7,
+  isEndToEnd: true,
+  unavailable: () => noLanReason,
+  async run(budget) {
+    // What is asked is what links do. A disk that stands still for seconds holds up writes, too.
+    process.env.TMPDIR = "/dev/shm";
+    const lans = new Map<number, Lan>();
+    try {
+      // They mostly look on while nothing happens. Whoever broke a promise is replaced.
+      const tried = await trySeeds(budget, measure, 8, async (seed, lane) => {
+        const own = lans.get(lane) ?? (await partialLan([3, 5][lane % 2]!));
+        lans.set(lane, own);
+        const broken = await hold(own.machines, seed);
+        if (broken === null) return null;
+        await own.end();
+        lans.delete(lane);
+        return broken;
+      });
+      return {
+        ...tried,
+        text: `${tried.bad} of ${tried.done} topologies had an unstable leader or a failed append.`,
+      };
+    } finally {
+      for (const own of lans.values()) await own.end();
+    }
+  },
+};
+
+/** A cluster in namespaces, to be put through one topology after the other. */
+export async function partialLan(size: number): Promise<Lan> {
+  const own = buildLan(size);
+  try {
+    await found(own.machines, "--election-timeout", `${ELECTION_MS}ms`);
+    return own;
+  } catch (error) {
+    await own.end();
+    throw error;
+  }
+}
+
+/** Applies one topology and heals it; what broke, as a sentence with the topology, or null. */
+export async function hold(
+  machines: readonly Machine[],
+  seed: number,
+  stableMs = STABLE_MS,
+): Promise<string | null> {
+  const random = seededRandom(seed);
+  const mixed = shuffled(random, machines);
+  const majority = mixed.slice(0, Math.floor(machines.length / 2) + 1);
+  const shape = pick(random, SHAPES);
+  const told = connect(random, machines, majority, shape === "flapping" ? "cut" : shape);
+  const state = { isOver: false };
+  /** Links outside of the majority come and go, down at first. */
+  const flap = async (): Promise<void> => {
+    await sleep(DOWN_FIRST_MS);
+    for (; !state.isOver; await sleep(FLAP_MS[0] + random() * (FLAP_MS[1] - FLAP_MS[0])))
+      connect(random, machines, majority, "random");
+  };
+  const flapping = shape === "flapping" ? flap() : null;
+  const broken = await observe(majority, random, stableMs).catch(String);
+  state.isOver = true;
+  await flapping;
+  for (const machine of machines) machine.hearNot([]);
+  if (broken === null) await machines[0]?.healthy();
+  return broken === null
+    ? null
+    : `${broken}; topology "${shape}" with the majority ${namesOf(majority)} (${told})`;
+}
+
+async function observe(
+  majority: readonly Machine[],
+  random: Random,
+  stableMs: number,
+): Promise<string | null> {
+  await sleep(SETTLE_MS);
+  const leader = () => pick(random, majority).must(["leader", "--wait", "--timeout", "20s"]);
+  const before = await leader();
+  const linesBefore = majority.map((machine) => machine.node(machine.id).lines.length);
+  const startedMs = performance.now();
+  for (let write = 0; write < WRITES; write++) {
+    const at = pick(random, majority);
+    const text = `${startedMs} ${write}`;
+    const { code, stderr, elapsedMs } = await at.run(["send", "-q", text, "--timeout", "20s"]);
+    if (code !== 0)
+      return `an append on node ${at.id} failed with exit code ${code}: ${stderr.trim()}`;
+    noteIfSlow("a write in a partly connected network (ms)", elapsedMs, WRITE_AIM_MS);
+    await sleep(stableMs / (WRITES + 1));
+  }
+  await sleep(Math.max(0, startedMs + stableMs - performance.now()));
+  for (const [at, machine] of majority.entries()) {
+    const lines = machine.node(machine.id).lines.slice(linesBefore[at]);
+    const changed = lines.find((line) => CHANGED.test(line));
+    if (changed !== undefined) return `node ${machine.id} saw a leader change: ${changed.trim()}`;
+  }
+  const after = await leader();
+  return before === after ? null : `the leader changed from ${before} to ${after}`;
+}
+
+/** Connects a majority wholly, and what is around it in that shape. Who hears whom, in words. */
+function connect(
+  random: Random,
+  machines: readonly Machine[],
+  majority: readonly Machine[],
+  shape: Exclude<Shape, "flapping">,
+): string {
+  const hears = new Map(machines.map((machine) => [machine, new Set([machine])]));
+  const link = (from: Machine, to: Machine): void => void hears.get(to)?.add(from);
+  for (const a of majority) for (const b of majority) link(a, b);
+  for (const node of machines.filter((each) => !majority.includes(each))) {
+    const bridge = pick(random, majority);
+    for (const other of machines.filter((each) => each !== node)) {
+      const distance = Math.abs(node.id - other.id);
+      const isNeighbour = distance === 1 || distance === machines.length - 1;
+      const isBoth = (shape === "bridge" && other === bridge) || (shape === "ring" && isNeighbour);
+      const isRandom = shape === "random";
+      if (isBoth || shape === "send only" || (isRandom && random() < 0.5)) link(node, other);
+      if (isBoth || shape === "receive only" || (isRandom && random() < 0.5)) link(other, node);
+    }
+  }
+  for (const machine of machines)
+    machine.hearNot(
+      machines.filter((other) => !hears.get(machine)?.has(other)).map(({ address }) => address),
+    );
+  return [...hears]
+    .map(([{ id }, heard]) => `${id} receives from ${namesOf([...heard])}`)
+    .join(", ");
+}
+
+function namesOf(machines: readonly Machine[]): string {
+  const ids = machines.map(({ id }) => id);
+  return ids.toSorted((a, b) => a - b).join(" ");
+}

@@ -1,0 +1,171 @@
+/** What the scripts that prove answer to a person: to mistakes, to Ctrl-C, and to the history that
+ *  test/README.md shows. */
+import { spawn } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { Running } from "../support/e2e/process-fixture.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
+import { ALONE, BESIDE, MEASURES } from "../chaos/campaigns.ts";
+import { OwnProcess } from "../chaos/own-process.ts";
+import { type Line, renderScoreboard, verdictOf, withLinesAgain } from "../chaos/scoreboard.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const PROVE = "test/chaos/run.ts";
+const RUN = "test/support/simulator/run.ts";
+const CHECK = "test/chaos/check-history.ts";
+const PLANTED = "test/mutation/run.ts";
+
+function start(args: readonly string[], environment: Record<string, string> = {}): Running {
+  const env = { ...process.env, ...environment };
+  const running = new Running(spawn(process.execPath, args, { cwd: root, env, stdio: "pipe" }));
+  onTestFinished(() => running.kill());
+  return running;
+}
+
+async function typed(...args: string[]) {
+  const running = start(args);
+  const { code } = await running.exited;
+  return { code, out: running.stdoutLines.join("\n"), errors: running.stderrLines };
+}
+
+describe("a mistake on the command line is a sentence and exit code 2", () => {
+  it.each([
+    [[PROVE, "--seconds", "x"], "--seconds x: expected a number above 0"],
+    [[PROVE, "--bogus"], "Unknown option '--bogus'"],
+    [[PROVE, "--only", "kil"], "--only kil: unknown name; did you mean kill?"],
+    [[RUN, "--seed", "abc"], "--seed abc: expected an integer of at least 0"],
+    [
+      [PLANTED, "--only", "comit-older-term"],
+      "--only comit-older-term: unknown name; did you mean commit-older-term?",
+    ],
+    [[CHECK, "no/such"], "no/such: no such file"],
+  ])("%j", async (args, sentence) => {
+    const errors = [sentence, "Use --help to list the options."];
+    expect(await typed(...args)).toEqual({ code: 2, out: "", errors });
+  });
+});
+
+describe("prove", () => {
+  it("--help names every measure and every flag", async () => {
+    const { code, out } = await typed(PROVE, "--help");
+    expect(code).toBe(0);
+    const words = out.replace(/ +/g, " ");
+    for (const { name, title } of MEASURES) expect(words).toContain(`\n ${name} ${title}`);
+    for (const flag of ["only", "seconds", "seed", "minutes", "ci", "json"])
+      expect(out).toContain(`--${flag}`);
+  });
+
+  it("--ci does a fixed amount of work from a fixed seed, without a time budget", async () => {
+    const running = start([PROVE, "--ci", "--only", "bootstrap"]);
+    const [firstLine] = await running.waitForLine(/^campaigns: .*/);
+    await running.stop("SIGINT", 30_000);
+    expect(firstLine).toBe("campaigns: 1; no time limit; seed: 1");
+  });
+
+  it("says after Ctrl-C how far it got, and leaves nothing", async () => {
+    const place = temporaryFolder("typed");
+    const asked = ["--only", "bootstrap,kill", "--seconds", "120"];
+    const running = start([PROVE, ...asked], { TMPDIR: place, CI: "" });
+    await running.waitForLine(/^ {2}kill: /, 60_000);
+    expect(await running.stop("SIGINT", 30_000)).toBe(130);
+    const said = running.stdoutLines.join("\n");
+    expect(said).toMatch(
+      /^stopped {7}Durability after kill -9: \d+ of 5,000 kills, 0 failed checks$/m,
+    );
+    expect(said).toMatch(
+      /^interrupted by SIGINT after \d+ s: 0 campaigns completed, 1 stopped, 1 not started; the scoreboard was not written$/m,
+    );
+    expect(readdirSync(place)).toEqual([]);
+  });
+
+  it("shares out an hour, and as much in each of the lists that run side by side", () => {
+    const sums = BESIDE.map((list) =>
+      [...ALONE, ...list].reduce((sum, { minutes }) => sum + minutes, 0),
+    );
+    expect(sums).toEqual([60, 60]);
+  });
+
+  it("ends a measure that never ends by itself", async () => {
+    const script = join(temporaryFolder("typed"), "endless.ts");
+    writeFileSync(script, "for (;;);");
+    expect(await new OwnProcess("endless", script, []).figure(1)).toBe(
+      "endless was stopped by a signal, because it was still running after 1 s",
+    );
+  });
+
+  it.each([
+    ["no trials", { done: 0 }],
+    ["passed", { done: 1 }],
+    ["passed so far", { done: 1 }, 2],
+    ["too slow", { done: 1, fallsShort: true, failures: ["slow"] }],
+    ["FAILED", { done: 1, fallsShort: true, failures: ["slow"], bad: 1 }],
+  ])("calls it %s: %j", (verdict, changes, target = 1) => {
+    const figure = { bad: 0, text: "", failures: [], ...changes };
+    const line = { measure: MEASURES[0]!, seconds: 1, tookSeconds: 1, seed: 1 };
+    expect(verdictOf({ ...line, target, figure })).toBe(verdict);
+  });
+});
+
+describe("the scoreboard", () => {
+  const lineOf = (at: number, failures: readonly string[]): Line => {
+    const figure = { done: 100, bad: failures.length, text: `Result ${at}.`, failures };
+    return { measure: MEASURES[at]!, target: 100, seconds: 5, tookSeconds: 5, seed: 1, figure };
+  };
+
+  it.each([0, 1])("replaces only the row and section of campaign %i when it is rerun", (at) => {
+    const page = (lines: readonly Line[]) => renderScoreboard({ commit: "a", minutes: 1, lines });
+    const failed = page([0, 1].map((each) => lineOf(each, each === at ? ["lost entry 7"] : [])));
+    expect(failed).toContain("lost entry 7");
+    const updated = withLinesAgain(failed, [lineOf(at, [])], "b");
+    const note = "- **Commit:** b (this campaign was rerun separately).\n";
+    expect(updated).toContain(note);
+    expect(updated.replace(note, "")).toBe(page([lineOf(0, []), lineOf(1, [])]));
+  });
+
+  it("has a section with the current description of every campaign", () => {
+    const page = readFileSync(join(root, "test/SCOREBOARD.md"), "utf8");
+    for (const { title, description } of MEASURES)
+      expect(page).toContain(`## ${title}\n\n${description}\n`);
+  });
+});
+
+it("the simulator by hand ends with a verdict", async () => {
+  const { code, out } = await typed(RUN, "--seed", "3", "--elections", "4", "--quiet");
+  expect(out).toMatch(
+    /^ok: every promise held \(seed 3: [\d.]+ cluster-hours, [\d,]+ faults, [\d,]+ operations\)$/m,
+  );
+  expect(code).toBe(0);
+});
+
+describe("check-history", () => {
+  /** The history that test/README.md shows. */
+  const shown = readFileSync(join(root, "test/README.md"), "utf8").match(
+    /(?<=^ {4}){"kind":.*$/gm,
+  )!;
+
+  it.each([
+    [
+      "finds the history of test/README.md right",
+      shown,
+      0,
+      "the history is linearizable, and no entry is lost or duplicated",
+    ],
+    ["judges no empty file", [], 2, "the history has no operations, so there is nothing to check"],
+    ["judges nothing that is not JSON", ["hello"], 2, "line 1 is not JSON: hello"],
+    ["judges no other kind", ['{"kind":"x"}'], 2, "line 1 has the kind x, not send, read or final"],
+    [
+      "judges nothing that lacks a field",
+      shown.map((line) => line.replace('"count":3,', "")),
+      2,
+      "line 2 (read) lacks the field count",
+    ],
+  ])("%s", async (_, lines, code, sentence) => {
+    const file = join(temporaryFolder("typed"), "history.jsonl");
+    writeFileSync(file, lines.map((line) => `${line}\n`).join(""));
+    const judged = await typed(CHECK, file);
+    const said = [judged.out, ...judged.errors].find((line) => line !== "");
+    expect([judged.code, said]).toEqual([code, code === 0 ? sentence : `${file}: ${sentence}`]);
+  });
+});

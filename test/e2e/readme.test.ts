@@ -1,0 +1,74 @@
+/** Runs the README's demo, and compares the terminal session in the README with the real output. */
+
+import { describe, expect, it } from "vitest";
+import { world } from "../support/e2e/cluster-fixture.ts";
+import { partsOf, raftCommandsIn, readDocument } from "../support/guides.ts";
+
+const readme = readDocument("README.md");
+const manifest: { scripts: Record<string, string> } = JSON.parse(readDocument("package.json"));
+const { codeBlocks, codeSpans } = partsOf(readme);
+
+/** The commands after `$ `, each with the lines that the README shows below it. */
+const session = codeBlocks
+  .filter(({ language }) => language === "console")
+  .flatMap(({ lines }) => lines.join("\n").split(/^\$ /m).slice(1))
+  .map((text) => {
+    const [command = "", ...shown] = text.trimEnd().split("\n");
+    return { args: raftCommandsIn(command)[0] ?? [], shown };
+  });
+
+/** Numbers, durations, addresses, lists of nodes, host and cluster names replaced, columns closed
+ *  up. */
+function shape(text: string): string {
+  return text
+    .trim()
+    .replace(/[ \t]+/g, " ")
+    .replace(/\d+\.\d+\.\d+\.\d+:\d+ \S+/g, "ADDRESS")
+    .replace(/\bcluster "\S+"/g, "cluster C")
+    .replace(/\belected \d+ \w+ ago/g, "elected TIME ago")
+    .replace(/\d+(\.\d+)?(ms|s|m|h|d)(\d+s)?\b/g, "TIME")
+    .replace(/\d+/g, "N")
+    .replace(/\bnodes? N(, N)*( and N)?/g, "NODES");
+}
+
+describe("the README", () => {
+  it("starts with the command that runs a cluster and the command that runs the tests", () => {
+    const firstBlocks = codeBlocks.slice(0, 2).map(({ lines }) => lines);
+    expect(firstBlocks).toEqual([["npm ci && npm run demo"], ["npm ci && npm test"]]);
+  });
+
+  it("names npm scripts that exist", () => {
+    const code = [...codeBlocks.flatMap(({ lines }) => lines), ...codeSpans].join("\n");
+    const names = [...code.matchAll(/npm (?:run )?([\w:]+)/g)].map((match) => match[1]);
+    expect(["ci", ...Object.keys(manifest.scripts)]).toEqual(expect.arrayContaining(names));
+  });
+
+  it("shows commands that the demo understands, and what they print", async () => {
+    const script = manifest.scripts["demo"] ?? "";
+    // Without the quotes Windows takes the first slash for the beginning of a flag.
+    const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
+    expect(demo).toBe("up --local 3");
+    // As for a reader, the commands must find the demo's cluster without being given its name.
+    const here = world({ env: { RAFT_CLUSTER: "" } });
+    const nodes = here.start(demo.split(" "));
+    await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
+    expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status"]);
+
+    for (const { args, shown } of session.slice(0, 2))
+      expect(shape(await here.must(args))).toBe(shape(shown.join("\n")));
+
+    const { args = [], shown = [] } = session[2] ?? {};
+    const lines = (await here.must(args)).trimEnd().split("\n");
+    expect(lines[0]?.split(/\s+/)).toEqual(shown[0]?.split(/\s+/));
+    expect(rolesOf(lines)).toEqual(rolesOf(shown));
+    expect(lines.slice(-2).map(shape)).toEqual(shown.slice(-2).map(shape));
+
+    const code = await nodes.stop("SIGINT");
+    expect(code, nodes.lines.slice(-5).join("\n")).toBe(130);
+  });
+});
+
+function rolesOf(lines: string[]): string[] {
+  const rows = lines.filter((line) => /^\s*\d+ {2}\w/.test(line));
+  return rows.map((line) => line.trim().split(/\s+/)[1] ?? "").toSorted();
+}

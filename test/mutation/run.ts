@@ -1,0 +1,29 @@
+/** Puts known bugs into copies of the sources, and runs what must find each:
+ *
+ *      npx bun test/mutation/run.ts                   every bug
+ *      npx bun test/mutation/run.ts --only NAME,NAME  these
+ *      npx bun test/mutation/run.ts --list            their names, and what is wrong then
+ *
+ *  Exits 1 when one is not found by a suite that must find it. */
+import { parseArgs } from "node:util";
+import { rowText } from "../chaos/mutations.ts";
+import { answer, namesOf } from "../chaos/command-line.ts";
+import { BUGS } from "./bugs.ts";
+import { isFound, showAll } from "./suites.ts";
+
+await answer(import.meta.url, async () => {
+  const { values } = parseArgs({
+    options: { only: { type: "string" }, list: { type: "boolean", default: false } },
+  });
+  const names = BUGS.map(({ name }) => name);
+  const only = values.only === undefined ? names : namesOf("--only", values.only, names);
+  const bugs = BUGS.filter(({ name }) => only.includes(name));
+  if (values.list) {
+    for (const { name, sentence } of bugs) console.log(`${name.padEnd(32)} ${sentence}`);
+    return 0;
+  }
+  const rows = await showAll(bugs, Infinity, (row) => console.log(rowText(row)));
+  const found = rows.filter(isFound).length;
+  console.log(`${found} of ${rows.length} found`);
+  return found === rows.length ? 0 : 1;
+});

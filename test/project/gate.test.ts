@@ -1,0 +1,134 @@
+/** Tests the gate itself: which tests run, with which seeds, and how failures are reported. */
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import * as fc from "fast-check";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { temporaryFolder } from "../support/temporary-directory.ts";
+import { mayRetry } from "../chaos/measure.ts";
+import { MEASURES } from "../chaos/campaigns.ts";
+import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
+import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
+import { regressionStage, runStage, testStage } from "../runner/stages.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const testFiles = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".test.ts"))
+  .map((name) => `test/${name.replaceAll("\\", "/")}`);
+
+interface Project {
+  readonly name: string;
+  readonly include: readonly string[];
+  readonly exclude?: readonly string[];
+  readonly retry?: number;
+}
+
+/** Loads the Vitest projects as they are configured with this value of the variable CI. */
+async function loadProjects(ci: string): Promise<Project[]> {
+  vi.stubEnv("CI", ci);
+  vi.resetModules();
+  const { default: config } = await import("../vitest.config.ts");
+  return (config.test!.projects as unknown as { test: Project }[]).map(({ test }) => test);
+}
+
+afterEach(() => vi.unstubAllEnvs());
+
+describe("the Vitest projects", () => {
+  it("contain every test file exactly once, under a name that test:full selects", async () => {
+    const projects = await loadProjects("");
+    for (const file of testFiles) {
+      const matches = (pattern: string) => new Bun.Glob(pattern).match(file);
+      const names = projects
+        .filter(({ include, exclude = [] }) => include.some(matches) && !exclude.some(matches))
+        .map(({ name }) => name);
+      expect(names, file).toEqual([expect.stringMatching(/^(quick|full):/)]);
+    }
+  });
+
+  it.each([
+    ["true", ["quick:e2e", "full:e2e", "full:exclusive"]],
+    ["", []],
+  ])("retry only end-to-end tests, and only in CI (CI=%j)", async (ci, expected) => {
+    const retried = (await loadProjects(ci)).filter(({ retry = 0 }) => retry > 0);
+    expect(retried.map(({ name, retry }) => [name, retry])).toEqual(
+      expected.map((name) => [name, 1]),
+    );
+  });
+});
+
+describe("seeds", () => {
+  it("make every property test generate the same values in each run", () => {
+    expect(fc.sample(fc.nat(), 20)).toEqual(fc.sample(fc.nat(), 20));
+  });
+
+  it("in the regression list name suites that exist", () => {
+    const suites = [...testFiles, ...MEASURES.map(({ name }) => name)];
+    expect(REGRESSION_SEEDS.filter(({ suite }) => !suites.includes(suite))).toEqual([]);
+  });
+
+  it("in the regression list are passed to their test file or campaign", () => {
+    const commandOf = (suite: string) => regressionStage({ suite, seed: 7, bug: "" }).command("r");
+    expect(commandOf("test/unit/base/base.test.ts").env).toMatchObject({
+      [PROPERTY_SEED_VARIABLE]: "7",
+    });
+    expect(commandOf("kill").args.join(" ")).toContain("--ci --only kill --seed 7");
+  });
+});
+
+describe("the closing lines", () => {
+  /** Runs Vitest with one retry on a file with this text, and returns the closing lines. */
+  function closingLinesOf(source: string): string {
+    const directory = temporaryFolder("gate");
+    writeFileSync(join(directory, "sample.test.js"), source);
+    const vitest = [process.execPath, "--bun", join(root, "node_modules/.bin/vitest"), "run"];
+    const flags = ["--root", directory, "--globals", "--pool=threads", "--retry=1"];
+    const script = '"$@" --reporter=json --outputFile="$RAFT_TEST_JSON" >/dev/null 2>&1';
+    const stage = testStage("sample", ["sh", "-c", script, "sh", ...vitest, ...flags]);
+    return formatClosingLines(runStage(stage));
+  }
+
+  it("name a test that passes on its second run as flaky, and one that does not as failed", () => {
+    const lines = closingLinesOf(`
+      let runs = 0;
+      it("steady", () => {});
+      it("unsteady", () => { if (++runs === 1) throw new Error("first run"); });
+      it("broken", () => { throw new Error("every run"); });
+      it.skipIf(true)("absent", () => {});`);
+    expect(lines.split("\n")).toEqual([
+      expect.stringMatching(/^flaky: .*sample\.test\.js > unsteady$/),
+      "  Error: first run",
+      expect.stringMatching(/^failed: .*sample\.test\.js > broken$/),
+      "  Error: every run",
+      "2 passed, 1 failed, 1 skipped",
+    ]);
+  });
+
+  it("count a test file that cannot be loaded as a failure", () => {
+    expect(closingLinesOf("throw new Error('at import');")).toMatch(/0 passed, 1 failed/);
+  });
+
+  it("count a campaign that only misses a speed aim as passed", () => {
+    const outcomes = outcomesOfCampaigns([
+      { name: "failover", verdict: "too slow", figure: { failures: ["p50 700 ms"] } },
+      { name: "pause", verdict: "passed", figure: { failures: [] }, flakyFailure: "no leader" },
+      { name: "kill", verdict: "FAILED", figure: { failures: ["entry 7 is lost"] } },
+      { name: "loss", verdict: "skipped", figure: "needs root" },
+    ]);
+    expect(formatClosingLines(outcomes).split("\n")).toEqual([
+      ...["flaky: campaign pause", "  no leader", "failed: campaign kill", "  entry 7 is lost"],
+      "2 passed, 1 failed, 1 skipped",
+    ]);
+  });
+});
+
+describe("mayRetry", () => {
+  it.each([
+    ["retries a campaign on real processes that failed", "kill", { bad: 1 }, true],
+    ["does not retry a safety violation", "kill", { bad: 1, isUnsafe: true }, false],
+    ["does not retry a simulation", "simulated", { bad: 1 }, false],
+    ["does not retry a campaign that passed", "kill", { bad: 0 }, false],
+  ])("%s", (_, name, result, expected) => {
+    const measure = MEASURES.find((each) => each.name === name)!;
+    expect(mayRetry(measure, { done: 1, text: "", failures: [], ...result })).toBe(expected);
+  });
+});

@@ -1,0 +1,123 @@
+/** Checks the README and the guides against the code: their commands, links and quoted messages. */
+
+import { existsSync, readdirSync } from "node:fs";
+import { join, posix } from "node:path";
+import { describe, expect, it } from "vitest";
+import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
+import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
+import { loadCommand } from "../../src/cli/registry.ts";
+import {
+  commandsOf,
+  guidePaths,
+  partsOf,
+  raftCommandsIn,
+  readDocument,
+  root,
+} from "../support/guides.ts";
+
+const GUIDE_COLUMNS_MAX = 100;
+
+/**
+ * Returns the reasons why raft would reject these arguments, without running the command.
+ *
+ * @param isComplete - False for a command that is only mentioned in a sentence, which may lack its
+ *   positional arguments and the value of its last option.
+ */
+async function problemsOf([name = "", ...rest]: string[], isComplete = true): Promise<string[]> {
+  if (["--help", "--version", "COMMAND"].includes(name)) return [];
+  if (name === "help") {
+    const [topic = "--all"] = rest;
+    const isKnown = ["--all", "TOPIC", ...GUIDE_NAMES].includes(topic);
+    return isKnown || (await loadCommand(topic)) !== null ? [] : [`unknown topic ${topic}`];
+  }
+  const command = await loadCommand(name);
+  if (command === null) return [`unknown command ${name}`];
+  const inspection = inspectOptions(rest, command, "raft");
+  if (inspection.wantsHelp) return [];
+  if (!isComplete) return inspection.hasUnknown ? [...inspection.problems] : [];
+  return runStrictly(command, inspection, "raft", async () => []).catch((error) => [String(error)]);
+}
+
+/** Returns the relative links in `markdown`, the text of `path`, that lead nowhere. */
+function brokenLinks(path: string, markdown: string): string[] {
+  return partsOf(markdown).links.filter((link) => {
+    if (/^https?:/.test(link)) return false;
+    const [file = "", anchor] = link.split("#");
+    const target = file === "" ? path : posix.join(posix.dirname(path), file);
+    if (!existsSync(join(root, target))) return true;
+    return anchor !== undefined && !partsOf(readDocument(target)).anchors.includes(anchor);
+  });
+}
+
+describe.each(["README.md", ...guidePaths])("%s", (path) => {
+  const markdown = readDocument(path);
+
+  it("shows only command lines that the argument parser accepts", async () => {
+    for (const args of commandsOf(markdown))
+      expect.soft(await problemsOf(args), args.join(" ")).toEqual([]);
+  });
+
+  it("mentions only commands and options that exist", async () => {
+    for (const args of partsOf(markdown).codeSpans.flatMap(raftCommandsIn))
+      expect.soft(await problemsOf(args, false), args.join(" ")).toEqual([]);
+  });
+
+  it("links only to files and headings that exist", () => {
+    expect(brokenLinks(path, markdown)).toEqual([]);
+  });
+});
+
+describe("the guides", () => {
+  it("are all topics of raft help, and are all linked from the README", () => {
+    expect(GUIDE_NAMES.map((name) => `src/docs/${name}.md`).toSorted()).toEqual(
+      guidePaths.toSorted(),
+    );
+    expect(partsOf(readDocument("README.md")).links).toEqual(expect.arrayContaining(guidePaths));
+  });
+
+  it(`have lines of at most ${GUIDE_COLUMNS_MAX} columns outside tables`, () => {
+    const lines = guidePaths.flatMap((path) => readDocument(path).split("\n"));
+    const isTooLong = (line: string) => line.length > GUIDE_COLUMNS_MAX && !line.startsWith("|");
+    expect(lines.filter(isTooLong)).toEqual([]);
+  });
+
+  it("quote only messages that raft prints", () => {
+    const sources = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith(".ts"))
+      .map((name) => `src/${name}`);
+    const messages = [...sources, "test/unit/diagnostics/sentences.txt"]
+      .map(readDocument)
+      .join("\n");
+    const { quotations } = partsOf(readDocument("src/docs/troubleshooting.md"));
+    expect(quotations.length).toBeGreaterThan(10);
+    // An ellipsis stands for a variable part of the message.
+    const fragments = quotations.flatMap((text) => text.split("...").map((part) => part.trim()));
+    const lowercase = messages.toLowerCase();
+    expect(fragments.filter((fragment) => !lowercase.includes(fragment.toLowerCase()))).toEqual([]);
+  });
+});
+
+describe("the checks of this file", () => {
+  it.each([
+    ['./raft send "a b" # raft log', [["send", "a b"]]],
+    ["0 3 * * *  s=$(/usr/local/bin/raft status --check 2>&1) || true", [["status", "--check"]]],
+    ["cd /mnt/raft && sudo raft log --cluster raft -f > x", [["log", "--cluster", "raft", "-f"]]],
+  ])("find the commands in %s", (line, expected) => {
+    expect(commandsOf(`\`\`\`sh\n${line}\n\`\`\``)).toEqual(expected);
+  });
+
+  it.each(["keep 30GB", "up --id 1 --unit", "members evict 3", "backup", "help running"])(
+    "reject raft %s",
+    async (line) => {
+      expect(await problemsOf(line.split(" "))).not.toEqual([]);
+    },
+  );
+
+  it("find a missing file and a missing heading", () => {
+    const markdown = "[a](missing.md) [b](operations.md#missing) [c](operations.md#backups)";
+    expect(brokenLinks("src/docs/concepts.md", markdown)).toEqual([
+      "missing.md",
+      "operations.md#missing",
+    ]);
+  });
+});

@@ -1,0 +1,52 @@
+/** `npm run explore`: looks for bugs with seeds that the gate does not use.
+ *
+ *      npm run explore                  one round with a random seed
+ *      npm run explore -- --rounds 50   up to 50 rounds; stops after the first round that fails
+ *      npm run explore -- --seed 4711   repeats the round that had this seed
+ *
+ *  A round runs the unit tests, whose property tests take the seed, and the fault campaigns. For a
+ *  longer search with one campaign, use `npm run chaos -- --only NAME --seconds S --seed N`.
+ *  The exit code is 1 if a round failed. */
+import { randomInt } from "node:crypto";
+import { parseArgs } from "node:util";
+import { MEASURES } from "../chaos/campaigns.ts";
+import { answer, wholeOf } from "../chaos/command-line.ts";
+import { formatClosingLines } from "./results.ts";
+import { PROPERTY_SEED_VARIABLE } from "./seeds.ts";
+import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
+
+/** The distance between the seeds of two rounds. A campaign uses consecutive seeds. */
+const SEEDS_PER_ROUND = 10_000;
+const RANDOM_SEED_MAX = 1_000_000_000;
+/** Campaigns that do the same work with every seed. */
+const UNSEEDED_CAMPAIGNS = new Set(["bootstrap", "loss", "planted"]);
+
+await answer(import.meta.url, async () => {
+  const { values } = parseArgs({
+    options: { rounds: { type: "string", default: "1" }, seed: { type: "string" } },
+  });
+  const rounds = wholeOf("--rounds", values.rounds, 1);
+  const firstSeed = wholeOf("--seed", values.seed ?? String(randomInt(RANDOM_SEED_MAX)));
+  const campaigns = MEASURES.map(({ name }) => name).filter(
+    (name) => !UNSEEDED_CAMPAIGNS.has(name),
+  );
+
+  for (let round = 0; round < rounds; round++) {
+    const seed = String(firstSeed + round * SEEDS_PER_ROUND);
+    const outcomes = [
+      testStage(`property tests with seed ${seed}`, vitestCommand("--project", "quick:unit"), {
+        [PROPERTY_SEED_VARIABLE]: seed,
+      }),
+      campaignStage(`campaigns with seed ${seed}`, "--only", campaigns.join(), "--seed", seed),
+    ].flatMap(runStage);
+    console.log(`\n${formatClosingLines(outcomes)}`);
+    if (outcomes.every(({ state }) => state !== "failed")) continue;
+    console.log(
+      `\nSeed ${seed} found a failure. After you fix it, add the test file or campaign and the ` +
+        `seed to REGRESSION_SEEDS in test/runner/seeds.ts.\nTo repeat this round:\n` +
+        `    npm run explore -- --seed ${seed}`,
+    );
+    return 1;
+  }
+  return 0;
+});

@@ -1,0 +1,24 @@
+/** `npm run test:full`: runs `npm test` and then every other test. CI runs this command.
+ *
+ *  It continues after a failed stage. The closing lines name each failed or flaky test and give the
+ *  totals. The exit code is 1 if any test failed.
+ *
+ *  If the environment variable CI is set, an end-to-end test that fails is run once more, and is
+ *  reported as flaky if it then passes. */
+import { parseArgs } from "node:util";
+import { answer } from "../chaos/command-line.ts";
+import { formatClosingLines } from "./results.ts";
+import { REGRESSION_SEEDS } from "./seeds.ts";
+import { campaignStage, regressionStage, runStage, testStage, vitestCommand } from "./stages.ts";
+
+await answer(import.meta.url, async () => {
+  parseArgs({ options: {} });
+  const outcomes = [
+    testStage("npm test", ["npm", "test"]),
+    testStage("the remaining tests", vitestCommand("--project", "full:*")),
+    campaignStage("fault campaigns"),
+    ...REGRESSION_SEEDS.map(regressionStage),
+  ].flatMap(runStage);
+  console.log(`\n${formatClosingLines(outcomes)}`);
+  return outcomes.some(({ state }) => state === "failed") ? 1 : 0;
+});

@@ -1,0 +1,82 @@
+/** Runs the stages of `npm run test:full` and `npm run explore`, and collects their outcomes. */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { type Outcome, outcomesOfCampaigns, outcomesOfTests } from "./results.ts";
+import { PROPERTY_SEED_VARIABLE, type RegressionSeed } from "./seeds.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+
+/** A command that runs tests and writes a JSON report. */
+export interface Stage {
+  readonly title: string;
+  /** Returns the command and its additional environment, given the path of the report. */
+  readonly command: (report: string) => { args: readonly string[]; env?: Record<string, string> };
+  readonly parseReport: (json: string) => Outcome[];
+}
+
+/** Returns a stage whose command runs Vitest with `test/vitest.config.ts`. */
+export function testStage(
+  title: string,
+  args: readonly string[],
+  env: Record<string, string> = {},
+): Stage {
+  return {
+    title,
+    command: (report) => ({ args, env: { ...env, RAFT_TEST_JSON: report } }),
+    parseReport: (json) => outcomesOfTests(JSON.parse(json)),
+  };
+}
+
+/** Returns the command that runs Vitest with these arguments. */
+export function vitestCommand(...args: string[]): string[] {
+  return ["npm", "run", "--silent", "test:files", "--", ...args];
+}
+
+/** Returns a stage that runs campaigns with the fixed amounts of work of the gate. */
+export function campaignStage(title: string, ...flags: string[]): Stage {
+  const prove = [process.execPath, "test/chaos/run.ts", "--ci", ...flags];
+  return {
+    title,
+    command: (report) => ({ args: [...prove, "--json", report] }),
+    parseReport: (json) => outcomesOfCampaigns(JSON.parse(json)),
+  };
+}
+
+/** Returns the stage that runs a suite with a seed that once found a bug in it. */
+export function regressionStage({ suite, seed }: RegressionSeed): Stage {
+  const title = `${suite} with seed ${seed}`;
+  return suite.endsWith(".test.ts")
+    ? testStage(title, vitestCommand(suite), { [PROPERTY_SEED_VARIABLE]: String(seed) })
+    : campaignStage(title, "--only", suite, "--seed", String(seed));
+}
+
+/**
+ * Runs a stage to its end with the terminal attached.
+ *
+ * @returns The outcomes in its report. If the command failed although no test did, for example
+ *   because it crashed or a test file could not be loaded, the stage itself is listed as failed.
+ */
+export function runStage({ title, command, parseReport }: Stage): Outcome[] {
+  console.log(`\n=== ${title}`);
+  const startedMs = performance.now();
+  const directory = mkdtempSync(join(tmpdir(), "raft-report-"));
+  try {
+    const report = join(directory, "report.json");
+    const { args, env } = command(report);
+    const { status, signal } = spawnSync(args[0]!, args.slice(1), {
+      cwd: root,
+      stdio: "inherit",
+      env: { ...process.env, ...env },
+    });
+    console.log(`=== ${title}: ${Math.round((performance.now() - startedMs) / 1_000)} s`);
+    const outcomes = existsSync(report) ? parseReport(readFileSync(report, "utf8")) : [];
+    if (status === 0 || outcomes.some(({ state }) => state === "failed")) return outcomes;
+    const error = `${args.join(" ")} exited with ${signal ?? status}`;
+    return [...outcomes, { name: title, state: "failed", error }];
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}

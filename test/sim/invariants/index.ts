@@ -1,7 +1,0 @@
-/** All invariants: those of the Raft paper, and those about this code. */
-
-import type { Invariant } from "../watch.ts";
-import * as ours from "./ours.ts";
-import * as paper from "./paper.ts";
-
-export const INVARIANTS: readonly Invariant[] = [...Object.values(paper), ...Object.values(ours)];

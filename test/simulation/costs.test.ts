@@ -1,0 +1,164 @@
+/** What an entry costs, counted and not timed: datagrams, bytes on the wire, syncs, bytes of log.
+ *  The whole cluster runs in simulated time with the production code, so the counts are the same on
+ *  every machine, however busy: the bounds are tight. A count that rises is a regression of speed
+ *  (`npm run bench` says how much); one that falls for good deserves a lower bound here. */
+
+import { describe, expect, it } from "vitest";
+import type { RaftClient } from "../../src/client/client.ts";
+import { CALM } from "../../src/sim/network.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
+import { Stage } from "../support/simulator/scenario-fixture.ts";
+
+const ENTRY = "x".repeat(100);
+
+/** For each acknowledged entry. */
+interface Costs {
+  /** Between nodes. */
+  readonly datagrams: number;
+  readonly wireBytes: number;
+  /** Of all nodes, of whatever file. */
+  readonly syncs: number;
+  /** Of one node's records. */
+  readonly logBytes: number;
+}
+
+/** A closed loop of `outstanding` entries of 100 B from each client; the network takes 0.1 ms and a
+ *  disk syncs in 0.5 ms, every time. */
+async function costsOf(nodes: number, clients: number, outstanding: number): Promise<Costs> {
+  const entries = clients * outstanding * 40 + 200;
+  const stage = await Stage.founded({
+    nodes,
+    datagramBytes: 60_000,
+    quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 },
+    disk: { syncMinMs: 0.5, syncMaxMs: 0.5, slow: 0, slowMs: 0 },
+    limits: {
+      segmentBytesMin: 16 << 20,
+      segmentBytesMax: 32 << 20,
+      cacheBytesMax: 16 << 20,
+      cachePageBytes: 512 << 10,
+      sessionsMax: 64,
+    },
+  });
+  const senders: RaftClient[] = [];
+  while (senders.length < clients) senders.push(await stage.client());
+  for (const client of senders) await stage.send(client, ENTRY);
+  const leader = stage.leader();
+  if (leader === null) throw new Error("nobody leads");
+  const { log } = stage.member(leader.id);
+  const firstIndex = log.lastIndex + 1;
+  // The next segment is filled first: without haste, and not for these entries.
+  await stage.pass(20);
+  const counted = countFromNow(stage);
+  let begun = 0;
+  const work = async (client: RaftClient): Promise<void> => {
+    while (begun++ < entries) await client.send(ENTRY);
+  };
+  const loops = senders.flatMap((client) =>
+    Array.from({ length: outstanding }, () => work(client)),
+  );
+  await stage.settled("all entries", Promise.all(loops));
+  let logBytes = 0;
+  for (let index = firstIndex; index <= log.lastIndex;) {
+    const read = log.read(index, 1);
+    if (read === null) throw new Error(`entry ${index} cannot be read`);
+    logBytes += read.bytes.length;
+    index = read.lastIndex + 1;
+  }
+  return {
+    datagrams: counted.datagrams / entries,
+    wireBytes: counted.wireBytes / entries,
+    syncs: counted.syncs / entries,
+    logBytes: logBytes / entries,
+  };
+}
+
+function countFromNow(stage: Stage): { datagrams: number; wireBytes: number; syncs: number } {
+  const counted = { datagrams: 0, wireBytes: 0, syncs: 0 };
+  const hosts = new Set([...stage.cluster.machines.values()].map(({ host }) => host));
+  stage.cluster.network.recorder = (from, to, datagram) => {
+    if (!hosts.has(from.host) || !hosts.has(to.host)) return;
+    counted.datagrams++;
+    counted.wireBytes += datagram.length;
+  };
+  stage.onSync = () => void counted.syncs++;
+  return counted;
+}
+
+describe("what an entry costs does not rise", () => {
+  it.each([
+    // One at a time: an append and an acknowledgement for each follower, a sync on each node.
+    [3, 1, 1, { datagrams: 4.3, wireBytes: 680, syncs: 3.2, logBytes: 173 }],
+    [3, 1, 64, { datagrams: 0.075, wireBytes: 235, syncs: 0.055, logBytes: 104 }],
+    [3, 1, 1_000, { datagrams: 0.0095, wireBytes: 220, syncs: 0.0035, logBytes: 103 }],
+    [5, 1, 64, { datagrams: 0.15, wireBytes: 470, syncs: 0.09, logBytes: 104 }],
+    // A record each, but one write, one sync and one datagram for many of them.
+    [3, 50, 1, { datagrams: 0.092, wireBytes: 400, syncs: 0.07, logBytes: 173 }],
+  ])("%i nodes, %i clients, %i outstanding each", async (nodes, clients, outstanding, most) => {
+    const costs = await costsOf(nodes, clients, outstanding);
+    const tooMuch = Object.entries(most).filter(([what, atMost]) => {
+      return !(costs[what as keyof Costs] <= atMost);
+    });
+    expect(tooMuch, JSON.stringify(costs)).toEqual([]);
+  });
+});
+
+it("what is sent to a follower that pauses fits into a stock kernel's receive buffer", async () => {
+  const stage = await Stage.founded({ receiveBufferBytes: 212_992 });
+  const client = await stage.client();
+  await stage.send(client, ENTRY);
+  const follower = stage.machine(stage.leader()?.id === 1 ? 2 : 1);
+  const sent = Promise.all(Array.from({ length: 8 }, () => client.send("x".repeat(100_000))));
+  follower.life?.pause();
+  await stage.settled("all entries", sent);
+  follower.life?.resume();
+  expect(stage.cluster.faults.get("queue full") ?? 0).toBe(0);
+});
+
+it("a reader acknowledges what arrives together in one datagram", async () => {
+  const stage = await Stage.founded({ quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 } });
+  const client = await stage.client();
+  await stage.send(client, "x".repeat(100_000));
+  const reader = await stage.client("10.0.9.9");
+  let [said, heard] = [0, 0];
+  stage.cluster.network.recorder = (from, to) => {
+    if (from.host === "10.0.9.9") said += 1;
+    if (to.host === "10.0.9.9") heard += 1;
+  };
+  const read = async (): Promise<number> => {
+    let entries = 0;
+    for await (const _ of reader.log()) entries += 1;
+    return entries;
+  };
+  expect(await stage.settled("it is read", read())).toBe(1);
+  expect(heard).toBeGreaterThan(80);
+  expect(said).toBeLessThan(heard / 2);
+});
+
+it("64 outstanding keep 85% of their rate where 10% of all datagrams are lost, and 40% at 30%", async () => {
+  const clean = await rateAt(0);
+  const [at10, at30] = [(await rateAt(0.1)) / clean, (await rateAt(0.3)) / clean];
+  expect([at10 > 0.85, at30 > 0.4], `${at10} and ${at30} of ${clean}`).toEqual([true, true]);
+});
+
+/** Entries a second of simulated time, where each link between two nodes loses that part. */
+async function rateAt(loss: number): Promise<number> {
+  const entries = 10_000;
+  const stage = await Stage.founded({
+    datagramBytes: 1_200,
+    disk: { syncMinMs: 0.3, syncMaxMs: 0.6, slow: 0, slowMs: 0 },
+    limits: LOG_LIMITS,
+  });
+  const client = await stage.client();
+  await stage.send(client, ENTRY);
+  const hosts = [...stage.cluster.machines.values()].map(({ host }) => host);
+  for (const from of hosts)
+    for (const to of hosts)
+      stage.cluster.network.setQuality(from, to, { ...CALM, delayMinMs: 0.1, loss });
+  const startedMs = stage.cluster.nowMs;
+  let begun = 0;
+  const work = async (): Promise<void> => {
+    while (begun++ < entries) await client.send(ENTRY, { timeoutMs: 60_000 });
+  };
+  await stage.settled("all entries", Promise.all(Array.from({ length: 64 }, work)));
+  return (entries * 1_000) / (stage.cluster.nowMs - startedMs);
+}

@@ -1,0 +1,52 @@
+/** The same seed gives the same run, event for event, whatever ran before it in this process. */
+
+import { readdirSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it } from "vitest";
+import { ln } from "../support/simulator/ln.ts";
+import { NEMESES } from "../support/simulator/nemesis/index.ts";
+import { type Plan, swarmPlan, timingsOf } from "../support/simulator/plan.ts";
+import { type RunOutcome, simulate } from "../support/simulator/simulation.ts";
+
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 12);
+const NAMES = NEMESES.map(({ name }) => name);
+
+const SMALL = { clients: 1, outstanding: 1, thinkMs: 200 };
+
+/** Short, and with every nemesis in turn. */
+function planOf(seed: number): Plan {
+  const timings = timingsOf(50);
+  const nemeses = NAMES.filter((_, at) => at % 3 === seed % 3);
+  const nodes = [3, 3, 5][seed % 3] ?? 3;
+  return swarmPlan(seed, nodes, NAMES, {
+    timings,
+    nemeses,
+    faultsMs: timings.electionMaxMs * 5,
+    ...SMALL,
+  });
+}
+
+const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
+
+describe("a seed", () => {
+  it("meets no function whose last bit is the runtime's", () => {
+    const files = readdirSync(SOURCES, { recursive: true, encoding: "utf8" });
+    const rounded =
+      /\bMath\.(log|exp|pow|sin|cos|tan|sinh|cosh|tanh|a?cosh|cbrt|hypot|atan2?)\w*\(/;
+    const found = files
+      .filter((file) => file.endsWith(".ts"))
+      .filter((file) => rounded.test(readFileSync(SOURCES + file, "utf8")));
+    expect(found).toEqual([]);
+    for (const value of [2 ** -32, 1e-6, 0.001, 0.3, 0.75, 0.999, 1, 1.5, 20])
+      expect(ln(value)).toBeCloseTo(Math.log(value), 13);
+  });
+
+  it(`gives the same run twice, for ${SEEDS} seeds`, { timeout: 120_000 }, async () => {
+    const first: RunOutcome[] = [];
+    for (let seed = 1; seed <= SEEDS; seed++) first.push(await simulate(planOf(seed)));
+    for (let seed = SEEDS; seed >= 1; seed--) {
+      expect(await simulate(planOf(seed)), `seed ${seed}`).toEqual(first[seed - 1]);
+    }
+    expect(new Set(first.map(({ fingerprint }) => fingerprint)).size).toBe(SEEDS);
+  });
+});

@@ -1,0 +1,61 @@
+/** The work that an idle node does, counted in simulated time. `npm run bench -- idle` measures
+ *  what it costs on a real machine. */
+
+import { describe, expect, it, vi } from "vitest";
+import type { Machine } from "../support/simulator/host.ts";
+import { MemberWatch } from "../../src/node/member-watch.ts";
+import { Stage } from "../support/simulator/scenario-fixture.ts";
+
+const PERIOD_MS = 20_000;
+
+async function idleCluster(): Promise<Stage> {
+  const stage = await Stage.founded();
+  await stage.cluster.run(stage.cluster.nowMs + 10_000, () => false);
+  return stage;
+}
+
+/** Counts the timers of a node that expire from now on. */
+function countWakeups(machine: Machine): () => number {
+  const clock = machine.life?.clock;
+  if (clock === undefined) throw new Error("the node is not running");
+  const { after } = clock;
+  let wakeups = 0;
+  vi.spyOn(clock, "after").mockImplementation((delayMs, run) =>
+    after(delayMs, () => {
+      wakeups += 1;
+      run();
+    }),
+  );
+  return () => wakeups;
+}
+
+describe("an idle cluster", () => {
+  it("rarely wakes a follower by timer, and checks for problems once a second", async () => {
+    const stage = await idleCluster();
+    const wakeups = countWakeups(stage.follower());
+    const checks = vi.spyOn(MemberWatch.prototype, "look");
+    await stage.cluster.run(stage.cluster.nowMs + PERIOD_MS, () => false);
+    const seconds = PERIOD_MS / 1_000;
+    // Followers acknowledge each other's disk and clock reports, which are sent once a second.
+    expect(wakeups() / seconds).toBeLessThan(3);
+    expect(checks.mock.calls.length / 3 / seconds).toBeLessThan(1.1);
+    checks.mockRestore();
+  });
+
+  it.each([0, 250, 500, 750])(
+    "reports a follower that crashes after %i ms as soon as the election timeout has passed",
+    async (delayMs) => {
+      const stage = await idleCluster();
+      const { cluster } = stage;
+      await cluster.run(cluster.nowMs + delayMs, () => false);
+      let isReported = false;
+      stage.onEvent = (event) => {
+        isReported ||= event.type === "fact" && event.fact.type === "silent";
+      };
+      const crashMs = cluster.nowMs;
+      stage.follower().kill();
+      await stage.until("the leader reports it", () => isReported);
+      expect(cluster.nowMs - crashMs).toBeLessThan(cluster.plan.timings.electionMaxMs + 150);
+    },
+  );
+});

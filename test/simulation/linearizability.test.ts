@@ -1,0 +1,120 @@
+/** The checker of histories: it finds every kind of lie, believes no right log to be wrong, and
+ *  agrees with the definition where that can be computed. */
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { encodeLine, type Operation } from "../support/simulator/history.ts";
+import { checkHistory, checkHistoryText } from "../support/simulator/linearizability.ts";
+import { independentVerdict } from "../chaos/check-history.ts";
+import { isLinearizable } from "../support/simulator/brute-force.ts";
+import {
+  type Made,
+  read,
+  rightHistories,
+  send,
+  spoil,
+  spoils,
+} from "../support/simulator/history-generator.ts";
+
+const log = ["a", "b", null, "c"] as const;
+const a = send({ payloads: ["a"], index: 1, callNs: 0, returnNs: 10 });
+const b = send({ payloads: ["b"], index: 2, callNs: 20, returnNs: 30 });
+const c = send({ payloads: ["c"], index: 4, callNs: 40, returnNs: 50 });
+
+function textOf({ operations, finalLog }: Made): string {
+  const finals = finalLog.map(
+    (payload, at) => ({ kind: "final", node: 1, index: at + 1, payload }) as const,
+  );
+  return [...operations, ...finals].map((line) => `${encodeLine(line)}\n`).join("");
+}
+
+describe("the checker finds what the definition does not look at:", () => {
+  it.each<[what: string, operations: readonly Operation[], sentence: RegExp]>([
+    [
+      "one request acknowledged at two places",
+      [c, { ...b, requestId: "x" }, { ...b, requestId: "x", index: 4 }],
+      /^line 3 was acknowledged at 4, but is at 2$/,
+    ],
+    [
+      "terms that fall",
+      [{ ...a, term: 2 }, b, c],
+      /^line 1 was told that entry 1 has term 2, line 2 that entry 2 has term 1$/,
+    ],
+    [
+      "two terms of one entry",
+      [a, b, c, read(log, 1, 4, { callNs: 60, returnNs: 70, term: 2 })],
+      /^line 3 was told that entry 4 has term 1, line 4 that entry 4 has term 2$/,
+    ],
+    [
+      "equal entries, which nobody can judge",
+      [a, b, c, send({ payloads: ["c"], outcome: "unknown", index: null })],
+      /^lines 3 and 4 send equal entries/,
+    ],
+  ])("%s", (_, operations, sentence) => {
+    const violations = checkHistory(operations, log);
+    expect(violations.filter((violation) => sentence.test(violation))).toHaveLength(1);
+  });
+
+  it("a file whose nodes ended with different entries", () => {
+    const text = textOf({ operations: [a], finalLog: ["a"] });
+    const other = encodeLine({ kind: "final", node: 2, index: 1, payload: "b" });
+    expect(checkHistoryText(text)).toEqual([]);
+    expect(checkHistoryText(text + other)).toEqual([
+      "nodes 1 and 2 ended with different entries at 1",
+    ]);
+  });
+});
+
+describe("the checker accepts", () => {
+  it("a request that is finished under its id, at the place where its first copy fell", () => {
+    const copy = { payloads: ["a"], requestId: "x" } as const;
+    const unknown = send({ ...copy, outcome: "unknown", index: null, callNs: 0, returnNs: 5 });
+    const finished = send({ ...copy, index: 1, callNs: 60, returnNs: 70 });
+    const again = send({ ...copy, index: 1, callNs: 80, returnNs: 90 });
+    const refused = send({ ...copy, outcome: "refused", index: null, callNs: 95, returnNs: 96 });
+    expect(checkHistory([unknown, b, c, finished, again, refused], log)).toEqual([]);
+    // Without the first copy it would have been added too late.
+    expect(checkHistory([b, c, finished], log)).toHaveLength(1);
+  });
+
+  it("everything that a right log can answer", () => {
+    fc.assert(
+      fc.property(rightHistories(60), (made) => {
+        expect(checkHistory(made.operations, made.finalLog)).toEqual([]);
+      }),
+      { numRuns: 300 },
+    );
+  });
+});
+
+describe("the three checkers agree", () => {
+  it("on tiny histories, right and spoilt, with the definition of linearizability", () => {
+    const verdicts = { right: 0, wrong: 0 };
+    fc.assert(
+      fc.property(rightHistories(5), fc.array(spoils, { maxLength: 2 }), (right, changes) => {
+        const made = changes.reduce(spoil, right);
+        const violations = checkHistory(made.operations, made.finalLog);
+        const definition = isLinearizable(made.operations, made.finalLog);
+        verdicts[definition ? "right" : "wrong"]++;
+        expect(violations.length === 0, violations.join("\n")).toBe(definition);
+      }),
+      { numRuns: 2_000 },
+    );
+    expect(Math.min(verdicts.right, verdicts.wrong)).toBeGreaterThan(250);
+  });
+
+  it("on longer ones, with the independent reader of the file", () => {
+    let wrong = 0;
+    fc.assert(
+      fc.property(rightHistories(40), fc.array(spoils, { maxLength: 1 }), (right, changes) => {
+        const made = changes.reduce(spoil, right);
+        const text = textOf(made);
+        const ours = checkHistoryText(text);
+        const theirs = independentVerdict(text);
+        if (ours.length > 0) wrong++;
+        expect(theirs === null, `${theirs} / ${ours.join("; ")}`).toBe(ours.length === 0);
+      }),
+      { numRuns: 800 },
+    );
+    expect(wrong).toBeGreaterThan(100);
+  });
+});

@@ -1,0 +1,40 @@
+/** Whole runs of the simulator in which programs use locks: nobody ever shares one, whatever
+ *  befalls the cluster. */
+
+import { expect, it } from "vitest";
+import { PERIOD_ELECTIONS } from "../../src/node/replica/leases.ts";
+import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
+import { NEMESES } from "../support/simulator/nemesis/index.ts";
+import { clockRate } from "../support/simulator/nemesis/processes.ts";
+import { type Plan, swarmPlan } from "../support/simulator/plan.ts";
+import { simulate } from "../support/simulator/simulation.ts";
+
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 2);
+const PERIODS = 6;
+
+const NAMES = NEMESES.filter((nemesis) => nemesis !== clockRate).map(({ name }) => name);
+
+/** The next seeds whose elections are short: the others take minutes. */
+function* quickPlans(): Generator<Plan> {
+  for (let seed = 10; ; seed++) {
+    const plan = swarmPlan(seed, 3, NAMES);
+    if (plan.timings.heartbeatMs === DEFAULT_TIMINGS.heartbeatMs) yield plan;
+  }
+}
+
+it(
+  "no lock is held twice, no entry enters without its lock, and no job runs twice",
+  { timeout: 120_000 },
+  async () => {
+    let begun = 0;
+    for (const plan of quickPlans().take(SEEDS)) {
+      const { electionMaxMs } = plan.timings;
+      const faultsMs = PERIODS * PERIOD_ELECTIONS * electionMaxMs;
+      const quiet = { clients: 1, outstanding: 1, thinkMs: 200, locks: true };
+      const outcome = await simulate({ ...plan, ...quiet, faultsMs });
+      expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
+      begun += outcome.begun;
+    }
+    expect(begun).toBeGreaterThan(SEEDS * PERIODS);
+  },
+);

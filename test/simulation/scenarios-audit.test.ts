@@ -1,0 +1,85 @@
+/** The events with which a simulated cluster reports administrative requests, automatic trims and
+ *  the loss of its quorum. */
+
+import { describe, expect, it } from "vitest";
+import type { NodeEvent } from "../../src/node/events.ts";
+import { Stage } from "../support/simulator/scenario-fixture.ts";
+
+async function start() {
+  const stage = await Stage.founded();
+  // A cluster without a key accepts administrative requests only from the machine of a member.
+  const { host } = stage.machine(1);
+  const client = await stage.client(host);
+  const events: NodeEvent[] = [];
+  stage.onEvent = (event) => void events.push(event);
+  const eventsOf = (...types: readonly NodeEvent["type"][]) =>
+    events.filter(({ type }) => types.includes(type));
+  return { stage, host, client, eventsOf };
+}
+
+describe("the leader", () => {
+  it("reports its own removal as done, with the address of the client", async () => {
+    const { stage, host, client, eventsOf } = await start();
+    const { id } = stage.leader()!;
+    await stage.settled("the removal", client.removeMember(id));
+    expect(eventsOf("admin")).toMatchObject([
+      {
+        action: { change: { type: "remove", id } },
+        caller: { address: { host } },
+        outcome: { type: "done" },
+      },
+    ]);
+  });
+
+  it("reports a rejection once the client has stopped retrying", async () => {
+    const { stage, client, eventsOf } = await start();
+    await expect(stage.settled("the failure", client.addMember(9))).rejects.toThrow("node 9");
+    expect(eventsOf("admin")).toEqual([]);
+    await stage.pass(30);
+    expect(eventsOf("admin")).toMatchObject([{ outcome: { type: "rejected" } }]);
+  });
+
+  it("reports a leadership transfer from the request to the election", async () => {
+    const { stage, client, eventsOf } = await start();
+    const { id } = stage.follower();
+    await stage.settled("the transfer", client.transfer(id));
+    expect(eventsOf("admin", "transfer", "leads").slice(0, 3)).toMatchObject([
+      { type: "admin", action: { type: "transfer", to: id }, outcome: { type: "done" } },
+      { type: "transfer", to: id, outcome: "ordered" },
+      { type: "leads", leader: id },
+    ]);
+  });
+
+  it("reports each trim that the retention policy causes", async () => {
+    const { stage, client, eventsOf } = await start();
+    await stage.settled("the policy", client.keep({ bytes: 30_000, ageMs: null }));
+    for (let count = 0; count < 40; count++) await stage.send(client, ".".repeat(2_000));
+    await stage.pass(30);
+    const { firstEntry } = stage.member(stage.leader()!.id).log;
+    expect(eventsOf("trimmed").at(-1)).toEqual({ type: "trimmed", firstIndex: firstEntry });
+  });
+});
+
+describe("a learner", () => {
+  it.each([
+    ["reports the loss of the quorum, and names only the voters that are down", true],
+    ["does not report a loss of the quorum if it is cut off only from the leader", false],
+  ])("%s", async (_, isLost) => {
+    const { stage, client } = await start();
+    const { cluster } = stage;
+    const [leader, follower] = [stage.leader()!, stage.follower()];
+    const learner = cluster.addMachine(4);
+    learner.start();
+    await stage.settled("the addition", client.addMember(4, { learner: true }));
+    await stage.pass(5);
+    const reported: (readonly number[])[] = [];
+    stage.onEvent = (event, machine) => {
+      if (machine === learner && event.type === "fact" && event.fact.type === "no majority")
+        reported.push(event.fact.ids);
+    };
+    if (isLost) for (const machine of [leader, follower]) machine.kill();
+    else cluster.network.cut(leader.host, learner.host);
+    await cluster.run(cluster.nowMs + 8_000, () => false);
+    expect(reported).toEqual(isLost ? [[leader.id, follower.id].toSorted((a, b) => a - b)] : []);
+  });
+});

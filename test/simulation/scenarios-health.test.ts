@@ -1,0 +1,240 @@
+/** What `raft status` reports about voters that run but cannot help, and whether its advice
+ *  works. */
+
+import { describe, expect, it } from "vitest";
+import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.ts";
+import type { RaftClient } from "../../src/client/client.ts";
+import type { ClusterStatus } from "../../src/client/types.ts";
+import { Hints } from "../../src/diagnostics/command-suggestions.ts";
+import { creationOf, headerCopyName } from "../../src/storage/log/file-names.ts";
+import { FAST_DISK, type Machine } from "../support/simulator/host.ts";
+import { provenRecords } from "../support/simulator/nemesis/disks.ts";
+import { numbered, Stage } from "../support/simulator/scenario-fixture.ts";
+
+async function startCluster(nodes = 3) {
+  const stage = await Stage.founded({ nodes });
+  const client = await stage.client(stage.machine(1).host);
+  await stage.send(client, "first");
+  const leader = stage.leader()!;
+  const [one, two] = stage.cluster.others(leader) as [Machine, Machine];
+  const passSeconds = (seconds: number) => stage.pass((seconds * 1_000) / stage.cluster.electionMs);
+  const status = () => stage.settled("a status", client.status());
+  return { stage, client, leader, one, two, passSeconds, status };
+}
+
+function textOf(status: ClusterStatus): string {
+  return renderStatus(status, new Hints("raft"));
+}
+
+function setSyncMs(machine: Machine, syncMs: number): void {
+  machine.diskQuality = { ...FAST_DISK, syncMinMs: syncMs, syncMaxMs: syncMs };
+}
+
+/** Corrupts the last byte of every record after `index` on a machine's disk. */
+function corruptAfter(stage: Stage, machine: Machine, index: number, count = Infinity): void {
+  const records = provenRecords(machine.disk, stage.cluster.plan.limits);
+  for (const { file, offset, bytes } of records.filter(({ to }) => to > index).slice(0, count))
+    machine.disk.flipBit(file, (offset + bytes - 1) * 8);
+}
+
+async function sendLarge(stage: Stage, client: RaftClient, count: number): Promise<void> {
+  for (const entry of numbered(1, count)) await stage.send(client, entry.padEnd(2_000, "."));
+}
+
+describe("cluster health", () => {
+  it("is degraded while a follower's disk hangs, and healthy when the write finishes", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    await passSeconds(1);
+    setSyncMs(one, 8_000);
+    await stage.send(client, "second");
+    await passSeconds(5);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(checkExitCode(degraded)).toBe(6);
+    expect(textOf(degraded)).toMatch(
+      new RegExp(`Node ${one.id} has stored no new entries .* its disk`),
+    );
+    one.diskQuality = FAST_DISK;
+    await passSeconds(4);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
+  it.each([
+    ["the leader to a follower", "leader", "one", /cannot communicate with the leader/],
+    ["a follower to the leader", "one", "leader", /cannot communicate with the leader/],
+    ["one follower to the other", "one", "two", /cannot reach each other/],
+  ] as const)("is degraded while no datagram gets from %s", async (_, from, to, advice) => {
+    const cluster = await startCluster();
+    const { stage, passSeconds, status } = cluster;
+    stage.cluster.network.cut(cluster[from].host, cluster[to].host);
+    await passSeconds(12);
+    // This client runs on a machine of its own, so it reaches every node.
+    const observer = await stage.client();
+    const degraded = await stage.settled("a status", observer.status());
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toMatch(advice);
+    stage.cluster.network.mendAll();
+    await passSeconds(3);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
+  it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    setSyncMs(one, 1_500);
+    for (const entry of numbered(1, 30)) {
+      await stage.send(client, entry);
+      expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+      await passSeconds(0.3);
+    }
+  });
+
+  it("stays healthy when the first entry follows a long idle period", async () => {
+    const { stage, client, one, passSeconds, status } = await startCluster();
+    await passSeconds(10);
+    setSyncMs(one, 2_000);
+    await stage.send(client, "second");
+    await passSeconds(1.5);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+
+  it("is degraded while the only copies of a follower's missing entries are corrupt", async () => {
+    const { stage, client, leader, one, two, passSeconds, status } = await startCluster();
+    two.kill();
+    const common = stage.member(leader.id).log.lastIndex;
+    await sendLarge(stage, client, 60);
+    for (const machine of [leader, one]) corruptAfter(stage, machine, common + 2, 1);
+    two.start();
+    await passSeconds(12);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toContain(`Node ${two.id} has stored no new entries`);
+    // The search for a copy made the other follower read its own corrupt record.
+    const advised = [...textOf(degraded).matchAll(/raft trim --before (\d+)/g)].map(
+      ([, from]) => from,
+    );
+    expect(advised).toHaveLength(2);
+    await stage.settled("a trim", client.keepFrom(Math.max(...advised.map(Number))));
+    await passSeconds(5);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+});
+
+describe("a corrupt header in the leader's first segment", () => {
+  /** Leaves one follower stopped and so far behind that it needs the leader's snapshot. */
+  async function trimPastFollower() {
+    const cluster = await startCluster();
+    const { stage, client, leader, two, passSeconds } = cluster;
+    two.kill();
+    await sendLarge(stage, client, 40);
+    await stage.settled("a trim", client.keepFrom(stage.member(leader.id).log.lastIndex));
+    await passSeconds(2);
+    const file = leader.disk.list().find((name) => name.endsWith(".log"))!;
+    const hasCaughtUp = (): boolean =>
+      (two.process?.member?.core.commitIndex ?? 0) >= stage.member(leader.id).core.commitIndex;
+    return { ...cluster, file, hasCaughtUp };
+  }
+
+  it("is repaired, so a follower that needs the snapshot catches up", async () => {
+    const { stage, leader, two, file, hasCaughtUp, passSeconds, status } = await trimPastFollower();
+    leader.disk.flipBit(file, 800);
+    two.start();
+    await stage.until("the follower catches up", hasCaughtUp);
+    // A node notices a condition within a second, and reports it once it has lasted for two.
+    await passSeconds(4);
+    expect(stage.leader()).toBe(leader);
+    expect(textOf(await status())).toMatch(
+      /healthy:.*can tolerate 1 failure\n.*\n\n.*repaired 1 corrupt log file header/,
+    );
+  });
+
+  it("makes the leader step aside and the cluster degraded if the copy is corrupt too", async () => {
+    const { stage, leader, two, file, hasCaughtUp, status } = await trimPastFollower();
+    for (const name of [file, headerCopyName(creationOf(file)!)]) leader.disk.flipBit(name, 800);
+    two.start();
+    await stage.until("the follower catches up", hasCaughtUp);
+    await stage.pass(2);
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toContain(`raft members replace ${leader.id}`);
+  });
+});
+
+describe("a corrupt identity file", () => {
+  it("is rewritten by the running node, which can then restart after a crash", async () => {
+    const { stage, one, passSeconds, status } = await startCluster();
+    await passSeconds(3);
+    one.disk.flipBit("identity", 240);
+    await passSeconds(3);
+    one.kill();
+    one.start();
+    await passSeconds(2);
+    expect(stage.ends).toEqual([]);
+    expect(await status()).toMatchObject({ healthy: true });
+  });
+});
+
+describe("a former leader whose uncommitted entries are corrupt", () => {
+  /** Leaves the leader stopped with 200 entries that no other node has, the first one corrupt. */
+  async function loseUncommittedEntries(nodes = 3) {
+    const cluster = await startCluster(nodes);
+    const { stage, client, leader } = cluster;
+    const followers = stage.cluster.others(leader);
+    await stage.pass(2);
+    const common = stage.member(leader.id).log.lastIndex;
+    for (const machine of followers) machine.kill();
+    client.send(numbered(1, 200)).catch(() => {});
+    await stage.pass(25);
+    leader.kill();
+    corruptAfter(stage, leader, common, 1);
+    for (const machine of followers) machine.start();
+    await stage.until("a new leader", () => stage.leader() !== null);
+    return cluster;
+  }
+
+  it("votes again once it has caught up with the new leader", async () => {
+    const { stage, leader, passSeconds, status } = await loseUncommittedEntries();
+    leader.start();
+    await passSeconds(3);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(leader.disk.exists("damaged")).toBe(false);
+    stage.leader()!.kill();
+    await stage.until("the other two elect a leader", () => stage.leader() !== null);
+    await stage.sendAll(["second"]);
+    expect(stage.entries(leader.id)).toEqual(["first", "second"]);
+  });
+
+  /** Restarts the former leader after it has learned of the new term, so it still may not vote. */
+  async function restartInNewTerm(nodes = 3) {
+    const cluster = await loseUncommittedEntries(nodes);
+    const { stage, leader, passSeconds } = cluster;
+    const { term } = stage.member(stage.leader()!.id).core;
+    leader.start();
+    await stage.until("the new term", () => leader.process?.member?.core.term === term);
+    await stage.pass(0.001);
+    leader.kill();
+    leader.start();
+    await passSeconds(3);
+    return cluster;
+  }
+
+  it("gets no advice to hold an election that the other voters could not win", async () => {
+    const { stage, leader, passSeconds, status } = await restartInNewTerm(5);
+    const followers = stage.cluster.others(leader).filter((other) => other !== stage.leader());
+    for (const machine of followers.slice(0, 2)) machine.kill();
+    await passSeconds(3);
+    await stage.sendAll(["second"]);
+    const text = textOf(await status());
+    expect(text).toContain(`Node ${leader.id} does not vote`);
+    expect(text).not.toContain("raft transfer-leader");
+  });
+
+  it("needs the advised election if it restarted after it had learned of the new term", async () => {
+    const { stage, client, passSeconds, status } = await restartInNewTerm();
+    const degraded = await status();
+    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(textOf(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer-leader$/m);
+    await stage.settled("a transfer", client.transfer());
+    await passSeconds(1);
+    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+  });
+});

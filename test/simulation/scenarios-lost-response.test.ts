@@ -1,0 +1,23 @@
+/** What a client reports if its request was applied, but the response was lost. */
+
+import { expect, it } from "vitest";
+import { Stage } from "../support/simulator/scenario-fixture.ts";
+
+it("does not deny a removal that took away the client's own permission", async () => {
+  const stage = await Stage.founded();
+  const { network } = stage.cluster;
+  const [leader, follower] = [stage.leader()!, stage.follower()];
+  // A cluster without a key accepts administrative requests only from the machine of a member.
+  const client = await stage.client(follower.host);
+  const removal = client.removeMember(follower.id).catch((error: unknown) => error);
+  const { core } = stage.member(leader.id);
+  await stage.until("the leader appends it", () => core.configuration.members.length === 2);
+  network.cut(leader.host, follower.host);
+  await stage.until("it is committed", () => core.commitIndex >= core.configuration.index);
+  await stage.pass(0.1);
+  network.mendAll();
+  expect(await stage.settled("the removal", removal)).toMatchObject({
+    exitCode: 5,
+    message: expect.stringMatching(/rejected the request: .*\nAn earlier attempt may have been/),
+  });
+});

@@ -1,0 +1,90 @@
+/** Locks of a simulated cluster, as programs ask for them. Numbers in the names
+ *  of tests are those of other designs' mistakes. */
+
+import { describe, expect, it } from "vitest";
+import type { RaftClient } from "../../src/client/client.ts";
+import type { Claimed } from "../../src/client/leases.ts";
+import type { Response } from "../../src/protocol/requests.ts";
+import { Stage } from "../support/simulator/scenario-fixture.ts";
+
+const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08", periodMs: 5_000 };
+
+let stage: Stage;
+
+/** What a promise becomes; what it has begun leaves at once. */
+async function settled<T>(what: string, promise: Promise<T>): Promise<T> {
+  await Promise.resolve();
+  return stage.settled(what, promise);
+}
+
+function claim(client: RaftClient, who: typeof ANA): Promise<Claimed> {
+  return settled(`${who.userHost} claims`, client.claim("vip", "lock", who));
+}
+
+/** With what it is rejected. */
+function failure(what: string, promise: Promise<unknown>): Promise<unknown> {
+  return settled(
+    what,
+    promise.then(String, (error: unknown) => error),
+  );
+}
+
+describe("a lock", () => {
+  it("5: is not granted by a claim that its leader may lose", async () => {
+    stage = await Stage.founded();
+    const old = stage.leader()!;
+    const ben = await stage.client();
+    stage.cluster.part([old], stage.cluster.others(old));
+    const { periodMs, ...holder } = ANA;
+    const rest = { holder, periodMs, position: null, after: 1_000 };
+    const told: Response[] = [];
+    const answer = (response: Response): void => void told.push(response);
+    const { log } = stage.member(old.id);
+    const ask = { type: "claim", name: "vip", kind: "lock", ...rest } as const;
+    stage.member(old.id).offerName(ask, answer, stage.cluster.nowMs);
+    expect(log.names.get("vip")?.holder).toEqual(holder);
+    await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);
+    expect((await claim(ben, BEN)).isYours).toBe(true);
+    stage.cluster.network.mendAll();
+    const holderHere = (): string | undefined => log.names.get("vip")?.holder?.userHost;
+    await stage.until("the claim is lost", () => holderHere() === "ben@lab-08");
+    expect(told).toMatchObject([{ code: "unknown" }]);
+  });
+
+  it("19, 20: is known to be mine though the answer to its claim was lost", async () => {
+    stage = await Stage.founded();
+    const host = "10.0.1.201";
+    const ana = await stage.client(host);
+    const { names } = stage.member(stage.leader()!.id).log;
+    const claimed = ana.claim("vip", "lock", { ...ANA, timeoutMs: 300 });
+    await stage.until("it is in the log", () => names.get("vip") !== undefined);
+    stage.cluster.part([{ host }], [...stage.cluster.machines.values()]);
+    expect(await failure("no answer", claimed)).toMatchObject({ exitCode: 5 });
+    const { token } = names.get("vip")!;
+    stage.cluster.network.mendAll();
+    expect(await claim(ana, ANA)).toMatchObject({ isYours: true, row: { token } });
+  });
+
+  it("that is lost takes entries along, and says whose it is", async () => {
+    stage = await Stage.founded();
+    const client = await stage.client();
+    const { token } = (await claim(client, ANA)).row;
+    const lock = { name: "vip", token };
+    const both = [client.send("one", { lock }), client.send("two", { lock }), client.send("three")];
+    const receipts = await settled("entries", Promise.all(both));
+    expect(receipts.map(({ index }) => index - token)).toEqual([1, 2, 3]);
+    await settled("a release", client.release("vip", token));
+    expect(await failure("an entry", client.send("four", { lock }))).toMatchObject({
+      what: `the entry was not appended: the append requires a lock that has been lost\nCurrently, lock "vip" has no holder.`,
+      exitCode: 8,
+      isLockLost: true,
+    });
+    await claim(client, BEN);
+    const error = await failure("an entry", client.send("five", { lock }));
+    expect(String(error)).toMatch(
+      /has been lost\nCurrently, lock "vip" is held by ben@lab-08 \(since \d\d:\d\d\)\.\n/,
+    );
+    expect(stage.entries(stage.leader()!.id)).toEqual(["one", "two", "three"]);
+  });
+});

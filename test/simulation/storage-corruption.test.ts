@@ -1,0 +1,175 @@
+/** The model's log on a disk that rots too: entries are appended, truncated and healed, and nodes
+ *  killed, in any order, also while the log still looks for what has rotted. Once all is healed the
+ *  log and what is derived from it are as if nothing had ever rotted. */
+
+import { seededRandom } from "../../src/base/random.ts";
+import { afterEach, expect, it } from "vitest";
+import { setBuggify } from "../../src/base/buggify.ts";
+import { chainSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
+import { CLUSTER_ID, contentsOf, open } from "../support/storage/log-fixture.ts";
+import { type Kept, Model } from "../support/storage/log-model.ts";
+
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
+const LIVES = 8;
+
+class RottingModel extends Model {
+  rots = 0;
+  /** What rotted last. */
+  private rotten = 1;
+  private readonly flipped = new Set<string>();
+
+  /** A record that something valid was written behind, the last one more often, or two that follow
+   *  each other. */
+  rot(): void {
+    for (let pass = 0; pass < 6; pass += 1) {
+      this.flush();
+      this.settle();
+      this.nowMs += 200;
+      this.log.tick(this.nowMs);
+    }
+    this.settle();
+    // Of a truncation that nothing followed the disk does not know.
+    if (this.older.length > 0) return;
+    const long = this.kept.filter(({ head }) => head.bytes > 100);
+    const at = this.random() < 0.4 ? long.length - 1 : this.pick(long.length);
+    for (const record of long.slice(at, at + 1 + this.pick(2))) this.flip(record);
+  }
+
+  private flip(record: Kept): void {
+    for (const name of this.disk.list().toReversed()) {
+      const at = contentsOf(this.disk, name).indexOf(record.hex, "hex");
+      if (at < 0) continue;
+      this.disk.flipBit(name, (at + 90) * 8);
+      this.flipped.add(record.hex);
+      this.rots += 1;
+      this.rotten = record.head.firstIndex;
+      return;
+    }
+  }
+
+  /** What another member sends for the first gap: some records, seldom just the right ones, and
+   *  now and then one that was never committed and follows what is in front of the gap as well.
+   *  Or it has let them go, and sends the head that its log begins with. */
+  heal(): void {
+    const from = this.log.damage[0]?.from ?? 0;
+    const at = this.kept.findIndex(({ head }) => head.firstIndex <= from && from <= head.lastIndex);
+    const right = this.kept[at];
+    if (right === undefined) return;
+    const gone = this.kept[at + this.pick(8)]?.head;
+    if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
+      return this.log.fillGap(this.headBehind(gone), () => {});
+    const before = this.kept[at - 1]?.head.chain ?? chainSeed(CLUSTER_ID);
+    const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
+    const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
+    this.log.fillGap(this.pick(5) === 0 ? other : records, () => {});
+  }
+
+  /** From the disk, as whoever looks for rot does. */
+  override read(): void {
+    const index = this.pick(2) === 0 ? this.rotten : 1 + this.pick(this.log.lastIndex);
+    this.log.readStored(Math.min(index, this.log.lastIndex), 1);
+    this.log.endTurn();
+  }
+
+  /** Whatever may come while damage is looked for and heals. */
+  rottenStep(): void {
+    const { runs, baseIndex, derivedKnown, lastIndex } = this.log;
+    if (derivedKnown && lastIndex > baseIndex) expect(runs[0]?.firstIndex).toBe(baseIndex + 1);
+    if (this.random() < 0.15) this.commit();
+    if (this.random() < 0.3) this.tick();
+    if (this.random() < 0.03) this.log.letGo(1 + this.pick(this.commitIndex));
+    const turn = this.random();
+    if (turn < 0.2) this.heal();
+    else if (turn < 0.4) this.read();
+    else if (turn < 0.5) {
+      this.truncate();
+      const next = this.pick(4);
+      if (next === 0) this.install();
+      if (next > 1) return;
+      // A new segment ends the one that is looked through.
+      this.append();
+      this.flush();
+      this.settle();
+    } else this.step();
+  }
+
+  /** After a crash the log ends where one of those that it may be ends: the chain says that it is
+   *  that one. */
+  override recover(): void {
+    this.store = open(this.disk);
+    const { lastIndex, lastChain } = this.log;
+    expect(lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
+    const origin = [this.kept, ...this.older].find((kept) => {
+      const ends = kept.some(
+        ({ head }) => head.lastIndex === lastIndex && head.chain === lastChain,
+      );
+      return ends || lastIndex === 0;
+    });
+    expect(origin).toBeDefined();
+    this.kept = (origin ?? []).filter(({ head }) => head.lastIndex <= lastIndex);
+    // No repair makes damage. Of a gap that the log begins in, what rotted may be gone.
+    for (const { from, to } of this.log.damage.filter((gap) => gap.from > this.log.baseIndex + 1)) {
+      const lost = this.kept.filter(({ head }) => head.lastIndex >= from && head.firstIndex <= to);
+      expect(
+        lost.some(({ hex }) => this.flipped.has(hex)),
+        `${from} to ${to}`,
+      ).toBe(true);
+    }
+    this.older = [];
+    this.ackedIndex = lastIndex;
+    this.commitIndex = Math.min(this.commitIndex, lastIndex);
+    this.log.committed(this.commitIndex);
+    this.term = Math.max(this.term, this.store.hardState.term);
+  }
+
+  /** Reads everything, for damage is found by reading, and heals what is found. */
+  becomeWhole(): void {
+    setBuggify(null);
+    for (let pass = 0; pass < 4; pass += 1) {
+      for (let index = 1; index <= this.log.lastIndex; index += 1) this.log.read(index, 1);
+      for (let tries = 1; tries < 400 && this.log.damage.length > 0; tries += 1) {
+        this.heal();
+        // What was truncated is on the disk, damaged or not, until the log has gone on.
+        if (tries % 20 === 0) this.append();
+        this.flush();
+        this.tick();
+        this.settle();
+      }
+      for (let turn = 0; turn < 20; turn += 1) this.tick();
+      this.settle();
+    }
+    expect([this.log.damage, this.log.derivedKnown]).toEqual([[], true]);
+    this.check();
+  }
+}
+
+function bytesOf(records: readonly Kept[]): Uint8Array {
+  return new Uint8Array(Buffer.concat(records.map(({ hex }) => Buffer.from(hex, "hex"))));
+}
+
+afterEach(() => setBuggify(null));
+
+it("a log that rots is whole again when it was repaired, with all that is derived from it", () => {
+  let rots = 0;
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const model = new RottingModel(seededRandom(seed));
+    const random = seededRandom(seed);
+    for (let life = 0; life < LIVES; life += 1) {
+      // Segments are small here: what looks through one would be done in a single step.
+      setBuggify((place) => place === "short step" && random() < 0.95);
+      for (let steps = 25; steps > 0; steps -= 1) model.step();
+      if (model.random() < 0.6) model.rot();
+      // What a start finds may hide what is derived.
+      if (model.random() < 0.3) model.crash(false);
+      for (let steps = model.pick(60); steps > 0; steps -= 1) model.rottenStep();
+      const end = model.random();
+      if (end < 0.7) model.crash(end < 0.35);
+      else if (end < 0.85) model.becomeWhole();
+    }
+    model.becomeWhole();
+    model.crash(false);
+    model.becomeWhole();
+    rots += model.rots;
+  }
+  expect(rots).toBeGreaterThan(SEEDS);
+}, 120_000);

@@ -1,0 +1,156 @@
+/** `verify`, `restore`, `recover` and `log --offline` agree on whether a directory is intact. */
+
+import { describe, expect, it } from "vitest";
+import { StorageDamage } from "../../src/os/disk.ts";
+import { endOfBytes } from "../../src/protocol/bytes.ts";
+import { DAMAGE_FILE, DamageNote } from "../../src/storage/directory/hard-state.ts";
+import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
+import { segmentNames } from "../../src/storage/log/file-names.ts";
+import { finish } from "../../src/storage/log/steps.ts";
+import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/offline/backup.ts";
+import { verifyDisk } from "../../src/storage/offline/inspect.ts";
+import {
+  begun,
+  contentsOf,
+  FOUNDING,
+  MEMBER,
+  settled,
+  SMALL,
+  textsIn,
+  written,
+} from "../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../support/storage/fake-disk.ts";
+
+const LIMITS = { ...SMALL, segmentBytesMin: 1_024, segmentBytesMax: 1_024 };
+const ENTRIES = Array.from({ length: 14 }, (_, at) => `entry ${at + 1}`);
+const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+
+/** Returns the directory of a stopped member with several segments. */
+async function stoppedNode(): Promise<MemoryDisk> {
+  const { disk, log, hardStates } = begun(LIMITS);
+  writeIdentity(disk, MEMBER);
+  for (const entry of ENTRIES) await written(log, 1, [entry]);
+  log.close();
+  hardStates.close();
+  expect(segmentNames(disk).length).toBeGreaterThanOrEqual(3);
+  return disk;
+}
+
+/** Returns a backup with the given number of entries in each file. */
+async function backup(entriesPerFile: number): Promise<MemoryDisk> {
+  const source = OfflineLog.open(await stoppedNode(), undefined, LIMITS)!;
+  const disk = new MemoryDisk();
+  const writer = BackupWriter.open(disk, FOUNDING) as BackupWriter;
+  for (let index = 1; index <= source.lastIndex; index += 1) {
+    writer.add(source.read(index, 0));
+    if (index % entriesPerFile === 0) writer.close();
+  }
+  writer.close();
+  return disk;
+}
+
+/** Reads as `raft log --offline` does. */
+function readAll(disk: MemoryDisk): readonly string[] {
+  const log = OfflineLog.open(disk, undefined, LIMITS)!;
+  const entries: string[] = [];
+  for (let index = log.firstIndex; index <= log.lastIndex; index += 1)
+    entries.push(...textsIn(log.read(index, 0).bytes));
+  if (log.damage !== null) throw log.damage;
+  return entries;
+}
+
+function restoreFrom(disk: MemoryDisk): MemoryDisk {
+  const target = new MemoryDisk();
+  finish(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, FOUNDER));
+  return target;
+}
+
+/** Returns the entries that `read` yields, joined, or "corrupt". */
+function outcomeOf(read: () => readonly string[]): string {
+  try {
+    return read().join();
+  } catch (thrown) {
+    if (thrown instanceof StorageDamage) return "corrupt";
+    throw thrown;
+  }
+}
+
+/** Checks that all readers either return every entry or report corruption, and returns which. */
+function expectAgreement(disk: MemoryDisk, where: string): boolean {
+  const { ok } = verifyDisk(disk, LIMITS);
+  const expected = ok ? ENTRIES.join() : "corrupt";
+  const read = outcomeOf(() => readAll(disk));
+  const restored = outcomeOf(() => readAll(restoreFrom(disk)));
+  expect({ read, restored }, where).toEqual({ read: expected, restored: expected });
+  // `raft recover` runs the same check as `raft verify` before it changes anything.
+  if (ok && disk.exists("identity")) {
+    const copy = disk.copy();
+    expect(recover(copy, MEMBER, FOUNDER, LIMITS), where).toHaveProperty("founding");
+    expect(readAll(copy), where).toEqual(ENTRIES);
+  }
+  return ok;
+}
+
+/** Flips one bit in every byte that is in use, and in a sample of the unused ones. */
+function expectAgreementOnEveryByte(disk: MemoryDisk): void {
+  let corrupt = 0;
+  for (const name of disk.list()) {
+    const bytes = contentsOf(disk, name);
+    for (let byte = 0; byte < bytes.length; byte += 1) {
+      const isUnused = name === "hardstate" ? byte % 4_096 >= 60 : byte >= endOfBytes(bytes, 0);
+      if (isUnused && byte % 251 !== 0) continue;
+      const bit = byte * 8 + (byte % 8);
+      disk.flipBit(name, bit);
+      if (!expectAgreement(disk, `${name}, byte ${byte}`)) corrupt += 1;
+      disk.flipBit(name, bit);
+    }
+  }
+  expect(corrupt).toBeGreaterThan(1_000);
+}
+
+describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () => {
+  it("agree on every flipped bit in the directory of a node", async () => {
+    expectAgreementOnEveryByte(await stoppedNode());
+  });
+
+  it.each([5, 14])("agree on every flipped bit in a backup of %d entries a file", async (count) => {
+    expectAgreementOnEveryByte(await backup(count));
+  });
+
+  it("agree that a log is corrupt while it lacks entries that it once had", async () => {
+    const disk = await stoppedNode();
+    DamageNote.begin(disk, true, 5_000);
+    expect(expectAgreement(disk, "an intact note")).toBe(false);
+    disk.flipBit(DAMAGE_FILE, 3);
+    expect(expectAgreement(disk, "a corrupt note")).toBe(false);
+    disk.remove(DAMAGE_FILE);
+    DamageNote.begin(disk, true, ENTRIES.length);
+    expect(expectAgreement(disk, "a note of entries that are back")).toBe(true);
+  });
+
+  it("agree on a missing segment, also in a directory that was moved", async () => {
+    const moved = (await stoppedNode()).copy();
+    openIdentity(moved, { ...MEMBER, nowMs: 1, freshIncarnation: "9".repeat(32) });
+    moved.remove(segmentNames(moved)[1]!);
+    expect(expectAgreement(moved, "a missing segment")).toBe(false);
+  });
+});
+
+describe("entries that were trimmed from the middle of a record", () => {
+  it("do not come back in a backup or a restored log", async () => {
+    const { disk, log } = begun(LIMITS);
+    writeIdentity(disk, MEMBER);
+    await written(log, 1, ["deleted", "deleted too", "retained"]);
+    log.committed(3);
+    log.letGo(3);
+    for (let turn = 0; turn < 50 && log.firstEntry < 3; turn += 1) await settled();
+    log.close();
+    expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);
+    const copied = new MemoryDisk();
+    const writer = BackupWriter.open(copied, FOUNDING) as BackupWriter;
+    writer.add(OfflineLog.open(disk, undefined, LIMITS)!.read(3, 0), [], 3);
+    writer.close();
+    expect([writer.firstIndex, OfflineLog.open(copied)?.firstIndex]).toEqual([3, 3]);
+    expect(BackupWriter.open(copied, FOUNDING)).toHaveProperty("firstIndex", 3);
+  });
+});

@@ -1,0 +1,201 @@
+/** What the tests of the command line share: a machine that is not this one, moments, a
+ *  narrator's ear, rows of `raft status`. */
+
+import { SettingsReader, type Typed } from "../../../src/cli/args/argument-reader.ts";
+import { inspectOptions, runStrictly } from "../../../src/cli/args/parser.ts";
+import type { Syntax } from "../../../src/cli/args/syntax.ts";
+import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
+import { UsageError } from "../../../src/cli/exit-codes.ts";
+import type { Machine } from "../../../src/cli/host/paths.ts";
+import { createNarrator } from "../../../src/cli/output/event-messages.ts";
+import { emptyRow } from "../../../src/client/status.ts";
+import type { ClusterStatus, Receipt, StatusRow } from "../../../src/client/types.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import type { PeerName } from "../../../src/diagnostics/format.ts";
+import type { NodeEvent } from "../../../src/node/events.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { openRealDisk } from "../../../src/os/file-system.ts";
+import { writeIdentity, type Identity } from "../../../src/storage/directory/identity.ts";
+import { FRESH_IDENTITY } from "../storage/log-fixture.ts";
+
+/** A moment of 14 November in local time, so that texts are the same in every time zone. */
+export function at(hours: number, minutes: number, seconds = 0): number {
+  return new Date(2025, 10, 14, hours, minutes, seconds).getTime();
+}
+
+export const hints = new Hints("./raft");
+
+export function linuxMachine(changes: Partial<Machine> = {}): Machine {
+  return {
+    platform: "linux",
+    environment: {},
+    homeDirectory: () => "/home/ana",
+    executableDirectory: null,
+    workingDirectory: "/home/ana",
+    ...changes,
+  };
+}
+
+/** For a command on that machine. `said`: takes what it tells people; `answer` null: there is
+ *  nobody to ask. */
+export function commandContext(
+  machine: Machine,
+  typed: readonly string[],
+  said: string[],
+  answer: string | null = null,
+): CommandContext {
+  return {
+    typed,
+    executable: "./raft",
+    selfCommand: [],
+    version: "1.0.0",
+    machine,
+    clock: systemClock,
+    signal: new AbortController().signal,
+    takeSignals: () => {},
+    takeFailures: () => {},
+    terminal: {
+      out: async () => {},
+      flush: async () => {},
+      say: (line) => void said.push(line),
+      writeLine: (line) => void said.push(line),
+      neverBlock: () => {},
+      progress: () => {},
+      ask: async (question) => {
+        said.push(question);
+        return answer;
+      },
+      input: (async function* () {})(),
+      endInput: () => {},
+      inputIsTerminal: answer !== null,
+      outIsTerminal: false,
+      talkIsTerminal: answer !== null,
+    },
+  };
+}
+
+type ParsedLine =
+  | { readonly type: "help" }
+  | { readonly type: "ok"; readonly args: Typed }
+  | { readonly type: "wrong"; readonly problems: readonly string[] };
+
+/** Parses the arguments of a command as the executable does, without running the command. */
+export async function parseLine(command: Syntax, raw: readonly string[]): Promise<ParsedLine> {
+  const inspection = inspectOptions(raw, command, "./raft");
+  if (inspection.wantsHelp) return { type: "help" };
+  try {
+    return await runStrictly(command, inspection, "./raft", (args) => ({
+      type: "ok",
+      args: { ...args },
+    }));
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    return { type: "wrong", problems: error.problems };
+  }
+}
+
+/** Runs a command with these words and flags. */
+export function runTyped(
+  command: RaftCommand,
+  typed: Typed,
+  context: CommandContext,
+): Promise<number> {
+  return command.run(new SettingsReader(typed, context.machine.environment), context);
+}
+
+/** The exit code that it ends with, or the text that it fails with. */
+export function endOf(running: Promise<number>) {
+  return running.then(
+    (code) => ({ code, error: "" }),
+    (error: unknown) => ({ code: null, error: String(error) }),
+  );
+}
+
+/** Data of a node that was started once, in that directory, which it returns. */
+export function makeNode(
+  directory: string,
+  identity: Pick<Identity, "cluster" | "id"> & Partial<Identity>,
+): string {
+  writeIdentity(openRealDisk(directory, true), { ...FRESH_IDENTITY, ...identity });
+  return directory;
+}
+
+export function peer(
+  id: number,
+  userHost: string | null = null,
+  host: string | null = null,
+): PeerName {
+  const address = host === null ? null : { host, port: 7400 + id };
+  return { id, userHost, address, dataDir: null };
+}
+
+/** The nodes of the sessions. */
+export const lab = {
+  1: peer(1, "ana@lab-07", "10.0.0.7"),
+  2: peer(2, "ana@lab-08", "10.0.0.8"),
+  3: peer(3, "ana@lab-09", "10.0.0.9"),
+} as const;
+
+/** All messages that node `self` logs for these events. */
+export function told(
+  self: number,
+  events: readonly (readonly [number, NodeEvent])[],
+  with_ = hints,
+): string {
+  const narrate = createNarrator(self, "raft", with_);
+  return events
+    .flatMap(([wallMs, event]) => narrate(event, wallMs))
+    .map(({ message }) => message)
+    .join("\n");
+}
+
+/** Of one entry that two of three hold. */
+export const receipt: Receipt = {
+  index: 42,
+  count: 1,
+  term: 2,
+  timeMs: 1_700_000_000_000,
+  duplicate: false,
+  holders: [1, 3],
+  tookMs: 1.42,
+};
+
+/** A voter of three that is well. */
+export function row(id: number, changes: Partial<StatusRow>): StatusRow {
+  return {
+    ...emptyRow(id, "voter", "follower"),
+    term: 1,
+    lastIndex: 42,
+    commitIndex: 42,
+    lag: 0,
+    there: changes.role !== "unreachable",
+    address: { host: `10.0.0.${6 + id}`, port: 7400 + id },
+    host: `lab-0${6 + id}`,
+    ...changes,
+  };
+}
+
+/** Three voters that are well, of whom node 2 leads. */
+export function status(
+  rows: readonly StatusRow[],
+  changes: Partial<ClusterStatus> = {},
+): ClusterStatus {
+  return {
+    cluster: "raft",
+    auth: "open",
+    founded: true,
+    leader: 2,
+    leaderSinceMs: 7 * 60_000 + 3_000,
+    term: 1,
+    healthy: true,
+    voters: 3,
+    reachableVoters: 3,
+    canLose: 1,
+    waitingFor: [],
+    disagreement: null,
+    lost: [],
+    rows,
+    reports: [],
+    ...changes,
+  };
+}

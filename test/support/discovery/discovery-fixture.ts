@@ -1,0 +1,78 @@
+/** Beacons, and discoveries on a discovery port of their own, for tests with real sockets on
+ *  loopback. */
+
+import { createCipheriv, createHash } from "node:crypto";
+import { pack, type Wire } from "../../../src/base/schema.ts";
+import type { Beacon } from "../../../src/discovery/beacon.ts";
+import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import {
+  Discovery,
+  type DiscoveryOptions,
+  type DiscoveryEnvironment,
+  systemDiscovery,
+} from "../../../src/discovery/discovery.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
+
+export function bootId(of: number): string {
+  return of.toString(16).padStart(32, "0");
+}
+
+export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
+  return {
+    cluster: "raft",
+    auth: "open",
+    keyTag: 7,
+    clusterId: null,
+    wireVersion: WIRE_VERSION,
+    id,
+    bootId: bootId(id),
+    userHost: `ana@lab-0${id}`,
+    port: 7_400 + id,
+    state: { type: "waiting", for: [2, 3] },
+    bye: false,
+    ...parts,
+  };
+}
+
+/** Bytes as a stranger who has read the source can make them. */
+export function forged(fields: readonly Wire[] | Uint8Array, kind: number): Uint8Array {
+  const header = Buffer.alloc(16);
+  header.set([0x72, 0x42, 2, kind]);
+  const cipher = createCipheriv(
+    "aes-256-gcm",
+    createHash("sha256").update("raft discovery 1").digest(),
+    header.subarray(4),
+  );
+  cipher.setAAD(header);
+  const body = cipher.update(fields instanceof Uint8Array ? fields : pack(fields));
+  return Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]);
+}
+
+export interface Voice {
+  readonly discovery: Discovery;
+  readonly hints: Hint[];
+}
+
+/** A node (with a beacon) or a client (null). */
+export async function openVoice(
+  multicastPort: number,
+  beacon: Beacon | null,
+  parts: Partial<DiscoveryOptions & DiscoveryEnvironment> = {},
+): Promise<Voice> {
+  const hints: Hint[] = [];
+  const options = {
+    host: "127.0.0.1",
+    peers: [],
+    remembered: [],
+    beacon: beacon && (() => beacon),
+    onHint: (hint: Hint) => hints.push(hint),
+    onAddress: () => {},
+    multicastPort,
+    now: systemClock.monotonicMs,
+    after: systemClock.after,
+    ...parts,
+  };
+  const discovery = await Discovery.open(options, { ...systemDiscovery, ...parts });
+  return { discovery, hints };
+}

@@ -1,0 +1,106 @@
+/** What the end-to-end tests of the HTTP gateway share. */
+
+import { connect, type Socket } from "node:net";
+import { onTestFinished } from "vitest";
+import { freePorts } from "../../bench/free-ports.ts";
+import { childPids } from "../../bench/process-use.ts";
+import { type Running, until, type World } from "./cluster-fixture.ts";
+
+/** An HTTP client for the gateway or proxy on one port of this machine. */
+export class Api {
+  readonly port: number;
+
+  constructor(port: number) {
+    this.port = port;
+  }
+
+  static async onFreePort(): Promise<Api> {
+    const [port = 0] = await freePorts(1);
+    return new Api(port);
+  }
+
+  fetch(path: string, init: RequestInit = {}): Promise<Response> {
+    // A pooled connection may belong to a gateway that the test has killed.
+    return fetch(`http://127.0.0.1:${this.port}${path}`, { keepalive: false, ...init });
+  }
+
+  /** Returns the status of a GET request, or 0 if there was no response. */
+  status(path: string, headers: Record<string, string> = {}): Promise<number> {
+    return this.fetch(path, { headers }).then(
+      async (response) => (await response.bytes(), response.status),
+      () => 0,
+    );
+  }
+
+  /** Appends `body` and returns the status with the fields of the response. */
+  async post(body: string | Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}) {
+    const response = await this.fetch("/log", { method: "POST", body, headers });
+    const fields = (await response.json()) as { index: number; detail?: string };
+    return { ...fields, status: response.status };
+  }
+
+  async ready(): Promise<void> {
+    await until("the gateway is ready", async () => (await this.status("/readyz")) === 200);
+  }
+
+  /** Sends raw bytes on a connection that is closed when the test ends. */
+  open(request: string): Socket {
+    const socket = connect(this.port, "127.0.0.1").on("error", () => undefined);
+    socket.write(request);
+    onTestFinished(() => void socket.destroy());
+    return socket;
+  }
+
+  /** Sends a raw request and returns everything that arrives until the server closes. */
+  async exchange(request: string): Promise<string> {
+    const stream = record(this.open(request));
+    await until(
+      () => `the server closes the connection after ${stream.text}`,
+      () => stream.isClosed,
+    );
+    return stream.text;
+  }
+
+  /** Starts to follow the log. HTTP/1.0 keeps chunk headers out of the text. */
+  follow(from: number) {
+    return record(this.open(`GET /log?follow=1&from=${from} HTTP/1.0\r\nHost: localhost\r\n\r\n`));
+  }
+}
+
+function record(socket: Socket) {
+  const stream = {
+    text: "",
+    isClosed: false,
+    waitFor: (text: string) =>
+      until(
+        () => `${text} arrives after ${stream.text.slice(-1_000)}`,
+        () => stream.text.includes(text),
+      ),
+  };
+  socket.on("data", (chunk: Buffer) => void (stream.text += chunk.toString()));
+  socket.on("close", () => void (stream.isClosed = true));
+  return stream;
+}
+
+/** Starts a one-node cluster with `--http`, and waits until the node reports that it is ready. */
+export async function startWithGateway(made: World, ...flags: string[]) {
+  const api = await Api.onFreePort();
+  const node = made.up(1, "--size", "1", "--http", String(api.port), ...flags);
+  await node.ready();
+  return { api, node };
+}
+
+/** Starts `raft http`, and waits until it is ready. */
+export async function startGateway(made: World, ...flags: string[]) {
+  const api = await Api.onFreePort();
+  const gateway = made.start(["http", String(api.port), ...flags]);
+  await api.ready();
+  return { api, gateway };
+}
+
+/** Returns the process ID of the gateway that `node` has started. Needs /proc. */
+export function gatewayPid(node: Running): number {
+  const [pid] = childPids(node.pid);
+  if (pid === undefined) throw new Error(`process ${node.pid} has no gateway process`);
+  return pid;
+}

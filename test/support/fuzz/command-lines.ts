@@ -1,0 +1,59 @@
+/** Command lines from a grammar of the real commands, flags and words, mistyped in every way. */
+
+import * as fc from "fast-check";
+import type { RaftCommand } from "../../../src/cli/command.ts";
+import { COMMAND_NAMES, loadCommand } from "../../../src/cli/registry.ts";
+
+const VALUES = [
+  ..."1 2 3 0 -1 999 1000 007 1e3 1.5 NaN Infinity 5s 500ms 0ms 5S 24h 86400s 10% 0.1".split(" "),
+  ..."100.1% 1,2,5 1,,2 1,1 , raft g4 a/b .. .x 10.0.0.1 10.0.0.1:7401 2=lab-08:7402".split(" "),
+  ..."host:99999 = a=b=c : [::1]:80 - -- true leader add promote new show".split(" "),
+  ...["%s%n", "", " ", "olá, mundo", "\u001b[31m", "a\nb", "\ud800", "'\"$`\\"],
+  ..."16 17 65535 65536 4294967296 9007199254740991 9007199254740992 RAFT __proto__".split(" "),
+  ...["x".repeat(32), "é".repeat(32), `${"é".repeat(32)}x`],
+  ...["9".repeat(40), "x".repeat(33), "é".repeat(200), "x".repeat(5_000)],
+];
+
+const typedValue = fc.oneof(
+  { weight: 3, arbitrary: fc.constantFrom(...VALUES) },
+  { weight: 1, arbitrary: fc.string({ unit: "binary", maxLength: 12 }) },
+);
+
+const loaded = await Promise.all(COMMAND_NAMES.map(loadCommand));
+export const commands = loaded.filter((command) => command !== null);
+
+interface CommandLine {
+  readonly command: RaftCommand;
+  readonly typed: readonly string[];
+}
+
+/** Of one of these commands. */
+export function commandLines(among: readonly RaftCommand[]): fc.Arbitrary<CommandLine> {
+  return fc.constantFrom(...among).chain((command) => {
+    const known = Object.entries(command.args).flatMap(([name, { alias }]) => {
+      return alias === undefined ? [`--${name}`] : [`--${name}`, `-${alias}`];
+    });
+    const right = fc.constantFrom("--json", "--help", ...known);
+    const flag = fc.oneof(
+      { weight: 7, arbitrary: right },
+      { weight: 1, arbitrary: mistyped(right) },
+    );
+    const both = fc.tuple(flag, fc.constantFrom("=", ""), typedValue);
+    const word = fc.oneof(
+      typedValue,
+      flag,
+      both.map((parts) => parts.join("")),
+    );
+    return fc.record({ command: fc.constant(command), typed: fc.array(word, { maxLength: 8 }) });
+  });
+}
+
+/** One letter dropped, doubled, changed, or swapped with its neighbour. */
+function mistyped(words: fc.Arbitrary<string>): fc.Arbitrary<string> {
+  return fc.tuple(words, fc.nat(), fc.nat(3)).map(([word, wish, how]) => {
+    const at = wish % word.length;
+    const [before, letter, after] = [word.slice(0, at), word[at]!, word.slice(at + 1)];
+    const others = ["", letter + letter, "q", after.slice(0, 1) + letter];
+    return before + others[how]! + (how === 3 ? after.slice(1) : after);
+  });
+}

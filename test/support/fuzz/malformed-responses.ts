@@ -1,0 +1,85 @@
+/** Hostile responses to the client library, on virtual time: bodies with bytes changed, fields
+ *  replaced, other answers than were asked for. Every call ends in time with a result or a
+ *  RaftError. */
+
+import * as fc from "fast-check";
+import { unpack } from "msgpackr/unpack";
+import { expect } from "vitest";
+import type { Wire } from "../../../src/base/schema.ts";
+import { RaftClient } from "../../../src/client/client.ts";
+import type { ClientEnvironment } from "../../../src/client/network.ts";
+import { RaftError } from "../../../src/client/types.ts";
+import type { Frame } from "../../../src/protocol/frames.ts";
+import { encodeResponse } from "../../../src/protocol/requests.ts";
+import { FakeCluster, KEY } from "../client/fake-cluster.ts";
+import { mutate, Rolls } from "./bytes.ts";
+import { answers } from "./sample-frames.ts";
+import { EDGES, disfigure, packHostile } from "./malformed-msgpack.ts";
+
+const timeoutMs = 400;
+/** Virtual time that a call may take beyond its timeout: the last words of others. */
+const GRACE_MS = 2_000;
+const CALLS_PER_CLUSTER = 12;
+
+const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
+  (client) => client.send("entry", { timeoutMs }),
+  (client) => client.status({ timeoutMs }),
+  (client) => client.leader({ timeoutMs }),
+  async (client) => {
+    let entries = 0;
+    for await (const { index } of client.log({ timeoutMs, to: 5 }))
+      if (index > 0 && ++entries >= 20) break;
+  },
+];
+
+/** So many clusters, each with a client of its own. */
+export async function askLiars(clusters: number, seed?: number): Promise<void> {
+  const asked = fc.asyncProperty(fc.nat(), async (entropy) => {
+    const rolls = new Rolls(entropy);
+    const cluster = new FakeCluster(3, entropy);
+    cluster.elect(1);
+    const client = await RaftClient.connect({ key: KEY }, worldOf(cluster, rolls));
+    for (let call = 0; call < CALLS_PER_CLUSTER; call++) {
+      const startedMs = cluster.time.nowMs;
+      const failure: unknown = await cluster.time.settled(rolls.pick(CALLS)(client)).then(
+        () => null,
+        (error: unknown) => error,
+      );
+      if (failure !== null && !(failure instanceof RaftError)) throw failure;
+      expect(cluster.time.nowMs - startedMs).toBeLessThanOrEqual(timeoutMs + GRACE_MS);
+    }
+    await cluster.time.settled(client.close());
+  });
+  await fc.assert(asked, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
+}
+
+/** The cluster's world, with half of its answers spoilt on the way. */
+function worldOf({ world }: FakeCluster, rolls: Rolls): ClientEnvironment {
+  return {
+    ...world,
+    openWire: (options, listener) =>
+      world.openWire(options, {
+        ...listener,
+        onFrame: (connection, frame, nowMs) =>
+          listener.onFrame(connection, rolls.oneIn(2) ? frame : spoilt(rolls, frame), nowMs),
+      }),
+  };
+}
+
+function spoilt(rolls: Rolls, frame: Frame): Frame {
+  if (frame.type !== "response") return frame;
+  const body = new Uint8Array(frame.body);
+  switch (rolls.below(5)) {
+    case 0:
+      mutate(rolls, body, 0, body.length);
+      return { ...frame, body };
+    case 1:
+      return { ...frame, body: encodeResponse(rolls.pick(answers)) };
+    case 2:
+      return { ...frame, requestId: rolls.pick(EDGES) };
+    case 3:
+      return { ...frame, body: body.subarray(0, rolls.below(body.length)) };
+    default:
+      return { ...frame, body: packHostile(disfigure(rolls, unpack(body) as readonly Wire[])) };
+  }
+}

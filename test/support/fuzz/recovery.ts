@@ -1,0 +1,97 @@
+/** Damaged data directories given to recovery. It opens or refuses them and never fails otherwise;
+ *  what was acknowledged is there, or is named as damage, or a note says what was cut off. */
+
+import * as fc from "fast-check";
+import { expect } from "vitest";
+import { endOfBytes } from "../../../src/protocol/bytes.ts";
+import { encodeMembers, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { readIdentity } from "../../../src/storage/directory/identity.ts";
+import { BATCH_HEAD_BYTES } from "../../../src/storage/log/batch-header.ts";
+import { inspectDisk, verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import {
+  begunAsMember,
+  contentsOf,
+  nextRecord,
+  texts,
+  tryOpen,
+  written,
+} from "../storage/log-fixture.ts";
+import type { MemoryDisk } from "../storage/fake-disk.ts";
+import { CONFIGURATION } from "./sample-frames.ts";
+
+/** Of the vote, above all in the log. */
+const TERM = 90;
+
+/** A directory at rest with several segments, terms and configurations, and the chain behind each
+ *  acknowledged entry. */
+async function directory() {
+  const { disk, log, hardStates } = begunAsMember();
+  hardStates.write({ term: TERM, votedFor: null }, () => {});
+  const chains = new Map<number, number>();
+  const change = { kind: RECORD_KIND.configuration };
+  for (let term = 1; term < TERM; term++) {
+    if (term % 9 === 0)
+      log.append(nextRecord(log, term, [encodeMembers(CONFIGURATION.members)], change));
+    await written(log, term, ["x".repeat((term * 97) % 900)]);
+    chains.set(log.lastIndex, log.lastChain);
+  }
+  log.close();
+  hardStates.close();
+  const inUse = disk
+    .list()
+    .findLast((name) => name.endsWith("log") && usedOf(disk, name).length > 0)!;
+  return { disk, chains, inUse, seal: usedOf(disk, inUse).subarray(-BATCH_HEAD_BYTES) };
+}
+
+/** What there is in front of prepared zeros. */
+function usedOf(disk: MemoryDisk, name: string): Uint8Array {
+  const bytes = contentsOf(disk, name);
+  return bytes.subarray(0, endOfBytes(bytes, 0));
+}
+
+const original = await directory();
+
+const damage = fc.record({
+  file: fc.constantFrom(...original.disk.list()),
+  /** An offset, wrapped to the used length of the file; negative ones count from its end. */
+  at: fc.oneof(fc.nat(), fc.integer({ min: -9, max: 9 }), fc.constantFrom(511, 512, 4_095, 4_096)),
+  /** Null: the file ends there. */
+  bytes: fc.option(fc.uint8Array({ minLength: 1, maxLength: 600 })),
+});
+
+/** Of so many damaged directories. */
+export async function recover(directories: number, seed?: number): Promise<void> {
+  const recovered = fc.asyncProperty(
+    fc.array(damage, { minLength: 1, maxLength: 3 }),
+    async (damages) => {
+      const disk = original.disk.copy();
+      for (const { file, at, bytes } of damages) {
+        const length = Math.max(1, usedOf(disk, file).length);
+        const place = ((at % length) + length) % length;
+        if (bytes === null) disk.cutFile(file, place);
+        else disk.overwrite(file, place, bytes);
+      }
+      readIdentity(disk);
+      inspectDisk(disk);
+      verifyDisk(disk);
+      const store = tryOpen(disk);
+      if (!store.ok) return;
+      const { log, hardStates, hardState, notes } = store;
+      expect(hardState.term).toBe(TERM);
+      const isLost = ([index, chain]: readonly [number, number]): boolean =>
+        log.chainAt(index)?.chain !== chain &&
+        !log.damage.some(({ from, to }) => from <= index && index <= to);
+      // Without the last seal the end looks torn: then it is cut, and that is said.
+      const isSealed = contentsOf(disk, original.inUse).includes(original.seal);
+      if (isSealed || notes.length === 0) expect([...original.chains].filter(isLost)).toEqual([]);
+      texts(log);
+      await written(log, 2 ** 40, ["more"]);
+      log.close();
+      hardStates.close();
+      const again = tryOpen(disk);
+      if (again.ok) expect(again.log.lastIndex).toBe(log.lastIndex);
+      else expect(log.damage).not.toEqual([]);
+    },
+  );
+  await fc.assert(recovered, { numRuns: directories, ...(seed === undefined ? {} : { seed }) });
+}

@@ -1,0 +1,213 @@
+/** Three production members (loop, core, log, codec) in one process, whose frames the test hands
+ *  on, late, in any order, or not at all. */
+
+import { pack } from "../../../src/base/schema.ts";
+import type { NodeIdentity } from "../../../src/base/types.ts";
+import type { Discovery } from "../../../src/discovery/discovery.ts";
+import { NodeLoop } from "../../../src/node/event-loop.ts";
+import type { Asker } from "../../../src/node/outgoing-requests.ts";
+import type { Member } from "../../../src/node/replica/replica.ts";
+import { DEFAULT_TIMINGS, type NodeParts } from "../../../src/node/types.ts";
+import type { Frame } from "../../../src/protocol/frames.ts";
+import { encodePayloads } from "../../../src/protocol/record.ts";
+import type { Request, Response } from "../../../src/protocol/requests.ts";
+import type { RaftTimings } from "../../../src/raft/types.ts";
+import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+import { FOUNDING, create, open } from "../storage/log-fixture.ts";
+import { MemoryDisk } from "../storage/fake-disk.ts";
+import { helloOf } from "../transport/transport-fixture.ts";
+import type { Rolls } from "./bytes.ts";
+
+/** A frame on its way, as the codec reads it. */
+export interface Sent {
+  readonly from: number;
+  readonly to: number;
+  readonly frame: Frame;
+}
+
+/** One of the three. */
+export interface Part {
+  readonly self: NodeIdentity;
+  readonly loop: NodeLoop;
+  readonly member: Member;
+  readonly connections: ReadonlyMap<number, Connection>;
+}
+
+const IDS = [1, 2, 3] as const;
+const GIVE_UP_MS = 100_000;
+
+export class MemberWorld {
+  readonly parts: readonly Part[];
+  readonly rolls: Rolls;
+  nowMs = 1_000;
+  /** Whose links are cut; 0: nobody's. */
+  cut = 0;
+  /** Under way, oldest first. */
+  flying: Sent[] = [];
+  readonly #tasks: (() => void)[] = [];
+  readonly #timings: RaftTimings;
+
+  constructor(rolls: Rolls, timings: RaftTimings = DEFAULT_TIMINGS) {
+    this.rolls = rolls;
+    this.#timings = timings;
+    this.parts = IDS.map((id) => this.#open(id));
+  }
+
+  part(id: number): Part {
+    return this.parts[id - 1]!;
+  }
+
+  /** Time passes, disks finish some of their work, everybody takes a turn. */
+  turn(passMs: number): void {
+    this.nowMs += passMs;
+    const tasks = this.#tasks.splice(0, 1 + this.rolls.below(this.#tasks.length + 1));
+    for (const task of tasks) task();
+    for (const { loop } of this.parts) loop.turn();
+  }
+
+  /** What is under way arrives, but for what is cut off, and for one of `lossOneOf`. */
+  arrive(lossOneOf = Infinity): void {
+    for (const sent of this.flying.splice(0)) {
+      const isCut = sent.from === this.cut || sent.to === this.cut;
+      if (!isCut && !this.rolls.oneIn(lossOneOf)) this.deliver(sent);
+    }
+  }
+
+  /** Time passes until that holds, and whatever can arrive does. */
+  until(holds: () => boolean, stepMs = 10): void {
+    for (const endMs = this.nowMs + GIVE_UP_MS; !holds();) {
+      if (this.nowMs > endMs) throw new Error("that never held");
+      this.arrive();
+      this.turn(stepMs);
+    }
+  }
+
+  /** Who leads those that are not cut off. */
+  get leader(): Part | undefined {
+    const parts = this.parts.filter(({ self }) => self.id !== this.cut);
+    return parts.find(({ member }) => member.core.role === "leader");
+  }
+
+  deliver({ from, to, frame }: Sent): void {
+    const { loop, connections } = this.part(to);
+    loop.takeFrame(connections.get(from)!, frame, this.nowMs);
+  }
+
+  /** A client's next entry, at whoever leads. */
+  append(payload = this.rolls.bytes(this.rolls.below(80)), clientId = "c1".repeat(16)): void {
+    const member = this.leader?.member;
+    if (member === undefined) return;
+    const firstSequence = (member.log.session(clientId)?.lastSequence ?? 0) + 1;
+    const rest = { count: 1, bornAt: 0, ifLast: null, payloads: encodePayloads([payload]) };
+    const request = { type: "append", clientId, firstSequence, ...rest } as const;
+    member.appends.offer(request, () => {}, this.nowMs);
+  }
+
+  #open(id: number): Part {
+    const self = identityOf(id);
+    const disk = new MemoryDisk({ schedule: (run) => this.#tasks.push(run) });
+    create(disk);
+    const store = open(disk);
+    const connections = new Map(
+      IDS.filter((other) => other !== id).map((other) => [other as number, connectionTo(other)]),
+    );
+    const nothing = (): void => {};
+    const endpoint = {
+      tick: nothing,
+      nextDeadlineMs: () => Infinity,
+      nodes: () => [],
+      send: (connection: Connection, frame: Frame) => this.#send(id, connection, frame),
+      nodeConnection: (peer: number) => connections.get(peer),
+      connections: () => [...connections.values()],
+      helloChanged: nothing,
+      flush: nothing,
+      flushBackground: () => false,
+    };
+    const peers = {
+      memories: new Map(),
+      lastSeen: new Map(),
+      connectionTo: (peer: number, incarnation: string) =>
+        identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
+      sightOf: (peer: number) => {
+        const connection = connections.get(peer);
+        return { connection, lastHeardMs: connection?.lastHeardMs ?? null, stopped: false };
+      },
+      nameOf: (peer: number) => ({ id: peer }),
+      membership: null as Member | null,
+      leaderConnection: (): Connection | undefined =>
+        connections.get(peers.membership?.core.leader ?? 0),
+      toDial: () => [],
+      refresh: nothing,
+      somebodyMissing: () => false,
+    };
+    const nobody = (): null => null;
+    const parts = {
+      options: { id, timings: this.#timings, verbose: false },
+      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
+      entropy: (count: number) => this.rolls.bytes(count),
+      self,
+      receiveWindowBytes: 524_288,
+      datagramBytesMax: () => 1_200,
+      directory: {
+        identity: { member: true, founding: FOUNDING },
+        openStore: () => store,
+        tick: nothing,
+        roomBytes: Infinity,
+      },
+      endpoint,
+      turns: { ask: nothing, by: nothing, pauses: { turned: nobody } },
+      peers,
+      founding: {
+        start: nobody,
+        takeFence: nobody,
+        proceed: nobody,
+        look: () => [],
+        showConfiguration: nothing,
+      },
+      outgoing: {
+        look: nothing,
+        ask: (to: Connection, _: Request, asker: Asker) => this.#askReadIndex(id, to, asker),
+      },
+      description: { facts: [] },
+      service: { tellClients: nothing, tick: nothing },
+      ending: {},
+      facts: { look: () => [], told: [] },
+      emit: nothing,
+    };
+    const loop = new NodeLoop(parts as unknown as NodeParts);
+    loop.begin({ report: nothing, announce: nothing } as unknown as Discovery);
+    return { self, loop, member: loop.member!, connections };
+  }
+
+  /** At whom `from` takes for the leader. */
+  #askReadIndex(from: number, { remote }: Connection, asker: Asker): boolean {
+    const leader = remote.kind === "node" ? remote.identity.id : 0;
+    const isLost = (): boolean => this.cut === from || this.cut === leader;
+    const answer = (response: Response): void => {
+      if (!isLost()) this.#tasks.push(() => asker(response, this.nowMs));
+    };
+    if (!isLost()) this.part(leader).member.reads.offer(null, answer, this.nowMs);
+    return true;
+  }
+
+  #send(from: number, connection: Connection, frame: Frame): void {
+    if (connection.remote.kind !== "node") return;
+    // Frames alias the log's memory; these are bytes that nobody else has.
+    const read = decodeLargeFrame(pack(encodeFrame(frame)));
+    if (typeof read === "string") throw new Error(read);
+    this.flying.push({ from, to: connection.remote.identity.id, frame: read });
+  }
+}
+
+function identityOf(id: number): NodeIdentity {
+  const incarnation = FOUNDING.founders[id - 1]?.incarnation ?? "00".repeat(16);
+  return { id, incarnation, bootId: `b${id}`.repeat(16) };
+}
+
+function connectionTo(id: number): Connection {
+  const identity = identityOf(id);
+  const address = { host: `10.0.0.${id}`, port: 7_400 + id };
+  const remote = { kind: "node" as const, identity, hello: helloOf(identity), address };
+  return { remote, rttMs: 1, lastHeardMs: 0, unansweredMs: Infinity };
+}

@@ -1,0 +1,329 @@
+/** One of everything that processes say to each other: frames, requests, answers, beacons. Their
+ *  bytes stand in transport/golden.txt, and mutations start from them. */
+
+import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { Beacon, Query } from "../../../src/discovery/beacon.ts";
+import type { WireFrame } from "../../../src/protocol/frames.ts";
+import type { NodeHello } from "../../../src/protocol/hello.ts";
+import {
+  encodeRequest,
+  encodeResponse,
+  type NodeReport,
+  type Request,
+  type Response,
+} from "../../../src/protocol/requests.ts";
+import type { Configuration, RaftMessage } from "../../../src/raft/types.ts";
+import { helloOf, hex16, introductionOf } from "../transport/transport-fixture.ts";
+import type { Rolls } from "./bytes.ts";
+
+/** No two fields of one frame hold the same. */
+export const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
+const at = { term: 2 ** 33, round: 200 };
+export const index = 70_000;
+export const configuration: Configuration = {
+  index: 3,
+  members: [
+    { id: 1, incarnation: hex16(0x11), role: "voter" },
+    { id: 998, incarnation: hex16(0x98), role: "joining" },
+    { id: 999, incarnation: hex16(0x99), role: "learner" },
+  ],
+};
+const address = { host: "10.0.0.7", port: 7_401 };
+const leader = { id: 7, term: 8, address };
+
+const messages: readonly RaftMessage[] = [
+  { type: "preVote", ...at, lastIndex: 5, lastTerm: 4 },
+  { type: "preVoteReply", ...at, answer: "withheld", askedTerm: 6 },
+  { type: "vote", ...at, lastIndex: 5, lastTerm: 4, ordered: true },
+  { type: "voteReply", ...at, answer: "refused" },
+  {
+    type: "appendReply",
+    ...at,
+    result: "conflict",
+    prevIndex: 5,
+    matchIndex: 4,
+    hintIndex: 3,
+    hintTerm: 2,
+    durableIndex: 6,
+  },
+  { type: "heartbeat", ...at, commitIndex: 5 },
+  { type: "heartbeatReply", ...at, durableIndex: 6, commitIndex: 5 },
+  { type: "timeoutNow", ...at },
+  { type: "lostData", ...at, matchIndex: 5 },
+];
+export const founding: FoundingRecord = {
+  cluster: "g4",
+  founders: [
+    { id: 1, incarnation: hex16(0x11) },
+    { id: 2, incarnation: hex16(0x22) },
+  ],
+  parent: { clusterId: hex16(0xaa), index: 12, term: 3, chain: 0xfedc_ba98, earlier: [5] },
+};
+const hello: NodeHello = {
+  id: 2,
+  incarnation: hex16(0x22),
+  bootId: hex16(0xbb),
+  bootCount: 4,
+  clusterId: hex16(0xcc),
+  founding,
+  foundedMs: 1_700_000_000_000,
+  lastIndex: index,
+  member: true,
+  founders: [1, 2, 3],
+  timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
+  met: [{ id: 3, incarnation: hex16(0x33) }],
+  version: "1.2.3",
+  addresses: [address, { host: "192.168.1.255", port: 65_535 }],
+  receiveWindowBytes: 425_984,
+  userHost: "zoë@lab-07",
+  uptimeMs: 12_345,
+  dataDir: "/home/zoë/d2",
+  children: [{ clusterId: hex16(0xdd), outlived: true }],
+};
+
+export const frames: readonly WireFrame[] = [
+  ...messages.map((message) => ({ type: "raft", message }) as const),
+  {
+    type: "raft",
+    message: { type: "append", ...at, prevIndex: 5, prevTerm: 4, commitIndex: 3, records: [] },
+    prevChain: 0xfedc_ba98,
+    bytes,
+  },
+  {
+    type: "raft",
+    message: { type: "installSnapshot", ...at, lastIndex: 5, lastTerm: 4, configuration },
+    bytes,
+  },
+  { type: "check", index, term: 4, chain: 0xfedc_ba98 },
+  { type: "request", requestId: index, hops: 2, body: bytes },
+  { type: "response", requestId: index, body: bytes },
+  { type: "fence", clusterId: hex16(0xcc), term: 4, configuration },
+  { type: "needRecords", from: 5, to: index },
+  { type: "heal", firstIndex: index, bytes },
+  { type: "bye", reason: "stopped by zoë" },
+  { type: "machine", wallMs: 1_700_000_000_000, fullAtBytes: index },
+  { type: "first", firstEntry: index },
+  { type: "introduction", sequence: 5, introduction: introductionOf(hello) },
+  {
+    type: "introduction",
+    sequence: 6,
+    introduction: introductionOf({ ...hello, clusterId: null, founding: null, foundedMs: null }),
+  },
+  { type: "introduction", sequence: 7, introduction: introductionOf(null) },
+  { type: "introductionAck", sequence: 5 },
+  { type: "chunk", stream: 9, totalBytes: index, partBytes: 1_100, part: 7, bytes },
+  { type: "chunkAck", stream: 9, base: 7, windowBytes: 60_000, bits: bytes },
+];
+
+const change = { configurationIndex: 3 } as const;
+const append = {
+  type: "append",
+  clientId: hex16(0xc1),
+  firstSequence: index,
+  count: 300,
+  bornAt: 5,
+  ifLast: 4,
+  payloads: bytes,
+} as const;
+export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
+const row = { name: "vip", holder, periodMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+export const requests: readonly Request[] = [
+  append,
+  { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
+  { type: "readIndex" },
+  { type: "status", of: null },
+  { type: "status", of: 2 },
+  { type: "leader" },
+  { type: "stop", bootId: hex16(0xbb), kill: true, by: "zoë@lab-07", asLeader: false },
+  { type: "transfer", term: 4, to: null },
+  { type: "transfer", term: 4, to: 2 },
+  { type: "members", ...change, change: { type: "addLearner", id: 4, incarnation: hex16(0x44) } },
+  { type: "members", ...change, change: { type: "promote", id: 4 } },
+  { type: "members", ...change, change: { type: "demote", id: 4 } },
+  { type: "members", ...change, change: { type: "remove", id: 4 } },
+  { type: "members", ...change, change: { type: "replace", id: 4, incarnation: "" } },
+  { type: "members", ...change, change: { type: "add", id: 4, incarnation: "" } },
+  { type: "keep", after: 3, rule: { bytes: 30_000_000_000, ageMs: null } },
+  { type: "keep", after: null, rule: { bytes: null, ageMs: 5 } },
+  { type: "trim", firstEntry: index },
+  { type: "names", ask: { type: "look", name: null, token: 0 } },
+  { type: "names", ask: { type: "look", name: "vip", token: index } },
+  { type: "names", ask: { type: "wait", name: "vip", token: index, waitMs: 300 } },
+  {
+    type: "names",
+    ask: {
+      type: "claim",
+      name: "vip",
+      kind: "reader",
+      holder,
+      periodMs: 5_000,
+      position: 4,
+      after: 5,
+    },
+  },
+  { type: "names", ask: { type: "release", name: "vip", token: index, forgets: true } },
+  { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
+  { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
+  { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
+  { type: "sessions" },
+  { type: "readEntries", indexes: [5, index] },
+  { type: "caller", requestId: 7, userHost: "ana@lab-07", address: null },
+  { type: "resume", successors: [hex16(0xdd)] },
+];
+
+export const responses: readonly Response[] = [
+  {
+    type: "appended",
+    index,
+    count: 300,
+    term: 4,
+    timeMs: 1_700_000_000_000,
+    duplicate: true,
+    holders: [1, 999],
+    commitIndex: 5,
+  },
+  {
+    type: "records",
+    bytes,
+    firstIndex: 5,
+    lastIndex: index,
+    prevChain: 0xfedc_ba98,
+    commitIndex: 6,
+    staleMs: 7,
+  },
+  { type: "readIndex", index, term: 4 },
+  { type: "leader", leader, commitIndex: 5, bootId: hex16(0xbb), configurationIndex: 3 },
+  { type: "done", text: "added", configuration },
+  { type: "kept", firstEntry: index },
+  {
+    type: "names",
+    rows: [
+      { ...row, kind: "reader", position: 300, done: null, live: { heardMs: 400, waiting: 1 } },
+      { ...row, kind: "once", position: null, done: { exit: 3, tookMs: 41_000 }, live: null },
+    ],
+    commitIndex: 5,
+  },
+  { type: "sessions", rows: bytes },
+  { type: "entries", payloads: [bytes, null] },
+  { type: "refused", code: "stopping", text: "going", leader: null, number: 5 },
+  {
+    type: "refused",
+    code: "not leader",
+    text: "",
+    leader: { ...leader, address: null },
+    number: null,
+  },
+];
+
+export const beacon: Beacon = {
+  cluster: "g4",
+  auth: "key",
+  keyTag: 0xfedc_ba98,
+  clusterId: hex16(0xcc),
+  wireVersion: 3,
+  id: 2,
+  bootId: hex16(0xbb),
+  userHost: "zoë@lab-07",
+  port: 7_402,
+  state: { type: "member", term: 4, leader: 7 },
+  bye: false,
+};
+export const beacons: readonly Beacon[] = [
+  beacon,
+  { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
+  { ...beacon, state: { type: "leader", term: 4 }, bye: true },
+  { ...beacon, state: { type: "waiting", for: [1, 3] } },
+  { ...beacon, state: { type: "outside" }, auth: "open" },
+];
+export const query: Query = {
+  voice: hex16(0xdd),
+  interface: "10.0.0.7",
+  way: "broadcast",
+  beacon: null,
+};
+
+export const CONFIGURATION: Configuration = {
+  index: 3,
+  members: [1, 2, 3].map((id) => ({ id, incarnation: hex16(id), role: "voter" as const })),
+};
+
+export const REPORT: NodeReport = {
+  cluster: "test",
+  auth: "open",
+  clusterId: hex16(0xcc),
+  foundedMs: 1_700_000_000_000,
+  parent: null,
+  parentVoters: 0,
+  health: undefined,
+  id: 1,
+  incarnation: hex16(1),
+  bootId: hex16(1),
+  version: "1.0.0",
+  state: "member",
+  role: "leader",
+  term: 7,
+  votedFor: 1,
+  leader: 1,
+  leaderSinceMs: 12,
+  firstIndex: 1,
+  lastIndex: 42,
+  lastTerm: 7,
+  commitIndex: 42,
+  keep: { index: 9, rule: { bytes: 30_000_000_000, ageMs: null } },
+  configuration: CONFIGURATION,
+  founders: [1, 2, 3],
+  syncMs: 0.4,
+  longestPauseMs: 12,
+  address: { host: "10.0.0.1", port: 7_401 },
+  userHost: "ana@lab-07",
+  uptimeMs: 12_000,
+  executable: "./raft",
+  mute: null,
+  lostData: false,
+  networkDisk: false,
+  acceptsEntries: true,
+  disk: { freeBytes: 200e9, diskBytes: 250e9, logBytes: 4_711, fullInMs: null, scrubbedMs: 5 },
+  dataDir: "/home/ana/.local/state/raft/test/1",
+  dataPath: undefined,
+  awaitedSuccessor: undefined,
+  troubles: ["10.0.0.9 is heard"],
+  peers: [
+    {
+      id: 2,
+      incarnation: hex16(2),
+      userHost: "bia@lab-08",
+      address: { host: "10.0.0.2", port: 7_402 },
+      rttMs: 0.2,
+      lastContactMs: 12,
+      lastHeardWallMs: 1_700_000_000_000,
+      stopped: true,
+      dataDir: "/home/bia/d2",
+      matchIndex: 42,
+      term: 7,
+      member: true,
+      successor: undefined,
+    },
+  ],
+};
+
+export const answers: readonly Response[] = [...responses, { type: "status", report: REPORT }];
+
+/** Those of them that hold a request or an answer which can be read. */
+export const exchanges: readonly WireFrame[] = [
+  ...requests.map((request) => {
+    return { type: "request", requestId: 5, hops: 1, body: encodeRequest(request) } as const;
+  }),
+  ...answers.map((answer) => {
+    return { type: "response", requestId: 5, body: encodeResponse(answer) } as const;
+  }),
+];
+
+/** A node's hello that is nobody's in particular. */
+export function strangersHello(rolls: Rolls, id: number): ReturnType<typeof helloOf> {
+  const identity = {
+    id,
+    incarnation: Buffer.from(rolls.bytes(16)).toString("hex"),
+    bootId: Buffer.from(rolls.bytes(16)).toString("hex"),
+  };
+  return helloOf(identity, { clusterId: hex16(0xcc), bootCount: 1 + rolls.below(4) });
+}

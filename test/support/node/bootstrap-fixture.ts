@@ -1,0 +1,31 @@
+/** What processes say of themselves while a cluster is founded. */
+
+import type { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
+import type { NodeHello } from "../../../src/protocol/hello.ts";
+import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
+
+export const CLUSTER = "raft";
+
+/** Of each process only the last hello counts. */
+export function hear(formation: Formation, ...hellos: readonly NodeHello[]): void {
+  for (const hello of hellos) {
+    const others = formation.processes.filter(({ bootId }) => bootId !== hello.bootId);
+    formation.look([...others, hello]);
+  }
+}
+
+/** A hello with everything that formation does not look at filled in. */
+export function helloOf(parts: Partial<NodeHello> & Pick<NodeHello, "id">): NodeHello {
+  const identity = { id: parts.id, incarnation: `${parts.id}a`, bootId: `${parts.id}a.1` };
+  return {
+    ...helloOfNode(identity, { clusterId: null }),
+    member: false,
+    timings: DEFAULT_TIMINGS,
+    addresses: [],
+    userHost: `ana@lab-0${parts.id}`,
+    uptimeMs: 0,
+    dataDir: null,
+    ...parts,
+  };
+}

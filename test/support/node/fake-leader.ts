@@ -1,0 +1,169 @@
+/** The core and the log of a leader, as lists in memory. */
+
+import type { MemberParts } from "../../../src/node/replica/replica.ts";
+import { type Answer, refused } from "../../../src/node/responses.ts";
+import { readU32 } from "../../../src/protocol/bytes.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  RECORD_KIND,
+  type RecordHead,
+} from "../../../src/protocol/record.ts";
+import type { RefusalCode } from "../../../src/protocol/requests.ts";
+import type { Role } from "../../../src/raft/types.ts";
+import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import type { SessionRow } from "../../../src/state/session-table.ts";
+import type { LogRead } from "../../../src/storage/types.ts";
+
+/** So many entries that are all alike. */
+export function payloadsOf(count: number): Uint8Array {
+  return encodePayloads(Array.from({ length: count }, () => new Uint8Array(1)));
+}
+
+/** A log of heads, as the real one derives sessions and the last user entry from its prefix. */
+export class FakeLeader {
+  heads: RecordHead[] = [];
+  commitIndex = 0;
+  forgottenAt = 0;
+  acceptsEntries = true;
+  isShort = false;
+  term = 1;
+  refuse: RefusalCode | null = null;
+  /** Rounds that nobody has answered. */
+  readonly rounds: Answer[] = [];
+  role: Role = "leader";
+  leader: number | null = 1;
+  /** Reads whose index was asked for, here or of another leader. */
+  readonly askedHere: number[] = [];
+  askedElsewhere = 0;
+  firstEntry = 1;
+  /** Sessions that are. */
+  readonly forgotten = new Set<string>();
+  nowMs = 0;
+  /** `[i]`: of the record that begins with entry i. */
+  readonly payloads: Uint8Array[] = [];
+  readonly baseIndex = 0;
+  readonly unflushedBytes = 0;
+  uncommittedBytes = 0;
+  readonly names = new NameTable(NO_NAMES);
+
+  /** What a queue before it is given. */
+  get parts(): MemberParts {
+    const parts = {
+      core: this,
+      log: this,
+      reads: { offer: (_: null, answer: Answer) => void this.rounds.push(answer) },
+      machines: { isShort: () => this.isShort, timeMs: () => 0 },
+      clock: { monotonicMs: () => this.nowMs },
+      turns: { ask: () => {} },
+      peers: { leaderConnection: () => (this.leader === null ? undefined : {}) },
+      outgoing: { ask: () => ++this.askedElsewhere > 0 },
+    };
+    return parts as unknown as MemberParts;
+  }
+
+  get lastIndex(): number {
+    return this.heads.at(-1)?.lastIndex ?? 0;
+  }
+  get summary(): this {
+    return this;
+  }
+
+  get lastUserIndex(): number {
+    return this.lastUserIndexAt(Infinity);
+  }
+  lastUserIndexAt(index: number): number {
+    return (
+      this.heads.findLast((head) => head.kind === RECORD_KIND.user && head.lastIndex <= index)
+        ?.lastIndex ?? 0
+    );
+  }
+  session(clientId: string): SessionRow | undefined {
+    if (this.forgotten.has(clientId)) return undefined;
+    const last = this.heads.findLast(
+      (head) => head.clientId === clientId && head.kind === RECORD_KIND.user,
+    );
+    return last === undefined
+      ? undefined
+      : { lastSequence: last.firstSequence + last.count - 1, lastIndex: last.lastIndex };
+  }
+  recordAt(index: number): RecordHead | undefined {
+    return this.heads.find((head) => head.firstIndex <= index && index <= head.lastIndex);
+  }
+  read(index: number, bytesMax: number): LogRead | null {
+    const from = this.heads.findIndex((head) => index <= head.lastIndex);
+    if (from < 0) return null;
+    const records: Uint8Array[] = [];
+    let rest = bytesMax;
+    let lastIndex = 0;
+    for (const head of this.heads.slice(from)) {
+      const record = encodeRecord(head, this.payloads[head.firstIndex]!, 0);
+      if (records.length > 0) rest -= record.length;
+      if (rest < 0) break;
+      records.push(record);
+      ({ lastIndex } = head);
+    }
+    const firstIndex = this.heads[from]?.firstIndex ?? 0;
+    return { bytes: new Uint8Array(Buffer.concat(records)), firstIndex, lastIndex, prevChain: 0 };
+  }
+  termAt(index: number): number | undefined {
+    return this.recordAt(index)?.term;
+  }
+  readIndex(readId: number): boolean {
+    return this.askedHere.push(readId) > 0;
+  }
+  isSought(): boolean {
+    return false;
+  }
+  holdersOf(): readonly number[] {
+    return [1, 2];
+  }
+  /** A majority confirms this leader, or (null) nobody does. */
+  answerRounds(index: number | null = this.commitIndex, nowMs = 0): void {
+    this.nowMs = nowMs;
+    const { term } = this;
+    for (const answer of this.rounds.splice(0))
+      answer(index === null ? refused("busy") : { type: "readIndex", index, term });
+  }
+  propose(): unknown {
+    if (this.refuse !== null) return { ok: false, reason: this.refuse };
+    return { ok: true, firstIndex: this.lastIndex + 1, term: this.term };
+  }
+  appendNew(
+    { clientId, firstSequence }: { readonly clientId: string; readonly firstSequence: number },
+    payloads: Uint8Array,
+  ): void {
+    const { firstIndex } = this.push(clientId, firstSequence, readU32(payloads, 1));
+    this.payloads[firstIndex] = new Uint8Array(payloads);
+  }
+  push(
+    clientId: string,
+    firstSequence: number,
+    count: number,
+    kind: RecordHead["kind"] = RECORD_KIND.user,
+  ): RecordHead {
+    const firstIndex = this.lastIndex + 1;
+    const head = {
+      firstIndex,
+      lastIndex: firstIndex + count - 1,
+      count,
+      term: this.term,
+      kind,
+      timeMs: firstIndex * 10,
+      clientId,
+      firstSequence,
+      chain: 0,
+      bytes: 0,
+    };
+    this.heads.push(head);
+    const isUsers = kind === RECORD_KIND.user;
+    this.payloads[firstIndex] = isUsers ? payloadsOf(count) : encodePayloads([new Uint8Array(0)]);
+    return head;
+  }
+  noop(): void {
+    this.push("0".repeat(32), 0, 1, RECORD_KIND.noop);
+  }
+  truncate(from: number): void {
+    this.heads = this.heads.filter((head) => head.lastIndex < from);
+  }
+}

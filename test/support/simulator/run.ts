@@ -1,0 +1,91 @@
+/** Runs seeds of the simulator until time or seeds are used up, and prints what they found:
+ *
+ *      npx bun test/support/simulator/run.ts --seconds 60        seeds from 1 on; 60 seconds unless it is said
+ *      npx bun test/support/simulator/run.ts --seed 4711         that one alone, whatever time it takes
+ *      --from 100 --seeds 20                       seeds 100 to 119, however long they take
+ *      --nodes 5                                   so many in every seed, else 3, 5 or 7 by the seed
+ *      --elections 40                              faults strike for so many election timeouts
+ *      --strikes 6                                 so many times as often as usual
+ *      --quiet                                     few clients
+ *      --first                                     ends with the first seed that breaks
+ *      --faults                                    a line for each seed: what struck, the healing
+ *      --verbose                                   every event and every fault of it
+ *      --json                                      the sums alone, as one object
+ *
+ *  Exit code 1 after a violation; its seed is printed with the command that runs it again. A seed
+ *  is drawn here from all troubles at once; `raft simulate --seed` has a plan of its own. */
+
+import { parseArgs } from "node:util";
+import { grouped } from "../../chaos/measure.ts";
+import { answer, lengthOf, wholeOf } from "../../chaos/command-line.ts";
+import type { RunWatcher } from "./simulation.ts";
+import { runSeed, Tally } from "./swarm.ts";
+
+/** The time budget of a run that is given neither a number of seeds nor a time. */
+const DEFAULT_SECONDS = 60;
+
+const TELLING: RunWatcher = {
+  onEvent: ({ id }, event, nowMs) =>
+    console.log(nowMs.toFixed(2), id, JSON.stringify(event).slice(0, 300)),
+  onFault: (sentence, nowMs) => console.log(nowMs.toFixed(2), sentence),
+};
+
+await answer(import.meta.url, async () => {
+  const { values } = parseArgs({
+    options: {
+      seed: { type: "string" },
+      from: { type: "string", default: "1" },
+      seeds: { type: "string" },
+      seconds: { type: "string" },
+      nodes: { type: "string" },
+      elections: { type: "string" },
+      strikes: { type: "string" },
+      verbose: { type: "boolean", default: false },
+      faults: { type: "boolean", default: false },
+      json: { type: "boolean", default: false },
+      quiet: { type: "boolean", default: false },
+      first: { type: "boolean", default: false },
+    },
+  });
+  const { seed, verbose, json, quiet } = values;
+  const countOf = (name: "seeds" | "nodes" | "elections" | "strikes"): number | undefined =>
+    values[name] === undefined ? undefined : wholeOf(`--${name}`, values[name], 1);
+  const first = seed === undefined ? wholeOf("--from", values.from) : wholeOf("--seed", seed);
+  const count = seed === undefined ? (countOf("seeds") ?? Infinity) : 1;
+  const defaultSeconds = count === Infinity ? DEFAULT_SECONDS : Infinity;
+  const seconds =
+    values.seconds === undefined ? defaultSeconds : lengthOf("--seconds", values.seconds);
+  const endMs = performance.now() + seconds * 1_000;
+  const [nodes, elections, strikes] = [countOf("nodes"), countOf("elections"), countOf("strikes")];
+  const wish = { nodes, elections, strikes, verbose, quiet };
+  const startedMs = performance.now();
+  const tally = new Tally();
+  for (let next = first; next < first + count; next++) {
+    // The first one is run to its end.
+    if (next > first && performance.now() > endMs) break;
+    const outcome = await runSeed(next, wish, verbose ? TELLING : {});
+    const broken = tally.add(outcome);
+    if (values.faults && !json) {
+      const met = [outcome.strikes, outcome.faults].map((counts) => Object.fromEntries(counts));
+      console.log(next, ...met, outcome.liveness, outcome.fingerprint);
+    }
+    if (broken !== null && !json) console.log(broken);
+    if (broken !== null && values.first) break;
+  }
+  const summary = { ...tally.summary(), seconds: (performance.now() - startedMs) / 1_000 };
+  console.log(json ? JSON.stringify(summary) : summary);
+  if (!json) console.log(verdict(tally, first));
+  return tally.failures.length === 0 ? 0 : 1;
+});
+// A run may leave timers of its world behind.
+process.exit();
+
+function verdict(
+  { seeds, worldHours, faults, operations, failures }: Tally,
+  first: number,
+): string {
+  const tried = seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
+  const went = `${worldHours.toFixed(worldHours < 0.1 ? 4 : 2)} cluster-hours, ${grouped(faults)} faults, ${grouped(operations)} operations`;
+  if (failures.length === 0) return `ok: every promise held (${tried}: ${went})`;
+  return `BROKEN in ${failures.length} of ${tried} (${went}): ${failures.map(({ seed }) => seed).join(", ")}`;
+}

@@ -1,0 +1,439 @@
+/** A disk under a seed, a log on it, and an array that says what the log must hold: crashed and
+ *  recovered many times, trimmed, and now and then replaced by a snapshot. */
+
+import { expect } from "vitest";
+import { encode } from "../../../src/base/schema.ts";
+import type { LogIndex } from "../../../src/base/types.ts";
+import type { Disk } from "../../../src/os/disk.ts";
+import { type NameChange, nameChange, type NameRow } from "../../../src/protocol/leases.ts";
+import {
+  type Decision,
+  decisionAt,
+  encodeKeep,
+  encodeMembers,
+  encodeTrim,
+  readHead,
+  RECORD_KIND,
+  type RecordHead,
+  type RecordKind,
+} from "../../../src/protocol/record.ts";
+import type { Configuration, TermRun } from "../../../src/raft/types.ts";
+import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import { Derived } from "../../../src/state/replicated-state.ts";
+import type { SessionRow } from "../../../src/state/session-table.ts";
+import type { Summary } from "../../../src/state/summary.ts";
+import { foundingHead } from "../../../src/storage/directory/identity.ts";
+import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { OpenStore } from "../../../src/storage/open.ts";
+import type { LogLimits } from "../../../src/storage/types.ts";
+import {
+  CLUSTER_ID,
+  create,
+  FOUNDING,
+  INCARNATION,
+  nextRecord,
+  open,
+  overfull,
+  recordsIn,
+  SMALL,
+} from "./log-fixture.ts";
+import { MemoryDisk, stoppedDisk } from "./fake-disk.ts";
+
+/** One record as the model remembers it. */
+export interface Kept {
+  readonly head: RecordHead;
+  readonly hex: string;
+}
+
+/** What a start must find after a crash. */
+export interface Promised {
+  /** The log is one of these, as far as it goes. */
+  readonly logs: readonly (readonly Kept[])[];
+  readonly ackedIndex: LogIndex;
+  /** Entries below are gone, at least, and at most. */
+  readonly gone: readonly [least: LogIndex, most: LogIndex];
+}
+
+export class Model {
+  readonly disk: MemoryDisk;
+  readonly tasks: (() => void)[] = [];
+  readonly random: () => number;
+  store: OpenStore;
+  /** The log in memory, record by record, with those in front of its base. */
+  kept: Kept[] = [];
+  /** Logs that a crash may bring back because no write after their truncation was acknowledged. */
+  older: Kept[][] = [];
+  ackedIndex = 0;
+  commitIndex = 0;
+  /** What no crash may lower. */
+  firstEntry: LogIndex = 1;
+  nowMs = 0;
+  protected term = 1;
+  /** What committed trims and snapshots let go. */
+  private trimmedTo: LogIndex = 1;
+  private writeId = 0;
+  private truncations = 0;
+  /** Truncations until the last snapshot, while it is on no disk. */
+  private installedAt: number | null = null;
+
+  private readonly limits: LogLimits;
+  /** The disk, through whatever looks on. */
+  private readonly seen: Disk;
+
+  /** `onEnd`: told how a crash would leave the disk, before each step on it. */
+  constructor(
+    random: () => number,
+    limits = SMALL,
+    onEnd?: (left: MemoryDisk, promised: Promised) => void,
+  ) {
+    this.random = random;
+    this.limits = limits;
+    this.disk = new MemoryDisk({ schedule: (run) => this.tasks.push(run) });
+    create(this.disk, limits);
+    this.seen =
+      onEnd === undefined
+        ? this.disk
+        : stoppedDisk(this.disk, (left) => onEnd(left, this.promised()));
+    this.store = open(this.seen, limits);
+  }
+
+  get log(): LogStore {
+    return this.store.log;
+  }
+
+  promised(): Promised {
+    const logs = [[...this.kept], ...this.older];
+    return { logs, ackedIndex: this.ackedIndex, gone: [this.firstEntry, this.trimmedTo] };
+  }
+
+  pick(below: number): number {
+    return Math.floor(this.random() * below);
+  }
+
+  step(): void {
+    const turn = this.random();
+    if (turn < 0.35) this.append();
+    else if (turn < 0.55) this.flush();
+    else if (turn < 0.8) this.runTask();
+    else if (turn < 0.87) this.commit();
+    else if (turn < 0.91) this.truncate();
+    else if (turn < 0.92) this.install();
+    else if (turn < 0.96) this.read();
+    else this.tick();
+  }
+
+  append(): void {
+    if (this.random() < 0.1) this.term += 1;
+    const own = this.random() < 0.4 ? this.ownRecord() : null;
+    const large = this.random() < 0.1;
+    const payloads = Array.from({ length: 1 + this.pick(4) }, () => {
+      return new Uint8Array(this.pick(large ? 4_000 : 60)).map(() => this.pick(256));
+    });
+    const clientId = String(10 + this.pick(20)).repeat(16);
+    // Only a leader looks them up: that must change nothing.
+    this.log.session(String(10 + this.pick(20)).repeat(16));
+    const record = nextRecord(
+      this.log,
+      this.term,
+      own === null ? payloads : [own.payload],
+      own ?? { clientId },
+    );
+    this.log.append(record);
+    this.keep(record);
+  }
+
+  /** One that the cluster writes itself. */
+  private ownRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
+    const turn = this.pick(7);
+    if (turn === 0) return { kind: RECORD_KIND.noop, payload: new Uint8Array(0) };
+    if (turn === 1 || turn === 6) {
+      const members = [{ id: 1 + this.pick(9), incarnation: INCARNATION, role: "voter" }] as const;
+      return { kind: RECORD_KIND.configuration, payload: encodeMembers(members) };
+    }
+    if (turn > 3) return this.nameRecord();
+    const number = 1 + this.pick(this.commitIndex);
+    if (turn === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
+    const rule = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
+    return { kind: RECORD_KIND.keep, payload: encodeKeep(rule) };
+  }
+
+  /** Somebody claims one of a few names, or gives back what may be his. */
+  private nameRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
+    const { lastIndex } = this.log;
+    const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
+    const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
+    const rest = { periodMs: 5_000, position: null, after: lastIndex };
+    const token = this.log.names.get(name)?.token ?? 1;
+    const change: NameChange =
+      this.random() < 0.5
+        ? { type: "claim", name, kind: "reader", holder, ...rest }
+        : { type: "release", name, token, forgets: this.random() < 0.5 };
+    return { kind: RECORD_KIND[change.type], payload: encode(nameChange, change) };
+  }
+
+  private keep(record: Uint8Array): void {
+    const head = readHead(record, 0);
+    if (typeof head === "string") throw new Error(head);
+    this.kept.push({ head, hex: Buffer.from(record).toString("hex") });
+  }
+
+  flush(): void {
+    const lastIndex = this.log.lastIndex;
+    const kept = [...this.kept];
+    const truncations = this.truncations;
+    this.log.flush(
+      () => (this.writeId += 1),
+      () => {
+        if (this.installedAt !== null && this.installedAt > truncations) return;
+        this.installedAt = null;
+        // A completion counts for what it wrote and what is still in the log.
+        const same = this.kept.filter((record, at) => record.hex === kept[at]?.hex);
+        const acked = Math.min(lastIndex, same.at(-1)?.head.lastIndex ?? 0);
+        this.ackedIndex = Math.max(this.ackedIndex, acked);
+        // A truncation is durable with the first write that began after it.
+        if (truncations === this.truncations) this.older = [];
+      },
+    );
+  }
+
+  runTask(): void {
+    this.tasks.splice(this.pick(this.tasks.length), 1)[0]?.();
+  }
+
+  /** Until nothing is under way; then all that was to be written is. */
+  settle(): void {
+    while (this.tasks.length > 0) this.runTask();
+    expect(this.log.writing).toBe(false);
+  }
+
+  commit(): void {
+    const below = this.kept.filter((record) => record.head.lastIndex >= this.commitIndex);
+    const upTo = below[this.pick(below.length)];
+    if (upTo === undefined || this.random() < 0.5) return;
+    // Others may commit what is not durable here; a crash may then lose it here, and only here.
+    this.commitIndex = upTo.head.lastIndex;
+    for (const record of this.kept)
+      if (record.head.lastIndex <= this.commitIndex)
+        this.trimmedTo = Math.max(this.trimmedTo, decisionOf(record).firstEntry ?? 1);
+    this.log.committed(this.commitIndex);
+  }
+
+  truncate(): void {
+    const above = this.kept.filter((record) => record.head.firstIndex > this.commitIndex);
+    const from = above[this.pick(above.length)];
+    if (from === undefined) return;
+    this.older.push([...this.kept]);
+    this.truncations += 1;
+    const { firstIndex } = from.head;
+    this.kept = this.kept.filter((record) => record.head.firstIndex < firstIndex);
+    this.log.truncate(firstIndex, this.kept.at(-1)?.head.chain);
+    this.ackedIndex = Math.min(this.ackedIndex, firstIndex - 1);
+    this.term += 1;
+  }
+
+  /** A member that holds the same log up to some place begins behind it, and sends its head. */
+  install(): void {
+    const above = this.kept.filter((record) => record.head.firstIndex > this.commitIndex);
+    const before = above[this.pick(above.length)]?.head;
+    if (before === undefined) return;
+    this.older.push([...this.kept]);
+    this.truncations += 1;
+    this.installedAt = this.truncations;
+    this.kept = this.kept.filter(({ head }) => head.lastIndex <= before.lastIndex);
+    this.log.install(this.headBehind(before));
+    this.trimmedTo = Math.max(this.trimmedTo, before.lastIndex + 1);
+    this.commitIndex = before.lastIndex;
+    this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
+  }
+
+  /** Of another member's segment, which begins behind that record. */
+  protected headBehind(before: RecordHead): Uint8Array {
+    const firstIndex = before.lastIndex + 1;
+    const derived = new Derived(foundingHead(FOUNDING), SMALL.sessionsMax);
+    for (const record of this.kept)
+      if (record.head.lastIndex < firstIndex) derived.advance(record.head, decisionOf(record));
+    return encodeSegmentHead({
+      segmentBytes: this.limits.segmentBytesMin,
+      creation: 1 + this.pick(1_000),
+      clusterId: CLUSTER_ID,
+      firstIndex,
+      termBefore: before.term,
+      chainBefore: before.chain,
+      firstBatch: 1 + this.pick(1_000),
+      logStart: 1 + this.pick(firstIndex),
+      firstEntry: 1 + this.pick(firstIndex),
+      previous: this.pick(1_000),
+      derived: derived.headAt(firstIndex, 1 + this.pick(firstIndex)),
+    });
+  }
+
+  /** Some old record, wherever it is. */
+  read(): void {
+    this.log.read(1 + this.pick(this.log.lastIndex), 1);
+    this.log.endTurn();
+  }
+
+  tick(): void {
+    this.nowMs += this.pick(150);
+    this.log.tick(this.nowMs);
+  }
+
+  /** The power goes, or only the process. */
+  crash(power: boolean): void {
+    this.firstEntry = Math.max(this.firstEntry, this.log.firstEntry);
+    if (power) this.disk.powerCut(this.random, this.random());
+    else this.disk.crash();
+    this.tasks.length = 0;
+    this.recover();
+  }
+
+  recover(): void {
+    const promised = this.promised();
+    expect(overfull(this.disk)).toEqual([]);
+    this.store = open(this.seen, this.limits);
+    const { log } = this.store;
+    expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
+    this.kept = foundBy(this.store, promised);
+    this.installedAt = null;
+    this.older = [];
+    this.ackedIndex = log.lastIndex;
+    this.commitIndex = Math.min(this.commitIndex, log.lastIndex);
+    log.committed(this.commitIndex);
+    this.term = Math.max(this.term, this.store.hardState.term);
+    this.check();
+  }
+
+  /** What is derived is what the records say, and so is what is handed on. */
+  check(): void {
+    const { log, kept } = this;
+    const { baseIndex } = log;
+    const isPast = ({ head }: Kept): boolean => head.lastIndex <= baseIndex;
+    expect(recordsOf(log).map((record) => record.hex)).toEqual(
+      kept.filter((record) => !isPast(record)).map((record) => record.hex),
+    );
+    expect(log.read(baseIndex, 1)).toBeNull();
+    expectTold(log, kept);
+    expect([log.runs, log.configurations]).toEqual([
+      runsOf(kept.filter((record) => !isPast(record))),
+      configurationsOf(kept, baseIndex),
+    ]);
+    expect(log.summary.keep).toEqual(summaryOf(kept).keep);
+    expect(namesIn(log.names)).toEqual(namesOf(kept));
+    expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
+    this.firstEntry = log.firstEntry;
+    if (this.installedAt !== null) return;
+    expect(log.firstEntry).toBeGreaterThan(baseIndex);
+    const snapshot = decodeSegmentHead(log.snapshotHead()!);
+    if (typeof snapshot === "string" || snapshot.derived === null) throw new Error("no snapshot");
+    expect(snapshot.firstIndex).toBe(baseIndex + 1);
+    const { summary } = snapshot.derived;
+    const derived = new Derived(snapshot.derived, SMALL.sessionsMax);
+    const session = derived.sessions.get.bind(derived.sessions);
+    expectTold({ summary: summary, session }, kept.filter(isPast));
+    expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
+    expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
+  }
+}
+
+/** What was acknowledged is there; what else is there was once the log; nothing is called damage.
+ *  All records, with those in front of the log's base. */
+export function foundBy(
+  { log, voteFromCommitIndex }: OpenStore,
+  { logs, ackedIndex, gone }: Promised,
+): Kept[] {
+  expect([log.damage, voteFromCommitIndex]).toEqual([[], 0]);
+  expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
+  expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
+  expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
+  const found = recordsOf(log);
+  for (const kept of logs) {
+    const past = kept.filter(({ head }) => head.lastIndex <= log.baseIndex);
+    if (found.every(({ hex }, at) => hex === kept[past.length + at]?.hex))
+      return [...past, ...found];
+  }
+  throw new Error("this was never the log");
+}
+
+/** The rows by their names. */
+function namesIn(table: NameTable): ReadonlyMap<string, NameRow> {
+  return new Map([...table.open].map((row) => [row.name, row]));
+}
+
+function namesOf(records: readonly Kept[]): ReadonlyMap<string, NameRow> {
+  const table = new NameTable(NO_NAMES);
+  for (const record of records) {
+    const { change } = decisionOf(record);
+    if (change !== undefined) table.apply(change, record.head.firstIndex, record.head.timeMs);
+  }
+  return namesIn(table);
+}
+
+function decisionOf({ head, hex }: Kept): Decision {
+  const decision = decisionAt(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
+  if (typeof decision === "string") throw new Error(`entry ${head.firstIndex}: ${decision}`);
+  return decision;
+}
+
+/** Where their terms begin. */
+function runsOf(records: readonly Kept[]): readonly TermRun[] {
+  const places = records.map(({ head: { firstIndex, term } }) => ({ firstIndex, term }));
+  return places.filter(({ term }, at) => term !== places[at - 1]?.term);
+}
+
+/** The one in force at `baseIndex`, and all behind it. */
+function configurationsOf(records: readonly Kept[], baseIndex: LogIndex): readonly Configuration[] {
+  const changes = records.flatMap((record) => {
+    const { members } = decisionOf(record);
+    return members === undefined ? [] : [{ index: record.head.firstIndex, members }];
+  });
+  const all = [...foundingHead(FOUNDING).configurations, ...changes];
+  return all.slice(all.findLastIndex(({ index }) => index <= baseIndex));
+}
+
+/** What of a summary has nothing to do with clients. */
+function summaryOf(records: readonly Kept[]): Omit<Summary, "lastUserIndex" | "forgottenAt"> {
+  let { trim, keep, format } = foundingHead(FOUNDING).summary;
+  for (const record of records) {
+    const { firstIndex: index } = record.head;
+    const { firstEntry, keep: rule, format: raised = format } = decisionOf(record);
+    format = raised;
+    if (rule !== undefined) keep = { index, rule };
+    if (firstEntry !== undefined)
+      trim = { index, firstEntry: Math.max(firstEntry, trim.firstEntry) };
+  }
+  const recordBytes = records.reduce((sum, { head }) => sum + head.bytes, 0);
+  const newestTimeMs = Math.max(0, ...records.map(({ head }) => head.timeMs));
+  return { trim, keep, recordBytes, newestTimeMs, format };
+}
+
+/** Sessions and users' entries as these records make them. */
+function expectTold(told: Pick<LogStore, "session" | "summary">, records: readonly Kept[]): void {
+  const users = records.flatMap(({ head }) => (head.kind === RECORD_KIND.user ? [head] : []));
+  const sessions = new Map<string, SessionRow>();
+  let forgottenAt = 0;
+  for (const { clientId, firstSequence, count, lastIndex } of users) {
+    sessions.delete(clientId);
+    sessions.set(clientId, { lastSequence: firstSequence + count - 1, lastIndex });
+    if (sessions.size <= SMALL.sessionsMax) continue;
+    const [oldest = "", row] = [...sessions.entries()][0] ?? [];
+    forgottenAt = Math.max(forgottenAt, row?.lastIndex ?? 0);
+    sessions.delete(oldest);
+  }
+  expect(told.summary.lastUserIndex).toBe(users.at(-1)?.lastIndex ?? 0);
+  expect(told.summary.forgottenAt).toBe(forgottenAt);
+  for (const { clientId } of users) expect(told.session(clientId)).toEqual(sessions.get(clientId));
+}
+
+/** Everything readable, in one pass; fails on a gap. */
+export function recordsOf(log: LogStore): Kept[] {
+  const found: Kept[] = [];
+  for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
+    const read = log.read(index, 5_000);
+    if (read === null) throw new Error(`entry ${index} of ${log.lastIndex} cannot be read`);
+    for (const { head, bytes } of recordsIn(read.bytes))
+      found.push({ head, hex: Buffer.from(bytes).toString("hex") });
+    index = read.lastIndex + 1;
+  }
+  return found;
+}

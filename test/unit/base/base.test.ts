@@ -1,0 +1,160 @@
+/** What two or more folders use: assertions, addresses, ids and text of others, buggify places. */
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import * as fc from "fast-check";
+import { afterEach, describe, expect, it } from "vitest";
+import { assert, InvariantError } from "../../../src/base/assert.ts";
+import { setBuggify, buggify } from "../../../src/base/buggify.ts";
+import {
+  type Address,
+  addressText,
+  isIpv4,
+  isLoopback,
+  outerAddress,
+  parseAddress,
+  userAndHost,
+} from "../../../src/base/hosts.ts";
+import { idAt } from "../../../src/base/ids.ts";
+import { printable, printableJson } from "../../../src/base/text.ts";
+
+it.each([
+  ["a text", "7 is beyond 6"],
+  ["a function that makes it", () => "7 is beyond 6"],
+])("a broken invariant stops with its text, given as %s", (_, message) => {
+  expect(() => assert(false, message)).toThrow(new InvariantError("7 is beyond 6"));
+});
+
+it("a text is not made for an invariant that holds", () => {
+  assert(true, () => {
+    throw new Error("it was made");
+  });
+});
+
+it("an IPv4 address is four numbers up to 255 and nothing else", () => {
+  fc.assert(fc.property(fc.ipV4(), (address) => isIpv4(address)));
+  for (const text of [
+    "",
+    "1.2.3",
+    "1.2.3.4.",
+    "1.2.3.4.5",
+    "01.2.3.4",
+    "256.1.1.1",
+    "a.b.c.d",
+    "1.2.3.4\n",
+    " 1.2.3.4",
+  ]) {
+    expect([text, isIpv4(text)]).toEqual([text, false]);
+  }
+});
+
+it("loopback is every address that begins with 127", () => {
+  expect(["127.0.0.1", "127.9.9.9", "10.127.0.1", "1.27.0.1"].map(isLoopback)).toEqual([
+    true,
+    true,
+    false,
+    false,
+  ]);
+});
+
+it.each([
+  ["ana@lab-07", "ana", "lab-07"],
+  ["ana@school.example@lab-07", "ana@school.example", "lab-07"],
+  ["lab-07", "", "lab-07"],
+  ["", "", ""],
+])("%s is user and machine", (text, user, host) => {
+  expect(userAndHost(text)).toEqual({ user, host });
+});
+
+it("an address is read back from its text, and nothing else is one", () => {
+  fc.assert(
+    fc.property(fc.ipV4(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {
+      expect(parseAddress(addressText({ host, port }))).toEqual({ host, port });
+    }),
+  );
+  for (const text of ["", "10.0.0.8", "10.0.0.8:", "10.0.0.8:0", "10.0.0.8:65536", "lab:7401"])
+    expect([text, parseAddress(text)]).toEqual([text, null]);
+});
+
+it("a node that was met over loopback or a bridge of its machine is known to others by its own first address", () => {
+  const [near, far, other] = ["127.0.0.1", "10.0.0.8", "172.17.0.1"].map((host) => ({
+    host,
+    port: 7_402,
+  })) as [Address, Address, Address];
+  expect(outerAddress(near, [far, other, near])).toEqual(far);
+  expect(outerAddress(other, [far])).toEqual(other);
+  expect(outerAddress(near, [])).toEqual(near);
+  // A bridge of that machine stands behind loopback.
+  expect(outerAddress(other, [far, near, other])).toEqual(far);
+  expect(outerAddress(other, [other, near])).toEqual(other);
+});
+
+describe("the text of an id", () => {
+  it("is that of its own bytes, whatever came before and wherever it lies", () => {
+    // Few values a byte: many ids share a place, and many come twice.
+    const byte = fc.constantFrom(0, 1, 0x80, 0xff);
+    const bytes = fc.uint8Array({ minLength: 16, maxLength: 60 });
+    const narrow = fc.array(byte, { minLength: 16, maxLength: 60 });
+    const whole = fc.oneof(
+      bytes,
+      narrow.map((list) => Uint8Array.from(list)),
+    );
+    fc.assert(
+      fc.property(fc.array(fc.tuple(whole, fc.nat(44)), { maxLength: 60 }), (reads) => {
+        for (const [list, wish] of reads) {
+          const at = Math.min(wish, list.length - 16);
+          const expected = Buffer.from(list.slice(at, at + 16)).toString("hex");
+          expect(idAt(list, at)).toBe(expected);
+        }
+      }),
+      { numRuns: 300 },
+    );
+  });
+
+  it("stays right when ids that share a place alternate", () => {
+    const place = Uint8Array.from({ length: 16 }, (_, at) => (at < 8 ? 7 : at));
+    for (let byte = 8; byte < 16; byte++) {
+      const other = place.with(byte, 0xee);
+      for (const one of [place, other, place, other])
+        expect(idAt(one, 0)).toBe(Buffer.from(one).toString("hex"));
+    }
+  });
+});
+
+it.each([
+  ["zoë@große-kiste \u{1f600}", "zoë@große-kiste \u{1f600}"],
+  ["two\nlines\r\tand \u001b[31mred", "two\\nlines\\r\\tand \\x1b[31mred"],
+  ["\u0000\u007f\u0085\u009b", "\\x00\\x7f\\u0085\\u009b"],
+  ["\u2028\u202e\u2066", "\\u2028\\u202e\\u2066"],
+])("%j is shown as %j, also when it is shown again", (text, shown) => {
+  expect(printable(text)).toBe(shown);
+  expect(printable(shown)).toBe(shown);
+});
+
+it("is the same JSON to a program, and no order to a terminal", () => {
+  const value = { entry: "a\u001b\u009b31m\u202e\n\u007f" };
+  const json = printableJson(value);
+  expect(json).toBe('{"entry":"a\\u001b\\u009b31m\\u202e\\n\\u007f"}');
+  expect(JSON.parse(json)).toEqual(value);
+});
+
+const SOURCES = join(import.meta.dirname, "../../../src");
+
+describe("buggify places", () => {
+  afterEach(() => setBuggify(null));
+
+  it("are never taken unless a simulation says so", () => {
+    expect(buggify("small batch")).toBe(false);
+    setBuggify((place) => place === "small batch");
+    expect([buggify("small batch"), buggify("yield")]).toEqual([true, false]);
+    setBuggify(null);
+    expect(buggify("small batch")).toBe(false);
+  });
+
+  it("are switched on by nothing in src", () => {
+    const deciders = readdirSync(SOURCES, { recursive: true, encoding: "utf8" })
+      .filter((file) => file.endsWith(".ts"))
+      .filter((file) => readFileSync(join(SOURCES, file), "utf8").includes("setBuggify"));
+    expect(deciders).toEqual(["base/buggify.ts"]);
+  });
+});

@@ -1,0 +1,91 @@
+/** The default that `--help` shows for an option is the value that the command uses. */
+
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
+import type { RaftCommand } from "../../../src/cli/command.ts";
+import { readWish as readBenchOptions } from "../../../src/cli/commands/bench.ts";
+import { readWish as readSimulateOptions } from "../../../src/cli/commands/simulate.ts";
+import { readLogSettings } from "../../../src/cli/output/logger.ts";
+import { allCommands } from "../../../src/cli/registry.ts";
+import { readUpSettings } from "../../../src/cli/up/node-options.ts";
+import { RaftClient } from "../../../src/client/client.ts";
+import { datagramSizes } from "../../../src/os/host.ts";
+import { commandContext, endOf, linuxMachine, parseLine } from "../../support/cli/cli-fixture.ts";
+
+/** The arguments without which a command does not get as far as connecting. */
+const REQUIRED: Readonly<Record<string, readonly string[]>> = {
+  up: ["--id", "1"],
+  send: ["hello"],
+  http: ["8080"],
+  trim: ["--before", "5"],
+  backup: ["/backup"],
+  restore: ["/backup", "--id", "1"],
+};
+
+/** Returns a value that depends on what `command` uses for `option`, given these arguments. */
+async function effectOf(command: RaftCommand, option: string, typed: readonly string[]) {
+  // `lock` and `consume` read the TTL only if they get a name.
+  const words = option === "ttl" ? ["name"] : (REQUIRED[command.name] ?? []);
+  const parsed = await parseLine(command, [...words, ...typed]);
+  if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
+  const args = new SettingsReader(parsed.args, {});
+  const context = commandContext(linuxMachine(), [command.name], []);
+  if (option === "timeout" || option === "ttl") {
+    const connect = vi.spyOn(RaftClient, "connect").mockRejectedValue(new Error("no cluster"));
+    const read = vi.spyOn(args, "read");
+    await endOf(command.run(args, context));
+    if (option === "timeout") return connect.mock.lastCall?.[0]?.timeoutMs;
+    return read.mock.results[read.mock.calls.findIndex(([name]) => name === "ttl")]
+      ?.value as unknown;
+  }
+  if (command.name === "bench") return readBenchOptions(args);
+  if (command.name === "simulate") return readSimulateOptions(args, 0);
+  const [{ founders, timings, mtuBytes }] = readUpSettings(
+    args,
+    readLogSettings(args),
+    context,
+  ).nodes;
+  return [founders, timings, datagramSizes(mtuBytes)({ host: "203.0.113.1", port: 7401 })];
+}
+
+const options = (await allCommands()).flatMap((command) =>
+  Object.entries(command.args).flatMap(([option, flag]) => {
+    return flag.type === "string" ? [{ command, option, text: flag.defaultText }] : [];
+  }),
+);
+
+afterEach(() => void vi.restoreAllMocks());
+
+describe("the default in --help", () => {
+  const numeric = options.flatMap(({ command, option, text }) => {
+    const [, number, unit = ""] = /^(\d+)(ms|s)?(?:$|[,;])/.exec(text) ?? [];
+    return number === undefined
+      ? []
+      : [[command.name, option, Number(number), unit, command] as const];
+  });
+
+  it("is a duration for every --timeout", () => {
+    const timeouts = options.filter(({ option }) => option === "timeout");
+    expect(timeouts.length).toBeGreaterThan(10);
+    expect(numeric.filter(([, option]) => option === "timeout")).toHaveLength(timeouts.length);
+  });
+
+  it.each(numeric)("of %s --%s is %d%s", async (_name, option, number, unit, command) => {
+    const effect = await effectOf(command, option, []);
+    expect(await effectOf(command, option, [`--${option}=${number}${unit}`])).toEqual(effect);
+    expect(await effectOf(command, option, [`--${option}=${number + 1}${unit}`])).not.toEqual(
+      effect,
+    );
+  });
+
+  it("says that an option is required only where the command fails without it", async () => {
+    const required = options.filter(({ text }) => text.startsWith("required"));
+    const names = required.map(({ command, option }) => `${command.name} --${option}`);
+    expect(names).toEqual(["up --id", "trim --before", "restore --id"]);
+    for (const { command, option } of required) {
+      const args = new SettingsReader({ _: command.name === "restore" ? ["/backup"] : [] }, {});
+      const context = commandContext(linuxMachine(), [command.name], []);
+      expect((await endOf(command.run(args, context))).error).toContain(`--${option}`);
+    }
+  });
+});

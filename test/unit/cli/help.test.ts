@@ -1,0 +1,180 @@
+/** The help: it names what exists, all of it, and nothing else. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
+import { FLAG_ENVIRONMENT, FLAGS } from "../../../src/cli/args/options.ts";
+import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
+import { GUIDES } from "../../../src/cli/help/guides.ts";
+import { renderCommandHelp, renderMainHelp } from "../../../src/cli/help/usage.ts";
+import { COMMAND_NAMES, loadCommand, TYPED_NAMES } from "../../../src/cli/registry.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { parseLine } from "../../support/cli/cli-fixture.ts";
+
+const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
+  (command) => command !== null,
+);
+
+/** Words of a command line, without quotes. */
+function words(line: string): string[] {
+  return [...line.matchAll(/"([^"]*)"|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
+}
+
+describe("raft --help", () => {
+  const help = renderMainHelp("./raft", "1.0.0", commands, GUIDES);
+  it("names every command with its summary", () => {
+    for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
+  });
+  it("shows the usage first, groups the commands, lists the guides and fits 80 columns", () => {
+    expect(help).toMatch(/^raft 1\.0\.0 - .*\n\nUsage: \.\/raft <command> \[options\]\n/);
+    const groups = [...help.matchAll(/^(\w.*):\n {2}(\S+)/gm)].map(
+      ([, title, first]) => `${title}: ${first}`,
+    );
+    expect(groups.slice(1, 6)).toEqual([
+      "Basic commands: up",
+      "Cluster management: members",
+      "Data management: retention",
+      "Coordination: lock",
+      "Tools: http",
+    ]);
+    const guides = help.slice(help.indexOf("Guides (./raft help <guide>):"));
+    for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
+    for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
+  });
+  it("names every variable and every exit code", () => {
+    for (const variable of Object.values(FLAG_ENVIRONMENT)) expect(help).toContain(variable);
+    for (const code of [0, 1, 2, 3, 4, 5, 6, 7, 8, 124, 125, 126, 127, 130])
+      expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
+  });
+});
+
+describe.each(commands.map((command) => [command.name, command] as const))(
+  "raft %s --help",
+  (_name, command: RaftCommand) => {
+    const help = renderCommandHelp("./raft", command);
+
+    it("fits 80 columns, and breaks no command", () => {
+      for (const line of help.split("\n")) {
+        expect(line.length).toBeLessThanOrEqual(80);
+        expect(line.replaceAll(/[^`]/g, "").length % 2, line).toBe(0);
+      }
+      const said = [command.summary, ...(command.notes ?? [])].join(" ");
+      const name = new RegExp(`\\braft (help|${COMMAND_NAMES.join("|")})\\b`);
+      expect(said.replaceAll(/`[^`]*`/g, "")).not.toMatch(name);
+    });
+
+    it("names all its flags, their variables, its exit codes, and examples", () => {
+      for (const flag of Object.keys(command.args)) expect(help).toContain(`--${flag}`);
+      for (const [flag, variable] of Object.entries(FLAG_ENVIRONMENT))
+        expect(help.includes(variable)).toBe(flag in command.args);
+      for (const code of [0, 1, 2, ...command.exits])
+        expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
+      expect(command.examples.length).toBeGreaterThan(0);
+    });
+
+    it("shows a default, or that it is required, for every option that takes a value", () => {
+      const [, options = ""] = /\nOptions:\n(.*?)\n\n/s.exec(help) ?? [];
+      const rows = options
+        .split(/\n(?= {2}(?:-\w, | {4})--)/)
+        .map((row) => row.replace(/\s+/g, " "));
+      expect(rows).toHaveLength(Object.keys(command.args).length + 1);
+      for (const [at, { type }] of Object.values(command.args).entries())
+        expect(/ \((default: \S.*|required.*)\)$/.test(rows[at] ?? ""), rows[at]).toBe(
+          type === "string",
+        );
+    });
+
+    it("has no flag that is not in the table", () => {
+      for (const flag of help.match(/(?<=\s)--[a-z-]+/g) ?? [])
+        expect(["--help", "--version", ...Object.keys(FLAGS).map((name) => `--${name}`)]).toContain(
+          flag,
+        );
+    });
+
+    it("names only commands that exist", () => {
+      for (const [, name] of help.matchAll(/\.\/raft ([a-z-]+)/g))
+        expect(TYPED_NAMES).toContain(name);
+    });
+
+    it("has examples that would be accepted", async () => {
+      for (const [line] of command.examples) {
+        const [name = "", ...rest] = words(line.split(/ \|\| | < /)[0] ?? "");
+        const meant = await loadCommand(name);
+        expect(meant?.name).toBe(command.name);
+        expect(await parseLine(command, rest), line).toMatchObject({ type: "ok" });
+      }
+    });
+  },
+);
+
+describe("the commands", () => {
+  it("are known by their names and aliases, and by nothing that every object has", async () => {
+    expect((await loadCommand("down"))?.name).toBe("stop");
+    expect(await loadCommand("toString")).toBe(null);
+    expect(await loadCommand("constructor")).toBe(null);
+  });
+
+  it("name each letter once", () => {
+    for (const command of commands) {
+      const letters = Object.values(command.args).flatMap(({ alias }) => alias ?? []);
+      expect(new Set(letters).size).toBe(letters.length);
+      expect(letters).not.toContain("h");
+    }
+  });
+});
+
+// ---------------------------------------------------------------------------------------------
+// What a shell makes of Tab, typed to the shell itself.
+
+async function scriptFor(shell: string): Promise<string> {
+  let script = "";
+  const terminal = { out: async (text: string) => void (script += text) };
+  const args = new SettingsReader({ _: [shell] }, {});
+  await (await loadCommand("completion"))?.run(args, { terminal } as unknown as CommandContext);
+  return script;
+}
+
+const SHELLS = [
+  ["bash", ["--norc"], 'raft() { echo "<$*>"; }'],
+  ["zsh", ["-f"], 'autoload -U compinit; compinit -uD; raft() { echo "<$*>"; }'],
+  ["fish", ["--no-config"], 'function raft; echo "<$argv>"; end'],
+] as const;
+/** What is typed before Tab, and what there is after it. */
+const LINES = [
+  ["tra", "transfer-leader"],
+  ["up --loc", "up --local"],
+  ["key cl", "key client"],
+  ["help ht", "help http"],
+] as const;
+
+for (const [shell, flags, setUp] of SHELLS) {
+  const isMissing = Bun.which(shell) === null;
+  if (isMissing) console.warn(`skipped: what ${shell} makes of Tab (there is no ${shell})`);
+  it.skipIf(isMissing)(`${shell} completes commands, flags and words`, async () => {
+    const directory = temporaryFolder("completion");
+    const file = join(directory, "script");
+    writeFileSync(file, `${setUp}\n${await scriptFor(shell)}`);
+    let text = "";
+    const child = Bun.spawn([shell, ...flags, "-i"], {
+      cwd: directory,
+      env: { PATH: process.env["PATH"], HOME: directory, TERM: "dumb" },
+      terminal: { data: (_, chunk) => void (text += new TextDecoder().decode(chunk)) },
+    });
+    onTestFinished(async () => {
+      child.kill("SIGKILL");
+      await child.exited;
+    });
+    child.terminal?.write(`source ${file}\n`);
+    for (const [typed, whole] of LINES) {
+      child.terminal?.write(`raft ${typed}\t\n`);
+      await expect.poll(() => text, { timeout: 10_000 }).toContain(`<${whole}>`);
+    }
+  });
+}
+
+it("fish is told what each flag means", async () => {
+  expect(await scriptFor("fish")).toMatch(
+    /^complete -c raft -n '__fish_seen_subcommand_from up' -l detach -s d -d 'Run the node in the background/m,
+  );
+});

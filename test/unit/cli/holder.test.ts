@@ -1,0 +1,500 @@
+/** What `lock`, `once` and `consume` ask of the cluster, and when, on virtual time; and their
+ *  lists. The numbered schedules are those by which two commands would run, or none, if it were
+ *  done otherwise. */
+
+import { constants } from "node:os";
+import { describe, expect, it } from "vitest";
+import { renderNames } from "../../../src/cli/commands/lock.ts";
+import type { ReceivedSignal, Run } from "../../../src/cli/supervisor/command-runner.ts";
+import {
+  Holder,
+  type HolderEnvironment,
+  moveReader,
+  runEach,
+  runLocked,
+  runOnce,
+} from "../../../src/cli/supervisor/lease-runner.ts";
+import type { Ended } from "../../../src/cli/supervisor/watchdog.ts";
+import { type LogEntry, RaftError } from "../../../src/client/types.ts";
+import type { NameKind, NameRow } from "../../../src/protocol/leases.ts";
+import { VirtualTime } from "../../support/client/fake-clock.ts";
+import { pageOf } from "../../support/http/fake-log.ts";
+import { at } from "../../support/cli/cli-fixture.ts";
+
+const T = 5_000;
+const LOCK = { periodMs: T, waits: true, restarts: false };
+const DONE: Ended = { began: true, exit: 0, isLost: false, error: null };
+const NOT_BEGUN: Ended = { ...DONE, began: false };
+
+/** A command that runs until a test ends it. */
+interface FakeRun {
+  readonly run: Run;
+  /** What it was told: "confirmed 500", "lost", "signal 15". */
+  readonly told: string[];
+  readonly giveUp: () => void;
+  readonly end: (ended?: Partial<Ended>) => void;
+}
+
+type Client = HolderEnvironment["client"];
+
+/** A holder whose client answers as a test says, else as if all were well. */
+function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = []) {
+  const time = new VirtualTime();
+  const calls: string[] = [];
+  const said: string[] = [];
+  const runs: FakeRun[] = [];
+  const claimants = new Set<string>();
+  let take = (_signal: ReceivedSignal): void => {};
+  const usual: Client = {
+    claim: async (name, kind) => ({ isYours: true, row: row({ name, kind }) }),
+    holds: async () => true,
+    release: async () => {},
+    setPosition: async () => {},
+    done: async () => {},
+    forget: async () => {},
+    names: async () => [],
+    lookup: async () => undefined,
+    async *pages({ signal, from } = {}) {
+      yield pageOf(entries.filter(({ index }) => typeof from !== "number" || index >= from));
+      await new Promise((resolve) => signal?.addEventListener("abort", resolve));
+    },
+  };
+  const client = Object.fromEntries(
+    Object.entries({ ...usual, ...answers }).map(([call, answer]) => [
+      call,
+      (...args: unknown[]) => {
+        const place = typeof args[2] === "number" ? ` ${args[2]}` : "";
+        calls.push(`${Math.round(time.nowMs)} ${call}${place}`);
+        const options = args[2] as { process?: string } | undefined;
+        if (options?.process !== undefined) claimants.add(options.process);
+        return (answer as (...given: unknown[]) => unknown)(...args);
+      },
+    ]),
+  ) as unknown as Client;
+  const clock = { ...time.clock, wallMs: () => at(14, 2) + time.nowMs };
+  const holder = new Holder({
+    client,
+    clock,
+    sinceBootMs: () => time.nowMs,
+    userHost: "ben@lab-08",
+    file: "./hold.sh",
+    start(run) {
+      const ended = Promise.withResolvers<Ended>();
+      const givenUp = Promise.withResolvers<void>();
+      const told: string[] = [];
+      runs.push({
+        run,
+        told,
+        giveUp: givenUp.resolve,
+        end: (changes) => ended.resolve({ ...DONE, ...changes }),
+      });
+      return {
+        confirmed: (askedMs) => void told.push(`confirmed ${Math.round(askedMs)}`),
+        lost: () => void told.push("lost"),
+        pass: (signal) => void told.push(`signal ${signal}`),
+        givenUp: givenUp.promise,
+        ended: ended.promise,
+      };
+    },
+    takeSignals: (taker) => void (take = taker),
+    say: (line) => void said.push(line),
+    command: (words) => `./raft ${words}`,
+    onSilence: () => {},
+  });
+  const count = (call: string): number => calls.filter((one) => one.includes(` ${call}`)).length;
+  const signal = (name: NodeJS.Signals = "SIGTERM"): void =>
+    take({ number: constants.signals[name], isFatal: true });
+  return { time, calls, count, said, runs, claimants, holder, signal };
+}
+
+function row(changes: Partial<NameRow> = {}): NameRow {
+  return {
+    name: "vip",
+    kind: "lock",
+    holder: { process: "0".repeat(32), userHost: "ben@lab-08" },
+    periodMs: T,
+    token: 4802,
+    position: null,
+    sinceMs: at(14, 2),
+    done: null,
+    live: null,
+    ...changes,
+  };
+}
+
+const anas = row({ token: 4711, holder: { process: "1".repeat(32), userHost: "ana@lab-07" } });
+
+function refused(exitCode: 4 | 5): RaftError {
+  return new RaftError(exitCode === 5 ? "unknown" : "no leader", exitCode);
+}
+
+function nameConflict(): RaftError {
+  const peer = { id: 1, userHost: null, address: null, dataDir: null };
+  const fact = { type: "two clusters", peers: [peer, peer], newer: 1 } as const;
+  return new RaftError("two clusters", 8, { fact });
+}
+
+/** The exit code that a command ends with. */
+async function codeOf(running: Promise<number>): Promise<number> {
+  return running.catch((error: { exitCode: number }) => error.exitCode);
+}
+
+describe("raft lock", () => {
+  it("only claims while another has the lock: to ask for it would keep a dead one's (schedule 15)", async () => {
+    const { time, calls, said, runs, holder } = stage({
+      async claim(_name, _kind, { waitFor }) {
+        // As the leader has it: for a second, as long as that token has the name.
+        if (waitFor === 4711) await new Promise<void>((resolve) => void time.after(1_000, resolve));
+        return time.nowMs < 6_000
+          ? { isYours: false, row: { ...anas, live: { heardMs: time.nowMs, waiting: 0 } } }
+          : { isYours: true, row: row() };
+      },
+    });
+    const code = codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(5_900);
+    expect(calls).toEqual([0, 0, 1, 2, 3, 4, 5].map((second) => `${second * 1_000} claim`));
+    await time.run(200);
+    expect(said).toEqual([
+      'Waiting for lock "vip", which ana@lab-07 has held since 14:02 (fencing token 4711).',
+      'Acquired lock "vip" (fencing token 4802). Running the command "./hold.sh".',
+    ]);
+    expect(runs[0]?.run.environment).toEqual({ RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "4802" });
+    runs[0]?.end({ exit: 3 });
+    expect(await time.settled(code)).toBe(3);
+    expect(calls.at(-1)).toMatch(/release/);
+  });
+
+  it("counts an answer from the moment at which its question was sent, and asks ten times a T", async () => {
+    const { time, runs, count, holder } = stage({
+      holds: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
+    });
+    void codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(T - 1);
+    expect(count("holds")).toBe(10);
+    expect(runs[0]?.told.slice(0, 3)).toEqual(["confirmed 0", "confirmed 500", "confirmed 1000"]);
+  });
+
+  it("keeps to the period that the leader has made of it", async () => {
+    const longer = row({ periodMs: 4 * T });
+    const { time, runs, count, holder } = stage({
+      claim: async () => ({ isYours: true, row: longer }),
+    });
+    void codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(4 * T - 1);
+    expect([runs[0]?.run.periodMs, count("holds")]).toEqual([4 * T, 10]);
+  });
+
+  it("asks on after a signal that it has passed on: the command may need its time (schedule 9)", async () => {
+    const { time, runs, count, holder, signal } = stage();
+    const code = codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(1_000);
+    signal();
+    const before = count("holds");
+    await time.run(90_000);
+    expect(count("holds") - before).toBe(180);
+    expect(count("release")).toBe(0);
+    expect(runs[0]?.told).toContain("signal 15");
+    runs[0]?.end({ exit: 143 });
+    expect(await time.settled(code)).toBe(143);
+    expect(count("release")).toBe(1);
+  });
+
+  it("claims again when the lock was lost before the command began (schedule 16)", async () => {
+    let isHeld = false;
+    const { time, runs, count, holder } = stage({ holds: async () => isHeld });
+    const code = codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(10);
+    expect(runs[0]?.told).toEqual(["lost"]);
+    isHeld = true;
+    runs[0]?.end(NOT_BEGUN);
+    await time.run(10);
+    expect([count("claim"), runs.length]).toEqual([2, 2]);
+    runs[1]?.end();
+    expect(await time.settled(code)).toBe(0);
+  });
+
+  it("asks no more once the command got SIGTERM for it, and gives it back when nothing is left", async () => {
+    const { time, runs, count, holder } = stage();
+    const code = codeOf(runLocked(holder, "vip", LOCK));
+    await time.run(1_000);
+    runs[0]?.giveUp();
+    await time.run(1);
+    const before = count("holds");
+    await time.run(1_500);
+    expect([count("holds") - before, count("release")]).toEqual([0, 0]);
+    runs[0]?.end({ exit: 137, isLost: true });
+    expect(await time.settled(code)).toBe(125);
+    expect(count("release")).toBe(1);
+  });
+
+  it.each<[NodeJS.Signals, number, number]>([
+    ["SIGHUP", 2, 3],
+    ["SIGUSR1", 2, 3],
+    ["SIGTERM", 1, 125],
+  ])("with --restart, after %s and a lost lock, has run %i times", async (name, count, exit) => {
+    const { time, runs, claimants, holder, signal } = stage();
+    const code = codeOf(runLocked(holder, "vip", { ...LOCK, restarts: true }));
+    await time.run(10);
+    signal(name);
+    runs[0]?.end({ exit: 143, isLost: true });
+    await time.run(10);
+    runs[1]?.end({ exit: 3 });
+    expect(await time.settled(code)).toBe(exit);
+    expect([runs.length, claimants.size]).toEqual([count, count]);
+  });
+
+  it("keeps waiting while two clusters have the name, but not once its own is replaced", async () => {
+    const conflict = nameConflict();
+    const replaced = new RaftError("replaced", 8, { isClusterReplaced: true });
+    const errors = [null, conflict, replaced, conflict, null, conflict];
+    const { time, runs, holder } = stage({
+      async claim() {
+        const error = errors.length > 0 ? errors.shift() : replaced;
+        if (error) throw error;
+        return { isYours: true, row: row() };
+      },
+    });
+    const error = runLocked(holder, "vip", { ...LOCK, restarts: true }).catch((e: unknown) => e);
+    for (const run of [0, 1]) {
+      await time.run(4_000);
+      runs[run]?.end({ exit: 143, isLost: true });
+    }
+    expect(await time.settled(error)).toBe(replaced);
+    expect(runs).toHaveLength(2);
+  });
+
+  it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
+    const wish = { ...LOCK, waits: false };
+    const answers: [Client["claim"], number][] = [
+      [async () => ({ isYours: false, row: anas }), 124],
+      [() => Promise.reject(refused(5)), 5],
+    ];
+    for (const [claim, code] of answers) {
+      const { time, count, holder } = stage({ claim });
+      expect(await time.settled(codeOf(runLocked(holder, "vip", wish)))).toBe(code);
+      expect(count("claim")).toBe(1);
+    }
+  });
+});
+
+describe("raft once", () => {
+  const minutes = 60_000;
+
+  it("ends after ten minutes without a leader", async () => {
+    const { time, runs, holder } = stage({ claim: () => Promise.reject(refused(4)) });
+    const code = codeOf(runOnce(holder, "backup"));
+    expect(await time.settled(code, 11 * minutes)).toBe(4);
+    expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
+  });
+
+  it("asks on, as the same process, when its claim may have counted (schedules 18 and 19)", async () => {
+    const { time, runs, claimants, holder } = stage({
+      claim: async () => {
+        if (time.nowMs > 11 * minutes) return { isYours: true, row: row({ kind: "once" }) };
+        throw refused(time.nowMs < 9 * minutes ? 5 : 4);
+      },
+    });
+    const code = codeOf(runOnce(holder, "backup"));
+    await time.run(12 * minutes);
+    expect([runs.length, claimants.size]).toEqual([1, 1]);
+    runs[0]?.end({ exit: 7 });
+    expect(await time.settled(code)).toBe(7);
+  });
+
+  it.each([
+    ["while it claims", 1_000, "its own", 1],
+    ["before it asks again", 2_500, "its own", 1],
+    ["while it claims", 1_000, "another's", 0],
+  ])(
+    "gives back what it may have got when a signal comes %s (%i ms) and the key is %s",
+    async (_when, signalMs, whose, forgotten) => {
+      const { time, runs, count, claimants, holder, signal } = stage({
+        async claim() {
+          await new Promise<void>((resolve) => void time.after(2_000, resolve));
+          throw refused(5);
+        },
+        // The next leader is elected, and then what the one before has left is committed.
+        async names() {
+          if (time.nowMs < 3_000) throw refused(4);
+          const [process = ""] = whose === "its own" ? claimants : [];
+          const holder = { process, userHost: "ben@lab-08" };
+          return time.nowMs < 3_500 ? [] : [row({ name: "backup", kind: "once", holder })];
+        },
+      });
+      const code = codeOf(runOnce(holder, "backup"));
+      await time.run(signalMs);
+      signal();
+      expect(await time.settled(code)).toBe(130);
+      expect([runs.length, count("forget")]).toEqual([0, forgotten]);
+      expect(time.nowMs).toBeLessThan(4_000);
+    },
+  );
+
+  it("shows by its questions that it is at work, is for nobody to end, and notes how it ended", async () => {
+    const noted: unknown[] = [];
+    const { time, runs, count, holder } = stage({
+      holds: async () => time.nowMs < 40_000,
+      done: async (...args) => void noted.push(...args),
+    });
+    const code = codeOf(runOnce(holder, "backup"));
+    await time.run(39_900);
+    expect(count("holds")).toBe(80);
+    await time.run(1_100);
+    runs[0]?.end();
+    expect(await time.settled(code)).toBe(0);
+    expect([runs[0]?.told, count("release")]).toEqual([["confirmed 0"], 0]);
+    expect(noted).toEqual(["backup", 4802, { exit: 0, tookMs: 41_000 }]);
+  });
+});
+
+describe("raft consume", () => {
+  const entries = [4_801, 4_803, 4_804, 4_805].map((index): LogEntry => ({
+    index,
+    term: 1,
+    timeMs: 0,
+    kind: index === 4_804 ? "noop" : "entry",
+    bytes: new TextEncoder().encode(`entry ${index}`),
+  }));
+  const reader = row({ kind: "reader", name: "mailer", position: 4_800 });
+  const claim: Client["claim"] = async () => ({ isYours: true, row: reader });
+  const reading = (answers: Partial<Client> = {}) => stage({ claim, ...answers }, entries);
+  const each = (holder: Holder) => codeOf(runEach(holder, "mailer", { periodMs: T, from: null }));
+
+  it("acquires the consumer again after two clusters had the name", async () => {
+    const { time, count, holder } = reading({
+      async *pages() {
+        yield pageOf([]);
+        await new Promise<void>((resolve) => time.after(100, resolve));
+        throw nameConflict();
+      },
+    });
+    void each(holder);
+    await time.run(150);
+    expect(count("claim")).toBe(2);
+  });
+
+  it("gives each entry to the command, in order, and one that failed again", async () => {
+    const { time, runs, said, holder } = reading();
+    void each(holder);
+    await time.run(10);
+    runs[0]?.end();
+    await time.run(10);
+    runs[1]?.end({ exit: 1 });
+    await time.run(900);
+    expect(said).toEqual([
+      'Acquired the lock of consumer "mailer" (fencing token 4802). Starting at index 4801.',
+      'warning: the command "./hold.sh" failed on entry 4803 (exit code 1); retrying in 1.0 s\n' +
+        "  To skip this entry:\n      ./raft consume mailer --from 4804",
+    ]);
+    expect(runs.length).toBe(2);
+    await time.run(200);
+    runs[2]?.end();
+    await time.run(10);
+    expect(runs.map(({ run }) => run.environment["RAFT_INDEX"])).toEqual([
+      ...["4801", "4803"],
+      ...["4803", "4805"],
+    ]);
+    expect(new TextDecoder().decode(runs[3]?.run.input ?? undefined)).toBe("entry 4805");
+  });
+
+  it("tells every command when the lock was confirmed last: it may be long ago (schedule 4)", async () => {
+    let answers = true;
+    const { time, runs, holder } = reading({
+      holds: () => (answers ? Promise.resolve(true) : Promise.reject(refused(4))),
+    });
+    void each(holder);
+    await time.run(600);
+    answers = false;
+    await time.run(T);
+    runs[0]?.end();
+    await time.run(10);
+    expect(runs[1]?.told).toEqual(["confirmed 500"]);
+  });
+
+  it("does not count an entry as done when its command ends politely by a signal (schedule 23), and writes the position before it gives the lock back (schedule 24)", async () => {
+    const { time, runs, calls, holder, signal } = reading();
+    const code = each(holder);
+    await time.run(10);
+    runs[0]?.end();
+    await time.run(10);
+    signal();
+    runs[1]?.end({ exit: 0 });
+    expect(await time.settled(code)).toBe(130);
+    expect(calls.slice(-2).map((call) => call.replace(/^\d+ /, ""))).toEqual([
+      "setPosition 4801",
+      "release",
+    ]);
+  });
+
+  it("begins nothing while positions cannot be written", async () => {
+    const { time, runs, holder } = reading({ setPosition: () => Promise.reject(refused(4)) });
+    void each(holder);
+    await time.run(10);
+    runs[0]?.end();
+    await time.run(2_500);
+    runs[1]?.end();
+    await time.run(60_000);
+    expect(runs.length).toBe(2);
+  });
+
+  it("goes on behind an entry that somebody leaves out", async () => {
+    let position = 4_800;
+    const { time, runs, holder } = reading({ lookup: async () => ({ ...reader, position }) });
+    void each(holder);
+    // After six failures, the next attempt is 32 s away.
+    for (let failures = 0; failures < 6; failures++) {
+      await time.run(failures === 0 ? 10 : 500 * 2 ** failures + 10);
+      runs[failures]?.end({ exit: 1 });
+    }
+    await time.run(10);
+    position = 4_801;
+    await time.run(1_100);
+    const indexes = runs.map(({ run }) => run.environment["RAFT_INDEX"]);
+    expect(indexes).toEqual([...Array<string>(6).fill("4801"), "4803"]);
+  });
+
+  it("is moved with the token of whoever runs it", async () => {
+    const { time, calls, holder } = stage({
+      claim: async () => ({ isYours: false, row: { ...reader, token: 4_790 } }),
+      names: async () => [reader],
+    });
+    await time.settled(moveReader(holder.env.client, "mailer", 4_802));
+    expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);
+  });
+});
+
+describe("the list of", () => {
+  const list = (kind: NameKind, rows: readonly NameRow[], lastEntry = 4_112): readonly string[] =>
+    renderNames(kind, rows, { nowMs: at(14, 10), countFrom: 1, lastEntry, parent: null }).split(
+      "\n",
+    );
+  const live = { heardMs: 400, waiting: 1 };
+
+  it("jobs tells which ones run, and which nobody can tell of any more", () => {
+    const jobs = [
+      row({ name: "backup 1", sinceMs: at(3, 0), done: { exit: 3, tookMs: 41_000 } }),
+      row({ name: "backup 2", live }),
+      row({ name: "backup 3", live: { ...live, heardMs: 7_200_000 } }),
+    ];
+    expect(list("once", jobs)).toEqual([
+      "KEY       RUN BY           STARTED  DURATION  EXIT CODE",
+      "backup 1  ben@lab-08  14 Nov 03:00       41s  3",
+      "backup 2  ben@lab-08  14 Nov 14:02     8m00s  still running",
+      "backup 3  ben@lab-08  14 Nov 14:02         -  no contact since 12:10:00",
+    ]);
+  });
+
+  it("readers tells who is behind", () => {
+    const readers = [
+      row({ name: "mailer", position: 4_106, live }),
+      row({ name: "index", position: 4_120, holder: null }),
+    ];
+    expect(list("reader", readers)).toEqual([
+      "NAME    HOLDER      LAST CONTACT  OFFSET  LAG",
+      "mailer  ben@lab-08         400ms    4106    6",
+      "index   -                      -    4112    0",
+    ]);
+    // Nothing is kept any more.
+    expect(list("reader", readers, 0)[1]).toBe("mailer  ben@lab-08         400ms    4106    0");
+  });
+});

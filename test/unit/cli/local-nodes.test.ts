@@ -1,0 +1,66 @@
+/** The nodes whose data lies on this machine, in the usual place and where people work. */
+
+import { join } from "node:path";
+import { afterAll, describe, expect, it } from "vitest";
+import { nodesHere, nodesNear } from "../../../src/cli/host/local-nodes.ts";
+import { localNodes } from "../../../src/cli/with-client.ts";
+import { wipeDirectory } from "../../../src/storage/directory/identity.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { FOUNDING } from "../../support/storage/log-fixture.ts";
+import { hints, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
+
+const folder = temporaryFolder("near", afterAll);
+
+function nodeIn(id: number, ...path: string[]): string {
+  return makeNode(join(folder, ...path), { cluster: "raft", id });
+}
+
+const usual = nodeIn(1, "state", "raft", "raft", "1");
+const below = nodeIn(2, "work", "d2");
+const further = nodeIn(3, "work", "ours", "3");
+
+function near(workingDirectory: string): readonly string[] {
+  const environment = { XDG_STATE_HOME: join(folder, "state") };
+  const machine = linuxMachine({ environment, workingDirectory });
+  expect(nodesHere(machine).map(({ directory }) => directory)).toEqual([usual]);
+  return nodesNear(machine).map(({ directory }) => directory);
+}
+
+describe("stopped nodes that were founded together", () => {
+  const start = (cluster: string, ...path: string[]) => {
+    const nodes = [1, 2, 3].map((id) => {
+      const founding = { ...FOUNDING, cluster };
+      const node = { cluster, id, founding, foundedMs: 1 };
+      const directory = makeNode(join(folder, ...path, String(id)), node);
+      const dataDir = path[0] === "together" ? null : directory;
+      return { cluster, id, directory, dataDir, held: null };
+    });
+    return localNodes(nodes, hints).map((node) => node.start);
+  };
+
+  it("by --local are started together, wherever their data is", () => {
+    const usually = start("local", "together", "raft", "local");
+    expect(usually).toEqual(Array(3).fill("./raft up --local 3"));
+    const elsewhere = start("local", "mine");
+    expect(elsewhere).toEqual(
+      Array(3).fill(`./raft up --local 3 --data-dir ${join(folder, "mine")}`),
+    );
+  });
+});
+
+describe("nodes near a person", () => {
+  it("are none where one was wiped", () => {
+    wipeDirectory(nodeIn(4, "state", "raft", "raft", "4"));
+    expect(near(join(folder, "nowhere"))).toEqual([usual]);
+  });
+
+  it("are those in the usual place, below the working directory, and one further down", () => {
+    expect(near(join(folder, "work"))).toEqual([usual, below, further]);
+    expect(near(join(folder, "nowhere"))).toEqual([usual]);
+  });
+
+  it("are also one whose data is the working directory itself, each once", () => {
+    expect(near(below)).toEqual([usual, below]);
+    expect(near(usual)).toEqual([usual]);
+  });
+});

@@ -1,0 +1,144 @@
+/** The table of `raft status` and its verdict. All of its states are in the golden sessions of
+ *  test/e2e, the sentences below the table in test/unit/diagnostics. */
+
+import { stripVTControlCharacters, styleText } from "node:util";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { checkExitCode, renderStatus } from "../../../src/cli/output/status-table.ts";
+import { statusJson } from "../../../src/client/json.ts";
+import type { ClusterStatus, StatusRow } from "../../../src/client/types.ts";
+import { REPORT } from "../../support/fuzz/sample-frames.ts";
+import { hints, row, status } from "../../support/cli/cli-fixture.ts";
+
+const leads: Partial<StatusRow> = { role: "leader", lag: null };
+
+const version = "1.0.0";
+const healthy = status([
+  row(1, { version, lastContactMs: 12, rttMs: 0.3, fsyncMs: 0.6 }),
+  row(2, { ...leads, version, fsyncMs: 0.5 }),
+  row(3, { version, lastContactMs: 31, rttMs: 0.2, fsyncMs: 0.7 }),
+]);
+
+function rendered(value: ClusterStatus): string {
+  return renderStatus(value, hints);
+}
+
+describe("statusJson", () => {
+  it("uses the public names of fields, roles and authentication", () => {
+    const rows = [
+      row(1, { member: "none", role: "unheard", version: null }),
+      row(4, { member: "none", role: "outside", version: "1.1.0" }),
+    ];
+    expect(statusJson(status(rows, { founded: false, canLose: 0 }))).toMatchObject({
+      auth: "none",
+      bootstrapped: false,
+      failureTolerance: 0,
+      nodes: [
+        { role: "undiscovered", version: null },
+        { role: "non-member", version: "1.1.0" },
+      ],
+    });
+  });
+});
+
+describe("raft status", () => {
+  it("tells a leader that was left alone from one that merely does not see all", () => {
+    const changes = { healthy: false, leader: 1, reachableVoters: 1, canLose: 0 };
+    const with3 = (there: boolean): ClusterStatus => {
+      const away = { role: "unreachable" } as const;
+      return status([row(1, leads), row(2, away), row(3, { ...away, there })], changes);
+    };
+    expect(rendered(with3(false))).toContain(
+      `no quorum: cluster "raft" has no quorum as seen from this machine (1 of 3 voters available, 2 needed)\nThe reachable nodes cannot accept writes, but no acknowledged entry is lost.`,
+    );
+    expect(checkExitCode(with3(false))).toBe(4);
+    expect(rendered(with3(true))).toContain(
+      `degraded: cluster "raft" has 1 of 3 voters available and cannot tolerate a failure\nLeader: node 1`,
+    );
+  });
+
+  it("points to the guide for a lost machine, unless the node is only suspended", () => {
+    const rows = [row(1, leads), row(2, {}), row(3, { role: "unreachable" })];
+    const degraded = status(rows, { healthy: false, leader: 1 });
+    expect(rendered(degraded)).toMatch(/"Replace a machine".*\n +\.\/raft help operations$/);
+    const suspended = new Map([[3, "suspended"]]);
+    expect(renderStatus(degraded, hints, undefined, suspended)).not.toContain("help operations");
+  });
+
+  it.each([
+    [false, true],
+    [true, false],
+  ])(
+    "warns of a leader elsewhere unless the nodes were stopped (stopped: %s)",
+    (stopped, warns) => {
+      const away = { role: "unreachable", there: false, stopped } as const;
+      const changes = { healthy: false, leader: null, reachableVoters: 1, canLose: 0 };
+      const shown = rendered(status([row(1, {}), row(2, away), row(3, away)], changes));
+      expect(shown.includes("the unreachable nodes may still have a leader")).toBe(warns);
+    },
+  );
+
+  it("with one that is joining: a voter that is missing", () => {
+    const joins = row(4, { member: "joining", role: "outside" });
+    const shown = rendered(status([...healthy.rows, joins], { healthy: false }));
+    expect(shown).toMatch(/^ 4 {2}joining /m);
+    expect(shown).toMatch(
+      /^degraded: .* 3 of 4 voters available and can tolerate 1 failure\nLeader: node 2, elected 7 min ago\./m,
+    );
+  });
+});
+
+describe("the table", () => {
+  it("shows the version of each node, and a dash if the node does not report one", () => {
+    const rows = [
+      row(1, { version: "1.0.0" }),
+      row(2, { ...leads, version: "1.1.0" }),
+      row(3, { role: "unreachable", version: null }),
+    ];
+    const [header = "", ...lines] = rendered(status(rows)).split("\n").slice(0, 4);
+    const versions = lines.map((line) => line.slice(header.indexOf("VERSION")).split(" ")[0]);
+    expect(versions).toEqual(["1.0.0", "1.1.0", "-"]);
+  });
+
+  it("names the place of the data that a new cluster can go on with", () => {
+    const away = { role: "unreachable" } as const;
+    const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
+    const rows = [row(1, { dataDir: "/disk/1" }), row(2, away), row(3, away)];
+    const shown = rendered(status(rows, { leader: null, lost: [2, 3], reports }));
+    expect(shown).toContain("on the machine of node 1:\n      ./raft recover --data-dir /disk/1");
+  });
+
+  it("leaves out on a narrow terminal what can be missed, so that no row wraps", () => {
+    const narrow = (columns: number, value = healthy): readonly string[] =>
+      renderStatus(value, hints, columns).split("\n").slice(0, 4);
+    expect(narrow(80)).toEqual([
+      "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT  VERSION  ADDRESS        HOST",
+      " 1  follower     1    42      42    0     12ms  1.0.0    10.0.0.7:7401  lab-07",
+      " 2  leader       1    42      42    -        -  1.0.0    10.0.0.8:7402  lab-08",
+      " 3  follower     1    42      42    0     31ms  1.0.0    10.0.0.9:7403  lab-09",
+    ]);
+    expect(narrow(65)[0]).toBe("ID  ROLE      TERM  LAST  COMMIT  LAG  ADDRESS        HOST");
+    expect(narrow(40)[0]).toBe("ID  ROLE      LAST  LAG  HOST");
+    expect(narrow(100).join("\n")).toBe(rendered(healthy).split("\n").slice(0, 4).join("\n"));
+    const host = "lab-with-a-very-long-name.faculty.university.example";
+    const long = status(healthy.rows.map((each) => ({ ...each, host })));
+    for (const columns of [40, 60, 80, 90])
+      expect(Math.max(...narrow(columns, long).map((line) => line.length))).toBe(columns);
+  });
+
+  it("counts the columns of wide characters", () => {
+    const wide = healthy.rows.map((each) => ({ ...each, host: "研究室".repeat(20) }));
+    const widths = rendered(status(wide))
+      .split("\n")
+      .slice(0, 4)
+      .map((line) => Bun.stringWidth(line));
+    expect(Math.max(...widths)).toBeLessThanOrEqual(110);
+  });
+
+  it("colours only what says the same in words", () => {
+    const plain = rendered(healthy);
+    vi.stubEnv("FORCE_COLOR", "1");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(rendered(healthy)).toContain(styleText("green", "leader"));
+    expect(stripVTControlCharacters(rendered(healthy))).toBe(plain);
+  });
+});

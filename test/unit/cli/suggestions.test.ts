@@ -1,0 +1,50 @@
+/** The tables behind "did you mean" suggest only what exists, and only for what does not. */
+
+import { describe, expect, it } from "vitest";
+import { FLAGS } from "../../../src/cli/args/options.ts";
+import {
+  COMMAND_GUESSES,
+  OPTION_GUESSES,
+  suggestCommand,
+} from "../../../src/cli/args/suggestions.ts";
+import { GUIDE_NAMES } from "../../../src/cli/help/guides.ts";
+import { loadCommand, TYPED_NAMES } from "../../../src/cli/registry.ts";
+import { parseLine } from "../../support/cli/cli-fixture.ts";
+
+async function isAccepted(line: string): Promise<boolean> {
+  const [name = "", ...rest] = line.split(" ");
+  if (name === "help") return rest.every((topic) => GUIDE_NAMES.includes(topic));
+  const command = await loadCommand(name);
+  return command !== null && (await parseLine(command, rest)).type === "ok";
+}
+
+describe("suggestions", () => {
+  it.each(Object.entries(COMMAND_GUESSES))(
+    "%s is valid, unlike its inputs",
+    async (line, inputs) => {
+      expect(await isAccepted(line)).toBe(true);
+      for (const input of inputs.split(", ")) expect(await isAccepted(input), input).toBe(false);
+    },
+  );
+
+  it("name only options that exist", () => {
+    expect(Object.keys(OPTION_GUESSES).filter((name) => !(name in FLAGS))).toEqual([]);
+  });
+
+  it.each([
+    ["run", "up --id N", "lock NAME -- COMMAND"],
+    ["serve", "up --id N", "http PORT"],
+    ["init", "up --id N", "up --local 3"],
+    ["append", "send ENTRY"],
+    ["write", "send ENTRY"],
+    ["read", "log"],
+    ["LOGS", "log"],
+    ["health", "status --check"],
+    ["member", "members list"],
+    ["join", "up --id N", "members add ID"],
+    ["snapshot restore x", "restore DIR --id N"],
+    ["constructor"],
+  ])("for %s are the equivalent commands", (typed, ...meant) => {
+    expect(suggestCommand(typed.split(" "), TYPED_NAMES)).toEqual(meant);
+  });
+});

@@ -1,0 +1,97 @@
+/** The unit and the installation commands that `raft up --print-systemd-unit` prints. */
+
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import type { Typed } from "../../../src/cli/args/argument-reader.ts";
+import { upCommand } from "../../../src/cli/commands/up.ts";
+import { renderKeyFile } from "../../../src/transport/key-file.ts";
+import { newKey } from "../../../src/transport/key.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { commandContext, linuxMachine, makeNode, runTyped } from "../../support/cli/cli-fixture.ts";
+
+/** Runs `up --id 2 --print-systemd-unit` as if the executable were /bin/sh, which every user may
+ *  run. */
+async function printUnit(flags: Typed = {}, environment = {}, serviceRoot?: string) {
+  const said: string[] = [];
+  const context = commandContext(linuxMachine({ environment, serviceRoot }), [], said);
+  let unit = "";
+  const terminal = { ...context.terminal, out: async (text: string) => void (unit += text) };
+  const typed = { id: "2", "print-systemd-unit": true, ...flags };
+  await runTyped(upCommand, typed, { ...context, terminal, selfCommand: ["/bin/sh"] });
+  return { unit, steps: said.join("\n") };
+}
+
+describe("raft up --print-systemd-unit", () => {
+  it("runs the node as a dedicated user in a state directory", async () => {
+    const environment = { RAFT_CLUSTER: "g4", RAFT_PEERS: "10.0.0.7", XDG_STATE_HOME: "/srv" };
+    const { unit } = await printUnit({ size: "5", verbose: true }, environment);
+    expect(unit.split("\n")).toEqual(
+      expect.arrayContaining([
+        "ExecStart=/bin/sh up --id 2 --size 5 --peers 10.0.0.7 --verbose --cluster g4 --data-dir /var/lib/raft/g4/2",
+        "RequiresMountsFor=/var/lib/raft/g4/2 /bin/sh",
+        "User=raft",
+        "StateDirectory=raft/g4/2",
+        "CapabilityBoundingSet=",
+        "KillMode=mixed",
+        "OOMPolicy=continue",
+        "RestartPreventExitStatus=2 7",
+      ]),
+    );
+  });
+
+  it("passes on the log options, also from the environment", async () => {
+    const { unit } = await printUnit({ "log-level": "warn" }, { RAFT_LOG_FORMAT: "json" });
+    expect(unit).toContain(" --log-level warn --log-format json ");
+  });
+
+  it("waits for the mount of a specified directory, and quotes its name", async () => {
+    const { unit } = await printUnit({ "data-dir": '/srv/100% $full "it"' });
+    expect(unit).toContain(' --data-dir "/srv/100%% $$full \\"it\\""\n');
+    expect(unit).toContain('\nRequiresMountsFor="/srv/100%% $full \\"it\\"" ');
+    await expect(printUnit({ "data-dir": "/srv/a\nUser=root" })).rejects.toThrow("control");
+  });
+
+  it("refuses to give the service a directory with other contents", async () => {
+    const directory = temporaryFolder("unit");
+    const other = makeNode(join(directory, "other"), { cluster: "raft", id: 3 });
+    await expect(printUnit({ "data-dir": directory })).rejects.toThrow("contains other files");
+    await expect(printUnit({ "data-dir": other })).rejects.toThrow("belongs to node 3");
+  });
+
+  it("copies the user's key, but not over one that is already installed", async () => {
+    const root = temporaryFolder("unit");
+    const writeKey = (directory: string, byte: number): void => {
+      mkdirSync(join(root, directory), { recursive: true });
+      const key = newKey("g4", (count) => new Uint8Array(count).fill(byte));
+      writeFileSync(join(root, directory, "raft.key"), renderKeyFile(key), { mode: 0o600 });
+    };
+    const print = () => printUnit({}, { XDG_CONFIG_HOME: join(root, "config") }, root);
+    const installed = join(root, "etc/raft/g4/raft.key");
+    writeKey("config/raft", 1);
+    expect((await print()).steps).toContain(`-m 640 ${root}/config/raft/raft.key ${installed}\n`);
+    writeKey("etc/raft/g4", 2);
+    const { unit, steps } = await print();
+    expect(unit).toContain(` --key-file ${installed}\n`);
+    expect(steps).not.toContain("-m 640");
+  });
+});
+
+const hasAnalyzer = Bun.which("systemd-analyze") !== null;
+if (!hasAnalyzer) console.warn("skipped: checks of the systemd unit (there is no systemd-analyze)");
+
+describe.skipIf(!hasAnalyzer)("systemd-analyze", () => {
+  it.each([
+    ["the default unit", {}],
+    ["a unit with its own directory and port 80", { "data-dir": "/home/ana/a b%c:d", http: "80" }],
+  ])("accepts %s, and rates its exposure below 4", async (_, flags) => {
+    const file = join(temporaryFolder("unit"), "raft.service");
+    writeFileSync(file, (await printUnit(flags)).unit);
+    const analyze = (...words: string[]) =>
+      spawnSync("systemd-analyze", [...words, file], { encoding: "utf8" });
+    expect(analyze("verify")).toMatchObject({ status: 0, stderr: "" });
+    const { stdout } = analyze("security", "--offline=true");
+    expect(Number(/Overall exposure level for \S+ ([\d.]+)/.exec(stdout)?.[1])).toBeLessThan(4);
+  });
+});

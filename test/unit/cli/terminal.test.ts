@@ -1,0 +1,166 @@
+/** Results that cannot be written, so that nobody takes what is cut short for whole; long lines;
+ *  and days. */
+
+import { spawnSync } from "node:child_process";
+import { closeSync, openSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Writable } from "node:stream";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it } from "vitest";
+import { Results, type ResultsLost, sayByDay } from "../../../src/cli/output/terminal.ts";
+import { brokenAtWords } from "../../../src/diagnostics/format.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { at, commandContext, linuxMachine } from "../../support/cli/cli-fixture.ts";
+
+it("results end at the first that is refused, which is told once with its reason", async () => {
+  const taken: string[] = [];
+  const lost: ResultsLost[] = [];
+  const stream = new Writable({
+    autoDestroy: false,
+    write(chunk: Buffer, _encoding, done) {
+      const isRefused = chunk.toString() === "b";
+      if (!isRefused) taken.push(chunk.toString());
+      done(isRefused ? new Error("ENOSPC: some reason, write") : null);
+    },
+  });
+  const results = new Results(stream, (why) => lost.push(why));
+  for (const text of ["a", "b", "c"]) await results.write(text);
+  expect(taken).toEqual(["a"]);
+  expect(lost).toEqual([{ reason: "ENOSPC: some reason" }]);
+});
+
+describe("lines of a node that runs for days", () => {
+  const dayMs = 24 * 3_600_000;
+  const told = (answer: string | null): string[] => {
+    const said: string[] = [];
+    let nowMs = at(23, 59);
+    const { terminal } = commandContext(linuxMachine(), [], said, answer);
+    const say = sayByDay(terminal, { ...systemClock, wallMs: () => nowMs });
+    for (const line of ["one", "two"]) say(line);
+    nowMs += dayMs;
+    for (const line of ["three", "four"]) say(line);
+    return said;
+  };
+
+  it("have the new day before them when it changes", () => {
+    expect(told("a person")).toEqual(["one", "two", "15 Nov 2025", "three", "four"]);
+  });
+
+  it("have their first day too in a file, which holds many starts", () => {
+    expect(told(null).slice(0, 2)).toEqual(["14 Nov 2025", "one"]);
+  });
+});
+
+describe("a line on a narrow terminal", () => {
+  const rows = (line: string): string[] =>
+    (brokenAtWords(line, 40).match(/.{1,40}/g) ?? []).map((row) => row.trimEnd());
+
+  it.each([
+    ["14:05:02  ", "          "],
+    ["node 2 | 14:05:02  ", "                   "],
+    ["  next    ", "          "],
+    ["  ", "  "],
+    ["", ""],
+  ])("goes on under the text that stands behind %j", (margin, indent) => {
+    const text = "node 3 is unreachable: 2 of 3 voters left";
+    const [first = "", ...rest] = rows(margin + text);
+    expect(first.startsWith(`${margin}node 3`)).toBe(true);
+    expect(rest.every((row) => row.startsWith(indent) && row[indent.length] !== " ")).toBe(true);
+    expect([first.slice(margin.length), ...rest.map((row) => row.trimStart())].join(" ")).toBe(
+      text,
+    );
+  });
+
+  it("is never broken inside quotes, which would change what is sent", () => {
+    const typed = `./raft send --request-id a7 "an entry  of several words" 'it is "mine"'`;
+    const shown = brokenAtWords(`To finish it without adding it twice: ${typed}`, 40);
+    expect(shown.replace(/ {3,}/g, " ")).toContain(typed);
+  });
+
+  it("keeps to the columns behind a word that is longer than a line", () => {
+    const path = `/home/${"x".repeat(50)}`;
+    expect(rows(`data in ${path} is new and so is all of this`)).toEqual([
+      "data in",
+      path.slice(0, 40),
+      `${path.slice(40)} is new and so is all of`,
+      "this",
+    ]);
+  });
+});
+
+it.skipIf(process.platform !== "linux")(
+  "a command that shows something says that the disk is full, and does not end with 0",
+  () => {
+    const main = fileURLToPath(new URL("../../../src/cli/main.ts", import.meta.url));
+    const line = '"$0" "$1" simulate > /dev/full';
+    const ended = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
+    expect(ended).toMatchObject({
+      status: 4,
+      stderr:
+        "error: cannot write to standard output: ENOSPC: no space left on device\n  The output is incomplete.\n",
+    });
+  },
+);
+
+// ---------------------------------------------------------------------------------------------
+// A reader that sleeps while a node talks, and a disk that is full.
+
+const LINES = 20_000;
+const BOUNDED = { encoding: "utf8", timeout: 30_000 } as const;
+const source = fileURLToPath(new URL("../../../src/cli/output/terminal.ts", import.meta.url));
+
+it("what a full disk refuses is counted, and said as soon as there is room", () => {
+  const folder = temporaryFolder("output");
+  const [awake, log] = [join(folder, "awake"), join(folder, "log")];
+  // A descriptor that is closed refuses as a full disk does. On a busy machine the thread takes a
+  // while to begin.
+  const program = `
+    import { closeSync, fstatSync, openSync } from "node:fs";
+    import { OutputThread } from ${JSON.stringify(source)};
+    const output = new OutputThread();
+    output.write(1, "awake\\n");
+    while (fstatSync(1).size === 0) await Bun.sleep(5);
+    closeSync(1);
+    for (let at = 0; at < 5; at += 1) output.write(1, "lost\\n");
+    output.flush();
+    openSync(${JSON.stringify(log)}, "w");
+    output.write(1, "there\\n");
+    process.exit(0);`;
+  const stdout = openSync(awake, "w");
+  const { stderr } = spawnSync(process.execPath, ["-e", program], {
+    ...BOUNDED,
+    stdio: ["ignore", stdout, "pipe"],
+  });
+  closeSync(stdout);
+  const written = readFileSync(log, "utf8");
+  // What is counted when the output is flushed is said on stderr, which has room.
+  expect(countLeftOut(stderr + written)).toBe(5);
+  expect(written.endsWith("there\n")).toBe(true);
+});
+
+it.skipIf(process.platform === "win32")(
+  "a reader that slept gets what had room, and how many messages had none; nobody waits for it",
+  () => {
+    const folder = temporaryFolder("output");
+    const awake = join(folder, "awake");
+    const program = `
+      import { OutputThread } from ${JSON.stringify(source)};
+      const output = new OutputThread();
+      for (let at = 0; at < ${LINES}; at += 1) output.write(1, "a line that nobody reads yet\\n");
+      await Bun.write(${JSON.stringify(awake)}, "");
+      process.exit(0);`;
+    const reader = `{ until [ -e '${awake}' ]; do sleep 0.02; done; cat; }`;
+    const words = ["-c", `"$0" -e "$1" 2>&1 | ${reader}`, process.execPath, program];
+    const { stdout } = spawnSync("bash", words, BOUNDED);
+    const leftOut = countLeftOut(stdout);
+    expect(leftOut).toBeGreaterThan(0);
+    expect(stdout.match(/^a line/gm)?.length).toBe(LINES - leftOut);
+    expect(stdout).toMatch(/dropped \d+ messages here .*\n$/);
+  },
+);
+
+function countLeftOut(text: string): number {
+  const notes = text.matchAll(/^warning: dropped (\d+) messages? here because .*$/gm);
+  return notes.reduce((sum, [, count]) => sum + Number(count), 0);
+}

@@ -1,0 +1,70 @@
+/** `raft verify` on directories of this machine. */
+
+import { join } from "node:path";
+import { afterAll, describe, expect, it } from "vitest";
+import { renderReport } from "../../../src/cli/commands/verify.ts";
+import { nodesUnder } from "../../../src/cli/host/data-search.ts";
+import type { FileReport } from "../../../src/storage/offline/inspect.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { FRESH_IDENTITY } from "../../support/storage/log-fixture.ts";
+import { makeNode } from "../../support/cli/cli-fixture.ts";
+
+const folder = temporaryFolder("verify", afterAll);
+
+describe("verify", () => {
+  it("finds the node in a directory, and those below that of a cluster or of all", () => {
+    for (const [cluster, id] of [
+      ["g4", 1],
+      ["g4", 2],
+      ["g5", 1],
+    ] as const)
+      makeNode(join(folder, cluster, String(id)), { cluster, id });
+    const found = (path: string): readonly string[] =>
+      nodesUnder(path, null).map(({ cluster, id }) => `${cluster} ${id}`);
+    expect(found(join(folder, "g4", "2"))).toEqual(["g4 2"]);
+    expect(found(join(folder, "g4"))).toEqual(["g4 1", "g4 2"]);
+    expect(found(folder)).toEqual(["g4 1", "g4 2", "g5 1"]);
+    expect(found(join(folder, "none"))).toEqual([]);
+  });
+
+  const node = { id: 2, cluster: "g4", directory: "/data", dataDir: null };
+  const running = { ...node, held: { holder: null } };
+  const damaged = { identity: null, isBackup: false, problem: null, ok: false };
+
+  it("says of a running node without a readable identity what mends it", () => {
+    const where = { firstIndex: null, lastIndex: null, entries: 0, offset: 0 };
+    const files = [{ file: "identity", verdict: "damaged", reason: "rot", ...where } as const];
+    const report = { ...damaged, problem: "unreadable", files } as const;
+    expect(renderReport(running, report, "./raft").split("\n").slice(-3)).toEqual([
+      "  identity at byte 0: rot",
+      expect.stringMatching(/^Corruption found in the identity file.* cannot restart .*:$/),
+      "    ./raft stop 2 --cluster g4",
+    ]);
+  });
+
+  it("says of a running node that its newest entries are read from the disk after a restart", () => {
+    const where = { firstIndex: 1, lastIndex: 5, entries: 5, offset: 9 };
+    const files = [
+      { file: "0000000001.log", verdict: "damaged", reason: "rot", ...where } as const,
+    ];
+    expect(renderReport(running, { ...damaged, files }, "./raft")).toMatch(
+      /repairs them from another member .* restart the node first.*:\n {4}\.\/raft log --node 2 --cluster g4$/,
+    );
+  });
+
+  it("says how damage is mended: entries by reading them, the rest by letting the node in anew", () => {
+    const file = { verdict: "damaged", entries: 5, reason: "rot", offset: 9 } as const;
+    const inEntries = { ...file, file: "0000000001.log", firstIndex: 1, lastIndex: 5 };
+    const inVotes = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };
+    const text = (files: readonly FileReport[], isKnown = false): string => {
+      const identity = isKnown ? { ...FRESH_IDENTITY, id: 2, cluster: "g4" } : null;
+      return renderReport({ ...node, held: null }, { ...damaged, identity, files }, "./raft");
+    };
+    expect(text([inEntries])).toContain("when it reads them. Start the node:\n    ./raft up --id");
+    expect(text([inEntries, inVotes])).toContain("cannot start with this data");
+    expect(text([inVotes])).toContain("./raft members replace ID");
+    expect(text([inEntries], true)).toContain(
+      "./raft up --id 2 --cluster g4\nThen make it read its log:\n    ./raft log --node 2 --cluster g4",
+    );
+  });
+});

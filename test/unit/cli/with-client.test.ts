@@ -1,0 +1,117 @@
+/** What a command that finds nobody says of the nodes that lie on this machine. */
+
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { statusCommand } from "../../../src/cli/commands/status.ts";
+import { nobodyAnswersText } from "../../../src/cli/with-client.ts";
+import { nobodyAnswersJson } from "../../../src/client/json.ts";
+import type { HeardCluster, NobodyAnswers } from "../../../src/client/types.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import type { Identity } from "../../../src/storage/directory/identity.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { FOUNDED } from "../../support/storage/log-fixture.ts";
+import {
+  commandContext,
+  hints,
+  linuxMachine,
+  makeNode,
+  runTyped,
+} from "../../support/cli/cli-fixture.ts";
+
+/** A home with data of cluster g4. */
+function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[]): string {
+  const home = temporaryFolder("home");
+  for (const node of nodes)
+    makeNode(join(home, "raft", "g4", String(node.id)), { cluster: "g4", ...node });
+  return home;
+}
+
+/** What a command about cluster g4 fails with there. */
+async function failure(home: string): Promise<string> {
+  const environment = {
+    XDG_STATE_HOME: home,
+    RAFT_LOOPBACK: "1",
+    RAFT_MULTICAST_PORT: "7998",
+  };
+  const machine = linuxMachine({ environment, workingDirectory: join(home, "nowhere") });
+  const context = commandContext(machine, ["status", "--cluster", "g4"], []);
+  const typed = { cluster: "g4", timeout: "1s" };
+  const error: unknown = await runTyped(statusCommand, typed, context).catch((thrown) => thrown);
+  return error instanceof Error ? error.message : "";
+}
+
+it("a node that was never founded with others is not missed, nor is anybody told to start it", async () => {
+  const text = await failure(homeWith([{ id: 2, ...FOUNDED }, { id: 4 }]));
+  expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
+  expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
+  expect(text).not.toMatch(/node 4/i);
+  const alone = await failure(homeWith([{ id: 4 }]));
+  expect(alone).not.toContain("is not running");
+  expect(alone).toContain("start one:\n    ./raft up --id 1 --cluster g4");
+});
+
+// ---------------------------------------------------------------------------------------------
+// What is said when nobody answers, the fifth state of `raft status`: what was tried, what was
+// heard, what is here, what to do next.
+
+const other: HeardCluster = {
+  cluster: "raft",
+  clusterId: null,
+  auth: "open",
+  keyDiffers: false,
+  version: "same",
+  leader: null,
+  waitingFor: [],
+  nodes: [],
+};
+
+describe("what is said", () => {
+  const nobody: NobodyAnswers = {
+    cluster: "raft",
+    interfaces: ["10.0.0.7", "127.0.0.1"],
+    ways: ["multicast", "broadcast"],
+    seconds: 2,
+    hasNodeKey: true,
+    heard: [
+      { ...other, cluster: "g4", leader: { id: 1, userHost: "bob@lab-21" } },
+      { ...other, cluster: "g5", waitingFor: [3] },
+    ],
+    facts: [],
+  };
+
+  it("to a program", () => {
+    const discovered = ["g4", "g5"];
+    expect(nobodyAnswersJson(nobody)).toEqual({
+      error: "cluster unreachable",
+      cluster: "raft",
+      discovered,
+    });
+  });
+
+  it("without the advice to start a node, where the key is a client's", () => {
+    const text = nobodyAnswersText({ ...nobody, hasNodeKey: false }, [], ["status"], hints);
+    expect(text).toContain("specify the address of one");
+    expect(text).not.toContain("raft up");
+  });
+
+  it("with three of the clusters that are heard, and where the rest is shown", () => {
+    const heard = Array.from({ length: 9 }, () => nobody.heard).flat();
+    const text = nobodyAnswersText({ ...nobody, heard }, [], ["status"], hints);
+    expect(text).toContain(
+      `"g4" (leader bob@lab-21), and 15 more (run './raft clusters' to list them)`,
+    );
+  });
+
+  it("with the command that was typed, and three dots for its words", () => {
+    const next = (seconds: number, typed: readonly string[], with_ = hints): string => {
+      return nobodyAnswersText({ ...nobody, seconds }, [], typed, with_);
+    };
+    expect(next(2, ["send", "--if-last", "3", "Nova entrada", "--cluster", "g9"])).toContain(
+      ":\n    ./raft send --peers HOST ...",
+    );
+    const named = new Hints("./raft", " --cluster g9");
+    expect(next(0.005, ["members", "add", "4", "--timeout", "5ms"], named)).toContain(
+      ":\n    ./raft members --timeout 2s --cluster g9 ...\nIf the cluster runs on other machines",
+    );
+  });
+});

@@ -1,0 +1,233 @@
+/** A client uses one cluster ID only. Scripted nodes on virtual time. */
+
+import { describe, expect, it } from "vitest";
+import type { FoundingRecord } from "../../../src/base/types.ts";
+import { RaftClient } from "../../../src/client/client.ts";
+import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
+import {
+  connect,
+  connectedWith,
+  failure,
+  FakeCluster,
+  KEY,
+  refusal,
+} from "../../support/client/fake-cluster.ts";
+
+const OLD = "5f".repeat(16);
+const NEW = "77".repeat(16);
+const REPLACED = { exitCode: 8, isClusterReplaced: true };
+const CLAIM = { process: "ab".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+
+/** Stops all nodes and starts those with the given IDs as another cluster. */
+function replace(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
+  for (const id of cluster.nodes.keys()) cluster.kill(id);
+  for (const id of ids) Object.assign(cluster.node(id), { alive: true, clusterId: NEW });
+  cluster.elect(ids[0]);
+  cluster.requests.length = 0;
+}
+
+/** The requests that nodes received, apart from those that only ask for their state. */
+function logRequests({ requests }: FakeCluster): readonly string[] {
+  return requests
+    .map(({ request }) => request.type)
+    .filter((type) => type !== "leader" && type !== "status");
+}
+
+const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> = {
+  log: (client) => client.log().next(),
+  "stale log": (client) => client.log({ stale: true }).next(),
+  "log at a node": (client) => client.log({ node: 1 }).next(),
+  records: (client) => client.records().next(),
+  follow: (client) => client.follow({ from: 50 }).next(),
+  status: (client) => client.status(),
+  leader: (client) => client.leader({ wait: true }),
+  members: (client) => client.members(),
+  removeMember: (client) => client.removeMember(2),
+  transfer: (client) => client.transfer(),
+  stop: (client) => client.stop(1),
+  keep: (client) => client.keep({ bytes: 1e6, ageMs: null }),
+  claim: (client) => client.claim("vip", "lock", CLAIM),
+  holds: (client) => client.holds("vip", 2, { periodMs: 5_000, timeoutMs: 2_500 }),
+};
+
+describe.each([
+  ["with the same node IDs", [1, 2, 3]],
+  ["with one node", [1]],
+  ["on a former follower", [3]],
+] as const)("a client whose cluster was replaced %s", (_, ids) => {
+  it.each(Object.entries(CALLS))("fails %s and sends the new cluster nothing", async (_, call) => {
+    const { cluster, client } = await connectedWith("before");
+    replace(cluster, ids);
+    expect(await failure(cluster, call(client))).toMatchObject(REPLACED);
+    expect(logRequests(cluster)).toEqual([]);
+    expect(client.clusterId).toBe(OLD);
+  });
+
+  it("reports an unknown outcome for a write in flight, and rejects later ones", async () => {
+    const { cluster, client } = await connectedWith("before");
+    replace(cluster, ids);
+    const inFlight = await failure(cluster, client.send("in flight"));
+    expect(inFlight).toMatchObject({ exitCode: 5, isClusterReplaced: true });
+    for (const requestId of [undefined, inFlight.requestId!, "order 67"]) {
+      const later = await failure(cluster, client.send("later", { requestId }));
+      expect(later).toMatchObject(REPLACED);
+      expect(later.message).toMatch(
+        /replaced .*\n.*old cluster \(ID 5f5f5f5f\).*new cluster \(ID 77777777\)/,
+      );
+    }
+    expect(logRequests(cluster)).toEqual([]);
+  });
+});
+
+describe("a client that connects before bootstrap", () => {
+  async function connectEarly(): ReturnType<typeof connectedWith> {
+    const cluster = new FakeCluster(3);
+    for (const node of cluster.nodes.values()) node.clusterId = null;
+    const client = await connect(cluster);
+    await cluster.time.run(100);
+    expect(cluster.met).toHaveLength(3);
+    expect(client.clusterId).toBeNull();
+    return { cluster, client };
+  }
+
+  it.each([
+    ["send", (client: RaftClient) => client.send("first")],
+    ["stale log", CALLS["stale log"]!],
+    ["status", CALLS["status"]!],
+    ["leader", CALLS["leader"]!],
+  ])("binds with its first %s, and never uses a later cluster", async (_, call) => {
+    const { cluster, client } = await connectEarly();
+    for (const node of cluster.nodes.values()) node.clusterId = OLD;
+    cluster.elect(1);
+    await cluster.time.run(10);
+    await cluster.time.settled<unknown>(call(client));
+    expect(client.clusterId).toBe(OLD);
+    replace(cluster, [1, 2, 3]);
+    expect(await failure(cluster, client.send("after"))).toMatchObject({ isClusterReplaced: true });
+    expect(logRequests(cluster)).toEqual([]);
+  });
+});
+
+describe("a bound client", () => {
+  it("fails pending calls as soon as it knows of the replacement", async () => {
+    const { cluster, client } = await connectedWith("before");
+    replace(cluster, [1]);
+    const patient = { timeoutMs: 3_600_000 };
+    const calls = [
+      client.send("a", patient),
+      client.send("b", patient),
+      client.log(patient).next(),
+    ];
+    const outcomes = await cluster.time.settled(Promise.allSettled(calls), 5_000);
+    expect(outcomes).toMatchObject(calls.map(() => ({ reason: { isClusterReplaced: true } })));
+  });
+
+  it("does not mistake its dead nodes for a second cluster just after it meets the new one", async () => {
+    const { cluster, client } = await connectedWith("before");
+    await cluster.time.run(5_000);
+    replace(cluster, [3]);
+    cluster.announce(3);
+    await cluster.time.run(10);
+    expect(await failure(cluster, client.log().next())).toMatchObject(REPLACED);
+  });
+
+  it("does not read from a node that was empty when they met and joined another cluster", async () => {
+    const cluster = new FakeCluster(4);
+    cluster.elect(1);
+    Object.assign(cluster.node(4), { clusterId: null, leader: null });
+    const client = await connect(cluster);
+    await cluster.time.settled(client.send("before"));
+    cluster.node(4).clusterId = NEW;
+    const read = client.log({ node: 4, stale: true }).next();
+    expect((await failure(cluster, read)).message).toContain("two clusters are named");
+  });
+
+  it("does not ask a node of another cluster to forward a write", async () => {
+    const { cluster, client } = await connectedWith("before");
+    for (const id of [2, 3]) cluster.kill(id);
+    const children = [{ clusterId: OLD, outlived: false }];
+    Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello: { children } });
+    cluster.node(1).hearsClient = false;
+    cluster.requests.length = 0;
+    await failure(cluster, client.send("forwarded"));
+    expect(cluster.requests.some(({ node }) => node === 3)).toBe(true);
+    expect(logRequests(cluster)).toEqual([]);
+  });
+
+  it("works again when its own cluster is back and the other one has stopped", async () => {
+    const { cluster, client } = await connectedWith("before");
+    replace(cluster, [3]);
+    expect(await failure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
+    cluster.kill(3);
+    for (const id of [1, 2]) cluster.node(id).alive = true;
+    cluster.elect(1);
+    await cluster.time.run(1_000);
+    await cluster.time.settled(client.send("after"));
+    expect(cluster.committed()).toEqual(["before", "after"]);
+  });
+});
+
+describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
+  const first: FoundingRecord = { cluster: "raft", founders: [], parent: null };
+  const superseded = { founding: first, children: [{ clusterId: NEW, outlived: false }] };
+
+  async function recover(): ReturnType<typeof connectedWith> {
+    const parent = { clusterId: clusterIdOf(first), index: 2, term: 1, chain: 0, earlier: [] };
+    const cluster = new FakeCluster(3);
+    for (const node of cluster.nodes.values()) node.hello = { founding: first };
+    cluster.elect(1);
+    const client = await connect(cluster);
+    await cluster.time.settled(client.send("before"));
+    await cluster.time.run(5_000);
+    for (const id of [1, 3]) cluster.kill(id);
+    const hello = { founding: { ...first, parent } };
+    Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello });
+    return { cluster, client };
+  }
+
+  it("reports a replacement when node 2 begins to wait for the recovered cluster", async () => {
+    const { cluster, client } = await recover();
+    cluster.node(2).hello = superseded;
+    expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+  });
+
+  it("reports a replacement if it discovers the recovered node before node 2 does", async () => {
+    const { cluster, client } = await recover();
+    cluster.announce(3);
+    cluster.time.after(300, () => (cluster.node(2).hello = superseded));
+    await cluster.time.run(20);
+    expect(await failure(cluster, client.follow({ from: 50 }).next())).toMatchObject(REPLACED);
+  });
+
+  it("reports two clusters if node 2 never discovers the recovered node", async () => {
+    const { cluster, client } = await recover();
+    cluster.announce(3);
+    const error = await failure(cluster, client.follow({ from: 50 }).next());
+    expect(error.fact?.type).toBe("two clusters");
+  });
+});
+
+describe("a new client", () => {
+  it("reads from the successor although a superseded node responds first", async () => {
+    const cluster = new FakeCluster(2);
+    cluster.elect(2);
+    const children = [{ clusterId: NEW, outlived: false }];
+    Object.assign(cluster.node(1), { leader: null, hello: { children } });
+    cluster.answer("read", () => refusal("bad request", "read from the old cluster"), 1);
+    cluster.node(2).clusterId = NEW;
+    const client = await connect(cluster);
+    await cluster.time.settled(client.log({ stale: true }).next());
+    expect(client.clusterId).toBe(NEW);
+  });
+
+  it("accepts only the cluster ID that its options name", async () => {
+    const cluster = new FakeCluster(3);
+    cluster.elect(1);
+    const wrong = await RaftClient.connect({ key: KEY, clusterId: NEW }, cluster.world);
+    expect(await failure(cluster, wrong.send("never"))).toMatchObject(REPLACED);
+    await wrong.close();
+    const right = await RaftClient.connect({ key: KEY, clusterId: OLD }, cluster.world);
+    await cluster.time.settled(right.send("added"));
+    expect(cluster.committed()).toEqual(["added"]);
+  });
+});

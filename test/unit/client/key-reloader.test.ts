@@ -1,0 +1,44 @@
+/** When a running client switches to a reloaded key. */
+import { describe, expect, it } from "vitest";
+import { KeyReloader } from "../../../src/client/key-reloader.ts";
+import {
+  clientKey,
+  keyTagOf,
+  newKey,
+  withFormer,
+  type ClusterKey,
+} from "../../../src/transport/key.ts";
+
+const OLD = newKey("raft", (count) => new Uint8Array(count).fill(1));
+const NEW = newKey("raft", (count) => new Uint8Array(count).fill(2));
+const BOTH = withFormer(NEW, OLD);
+
+const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
+
+describe("KeyReloader", () => {
+  it("keeps the old key until a node announces the new one", () => {
+    const key = clientKey(NEW);
+    const reloader = new KeyReloader({ key: clientKey(OLD), reloadKey: () => key }, 0);
+    expect(reloader.handleBeacon(beaconOf(OLD), 1_000)).toBeNull();
+    expect(reloader.handleBeacon(beaconOf(NEW), 1_001)).toBe(key);
+    expect(reloader.handleBeacon(beaconOf(NEW), 2_000)).toBeNull();
+  });
+
+  it("stops trusting the previous key when the file no longer has it", () => {
+    const reloader = new KeyReloader({ key: BOTH, reloadKey: () => NEW }, 0);
+    expect(reloader.handleBeacon(beaconOf(NEW), 1_000)).toBe(NEW);
+    expect(reloader.handleBeacon(beaconOf(OLD), 2_000)).toBeNull();
+  });
+
+  it("reloads five times a second at most, and keeps its key while none is available", () => {
+    let reloads = 0;
+    const reloadKey = (): null => {
+      reloads++;
+      return null;
+    };
+    const reloader = new KeyReloader({ key: OLD, reloadKey }, 0);
+    for (let nowMs = 1; nowMs <= 1_000; nowMs++)
+      expect(reloader.handleBeacon(beaconOf(NEW), nowMs)).toBeNull();
+    expect(reloads).toBe(5);
+  });
+});

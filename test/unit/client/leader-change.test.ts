@@ -1,0 +1,204 @@
+/** How soon a client goes on when another node leads, against scripted nodes on virtual time. */
+
+import { describe, expect, it } from "vitest";
+import { RaftClient } from "../../../src/client/client.ts";
+import type { ClientEnvironment } from "../../../src/client/network.ts";
+import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import { connectedWith, FakeCluster, KEY } from "../../support/client/fake-cluster.ts";
+
+/** Of the last request for an entry. */
+function lastBirth({ requests }: FakeCluster): number | undefined {
+  return requests
+    .flatMap(({ request }) => (request.type === "append" ? [request.bornAt] : []))
+    .at(-1);
+}
+
+/** Node 2 leads after a while, node 3 tells the client, and what it was sending is added then. */
+async function expectGoesOn(cluster: FakeCluster, client: RaftClient): Promise<void> {
+  const sent = client.send("after");
+  await cluster.time.run(300);
+  cluster.elect(2);
+  const electedMs = cluster.time.nowMs;
+  cluster.tell(3);
+  await cluster.time.settled(sent);
+  expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
+  expect(cluster.committed()).toEqual(["before", "after"]);
+}
+
+it.each([
+  ["is silent", 120, ["append"]],
+  ["is silent", 600, ["append", "leader"]],
+  ["is silent", 3_000, ["append", "leader"]],
+  ["is slow", 3_000, ["append"]],
+  ["is slow", 4_900, ["append", "status"]],
+  ["is followed by a slow one", 900, ["append", "leader"]],
+])("a client whose leader %s has sent after %i ms only %j", async (how, lateMs, types) => {
+  const { cluster, client } = await connectedWith("before");
+  const before = cluster.requests.length;
+  cluster.commitMs = 10_000;
+  cluster.node(1).heardByClient = how === "is slow";
+  client.send("late").catch(() => {});
+  if (how.includes("followed")) cluster.time.after(600, () => (cluster.elect(2), cluster.tell(3)));
+  await cluster.time.run(lateMs);
+  const asked = cluster.requests.slice(before).map(({ request }) => request.type);
+  expect([...new Set(asked)]).toEqual(types);
+});
+
+describe("a client whose leader has died", () => {
+  it("sends a few datagrams a second while nobody leads, however long", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(1);
+    for (const id of [2, 3]) cluster.node(id).leader = null;
+    client.send("after", { timeoutMs: 60_000 }).catch(() => {});
+    await cluster.time.run(2_000);
+    const before = cluster.requests.length;
+    await cluster.time.run(10_000);
+    expect(cluster.requests.length - before).toBeLessThan(50);
+  });
+
+  it("spends no copies of an old call on a new leader that has been silent for long", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(1);
+    for (const id of [2, 3]) cluster.node(id).leader = null;
+    const sent = client.send("after", { timeoutMs: 60_000 });
+    await cluster.time.run(2_000);
+    cluster.node(2).hearsClient = false;
+    await cluster.time.run(21_000);
+    cluster.elect(2);
+    cluster.tell(3);
+    await cluster.time.settled(sent, 100);
+  });
+
+  it("goes on at once when a node tells who leads now, unasked", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(1);
+    await expectGoesOn(cluster, client);
+  });
+
+  it("goes on as soon as it has met the new process of a node that was started anew and leads now", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.kill(2);
+    cluster.node(2).alive = true;
+    cluster.kill(1);
+    await expectGoesOn(cluster, client);
+  });
+
+  it("sends to the new one directly, however long the one before was silent", async () => {
+    for (let silentMs = 60; silentMs < 900; silentMs += 60) {
+      const { cluster, client } = await connectedWith("before");
+      cluster.kill(1);
+      const sent = client.send("after");
+      await cluster.time.run(silentMs);
+      cluster.elect(2);
+      const before = cluster.requests.length;
+      cluster.tell(3);
+      await cluster.time.settled(sent);
+      const first = cluster.requests.slice(before).findLast((one) => one.request.type === "append");
+      expect(first).toMatchObject({ node: 2, hops: 0 });
+      await client.close();
+    }
+  });
+
+  it.each([2, 3])(
+    "goes through the only node that hears it, within a second and from then on at once (not %i)",
+    async (deaf) => {
+      const { cluster, client } = await connectedWith("before");
+      for (const id of [1, deaf]) cluster.node(id).hearsClient = false;
+      const tookMs: number[] = [];
+      for (const entry of ["first", "second"]) {
+        const sinceMs = cluster.time.nowMs;
+        await cluster.time.settled(client.send(entry));
+        tookMs.push(cluster.time.nowMs - sinceMs);
+      }
+      expect(tookMs[0]).toBeLessThan(1_000);
+      expect(tookMs[1]).toBeLessThan(150);
+      expect(cluster.committed()).toEqual(["before", "first", "second"]);
+    },
+  );
+
+  it("asks around ever less while another node serves it", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.node(1).hearsClient = false;
+    for (let second = 0; second < 120; second++) {
+      await cluster.time.settled(client.send("passed on"));
+      await cluster.time.run(1_000);
+    }
+    const asked = cluster.requests.filter(({ request }) => request.type === "status");
+    expect(asked.filter(({ atMs }) => atMs > cluster.time.nowMs - 60_000).length).toBeLessThan(10);
+  });
+
+  it("does not take a redirect for the reason why a slow leader has not finished", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.elect(2);
+    cluster.commitMs = 10_000;
+    const sent = cluster.time.settled(client.send("slow"));
+    await expect(sent).rejects.toThrow(
+      /^outcome unknown: .* node 2, which did not complete the request within 5.0 s\nThe append may or may not .* request ID \S+\.$/,
+    );
+  });
+
+  it("asks every node now and then, so that none forgets it while only the leader is needed", async () => {
+    const { cluster, client } = await connectedWith("first");
+    const sinceMs = cluster.time.nowMs;
+    await cluster.time.run(60_000);
+    for (const id of [1, 2, 3]) {
+      const asked = cluster.requests.filter(({ node, atMs }) => node === id && atMs > sinceMs);
+      expect(asked.map(({ request }) => request.type)).toContain("leader");
+      expect(asked.length).toBeLessThan(10);
+    }
+    await client.close();
+  });
+});
+
+describe("a client that meets a second cluster of the same name", () => {
+  it.each(["order 67", undefined])(
+    "asks it for nothing that is under way, and believes nothing of it (id: %s)",
+    async (requestId) => {
+      const cluster = new FakeCluster(4);
+      const other = cluster.node(4);
+      Object.assign(other, { alive: false, clusterId: "77".repeat(16), leader: null });
+      cluster.elect(1);
+      other.leader = null;
+      const { world } = cluster;
+      let hear: (hint: Hint) => void = () => {};
+      const openWire: ClientEnvironment["openWire"] = (options, listener) => {
+        hear = (hint) => listener.onHint(hint);
+        return world.openWire(options, listener);
+      };
+      const client = await RaftClient.connect({ key: KEY }, { ...world, openWire });
+      await cluster.time.settled(client.send("before"));
+      let appends = 0;
+      other.script = (request) => {
+        if (request.type === "append") appends += 1;
+        if (request.type !== "leader") return undefined;
+        return {
+          type: "leader",
+          leader: { id: 4, term: 99, address: other.address },
+          commitIndex: 500_000,
+          bootId: "ab".repeat(16),
+          configurationIndex: 0,
+        };
+      };
+      for (const id of [1, 2, 3]) cluster.answer("append", () => "silence", id);
+      const sent = client.send("meanwhile", requestId === undefined ? {} : { requestId });
+      await cluster.time.run(20);
+      other.alive = true;
+      hear(cluster.hintOf(4));
+      await cluster.time.run(3_000);
+      await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({
+        exitCode: 8,
+        message: expect.stringContaining("(ana@lab-01, 10.0.0.1), and the other includes node 4"),
+      });
+      expect(appends).toBe(0);
+      // It ends, and what is under way goes on where it began.
+      cluster.kill(4);
+      cluster.met = cluster.met.filter(({ remote }) => remote.address !== other.address);
+      for (const id of [1, 2, 3]) cluster.node(id).script = null;
+      await cluster.time.settled(sent);
+      const { index } = await cluster.time.settled(client.send("after", { requestId: "order 68" }));
+      expect(cluster.committed()).toEqual(["before", "meanwhile", "after"]);
+      expect(lastBirth(cluster)).toBeLessThan(index);
+      await client.close();
+    },
+  );
+});

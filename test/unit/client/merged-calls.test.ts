@@ -1,0 +1,192 @@
+/** Calls that share a request or a session must not harm each other when some of them time out and
+ *  are retried under their request IDs. Scripted nodes with the real append queue, on virtual
+ *  time. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { RaftClient } from "../../../src/client/client.ts";
+import { RaftError, type Receipt } from "../../../src/client/types.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import {
+  connect,
+  connected,
+  connectedWith,
+  failure,
+  type FakeCluster,
+  refusal,
+} from "../../support/client/fake-cluster.ts";
+
+/** Longer than any outage in this file. */
+const LONG_TIMEOUT_MS = 60_000;
+
+describe("a call that was merged with one that timed out", () => {
+  it("is appended although the other call was retried under its request ID first", async () => {
+    const { cluster, client } = await connectedWith("first");
+    let isLost = true;
+    cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
+    const short = client.send("short", { timeoutMs: 100 });
+    const plain = client.send("plain");
+    const { requestId } = await failure(cluster, short);
+    await cluster.time.settled(client.send("short", { requestId: requestId! }));
+    isLost = false;
+    expect(await cluster.time.settled(plain)).toMatchObject({ index: 4, duplicate: false });
+    expect(cluster.committed()).toEqual(["first", "short", "plain"]);
+  });
+
+  it("does not append what a failed call's buffer holds after its caller has reused it", async () => {
+    const { cluster, client } = await connectedWith("first");
+    let isLost = true;
+    cluster.answer("append", ({ count }) => (isLost && count > 1 ? "silence" : undefined));
+    const buffer = new TextEncoder().encode("reused");
+    const retried = client.send("retried", { timeoutMs: 100 });
+    const reused = client.send(buffer, { timeoutMs: 100 }).catch(() => buffer.fill(0x78));
+    const plain = client.send("plain");
+    const { requestId } = await failure(cluster, retried);
+    await reused;
+    await cluster.time.settled(client.send("retried", { requestId: requestId! }));
+    isLost = false;
+    await cluster.time.settled(plain);
+    expect(cluster.committed()).toEqual(["first", "retried", "reused", "plain"]);
+  });
+});
+
+describe("a call after one of unknown outcome that is never retried", () => {
+  async function loseTwoCalls(timeoutMs: number) {
+    const { cluster, client } = await connectedWith("first");
+    cluster.loss = 1;
+    const bytes = new TextEncoder().encode("earlier");
+    const earlier = client.send(bytes, { timeoutMs: 100 });
+    await cluster.time.run(1);
+    const later = client.send("later", { timeoutMs });
+    later.catch(() => {});
+    expect((await failure(cluster, earlier)).exitCode).toBe(5);
+    // The caller may reuse its buffer once the call has failed.
+    bytes.fill(0);
+    return { cluster, client, later };
+  }
+
+  it("is appended when the network returns", async () => {
+    const { cluster, later } = await loseTwoCalls(5_000);
+    cluster.loss = 0;
+    await cluster.time.settled(later);
+    expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
+  });
+
+  it("is finished by a retry under its request ID", async () => {
+    const { cluster, client, later } = await loseTwoCalls(200);
+    const { requestId } = await failure(cluster, later);
+    cluster.loss = 0;
+    await cluster.time.settled(client.send("later", { requestId: requestId! }));
+    expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
+  });
+
+  it("tells another client that retries it what is missing", async () => {
+    const { cluster, client, later } = await loseTwoCalls(200);
+    const { requestId } = await failure(cluster, later);
+    await client.close();
+    cluster.loss = 0;
+    cluster.met = [];
+    const retry = (await connect(cluster)).send("later", { requestId: requestId! });
+    expect((await failure(cluster, retry)).message).toContain(
+      "an earlier append of the same session",
+    );
+  });
+});
+
+const calls = fc.array(
+  fc.record({
+    /** 0 merges the call with the previous one. */
+    pauseMs: fc.constantFrom(0, 0, 0, 0.5, 20, 150),
+    /** A merged request holds at most 1,000 entries and 256 KiB. */
+    size: fc.oneof(
+      { weight: 12, arbitrary: fc.tuple(fc.integer({ min: 1, max: 3 }), fc.constant(0)) },
+      fc.constantFrom([998, 0], [999, 0], [1_000, 0], [1, 128 << 10], [1, 256 << 10]),
+    ),
+    timeoutMs: fc.constantFrom(1, 5, 30, 100, 400, LONG_TIMEOUT_MS, LONG_TIMEOUT_MS),
+    /** Delay before a retry after an unknown outcome; null means no retry. */
+    retryMs: fc.constantFrom(null, 0, 0, 50, 1_000),
+  }),
+  { minLength: 2, maxLength: 12, size: "max" },
+);
+const scenarios = fc.record({
+  calls,
+  seed: fc.nat(),
+  loss: fc.constantFrom(0, 0.1, 0.4, 0.7, 1),
+  /** Requests of several entries are lost during the outage, as on a link with a small MTU. */
+  dropsLarge: fc.boolean(),
+  /** Requests of one entry are rejected during the outage, so that some calls certainly fail. */
+  rejectsSmall: fc.boolean(),
+  outageMs: fc.constantFrom(50, 200, 1_500),
+  electionMs: fc.constantFrom(null, 3, 120),
+});
+type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
+
+it("reports outcomes that match the log for any mix of merged calls and retries", async () => {
+  await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
+}, 120_000);
+
+async function checkScenario(scenario: Scenario): Promise<void> {
+  const { cluster, client } = await connected(3, 1, scenario.seed);
+  const { time } = cluster;
+  await time.settled(client.send("first"));
+  const endMs = time.nowMs + scenario.outageMs;
+  Object.assign(cluster, { loss: scenario.loss, doubling: 0.1 });
+  time.after(scenario.outageMs, () => (cluster.loss = 0));
+  if (scenario.electionMs !== null) time.after(scenario.electionMs, () => cluster.elect(2, 1));
+  cluster.answer("append", ({ count }) => {
+    if (time.nowMs >= endMs) return undefined;
+    if (count > 1) return scenario.dropsLarge ? "silence" : undefined;
+    return scenario.rejectsSmall ? refusal("busy") : undefined;
+  });
+  const pending = [];
+  for (const [at, call] of scenario.calls.entries()) {
+    if (call.pauseMs > 0) await time.run(call.pauseMs);
+    const [count, bytes] = call.size;
+    const entries = Array.from({ length: count }, (_, n) => `${at}/${n}`.padEnd(bytes));
+    const sent = sendAndRetry(cluster, client, entries, call);
+    pending.push(sent.then((outcome) => ({ ...call, entries, outcome })));
+  }
+  const results = await time.settled(Promise.all(pending), 3 * LONG_TIMEOUT_MS);
+  await time.run(2_000);
+  await client.close();
+
+  const log = indexesByEntry(cluster);
+  for (const { entries, outcome, timeoutMs, retryMs } of results) {
+    const indexes = entries.flatMap((entry) => log.get(entry) ?? []);
+    const from = (first: number): number[] => entries.map((_, n) => first + n);
+    if (!(outcome instanceof RaftError)) {
+      expect(indexes).toEqual(from(outcome.index));
+      continue;
+    }
+    // Only a short timeout may fail a call, and a retry always finishes it.
+    expect(timeoutMs, outcome.message).toBeLessThan(LONG_TIMEOUT_MS);
+    expect(retryMs === null ? [3, 4, 5] : [3, 4], outcome.message).toContain(outcome.exitCode);
+    const mayBeThere = outcome.exitCode === 5 && indexes.length > 0;
+    expect(indexes).toEqual(mayBeThere ? from(indexes[0]!) : []);
+  }
+}
+
+async function sendAndRetry(
+  { time }: FakeCluster,
+  client: RaftClient,
+  entries: readonly string[],
+  { timeoutMs, retryMs }: Scenario["calls"][number],
+): Promise<Receipt | RaftError> {
+  const outcome = await client.send(entries, { timeoutMs }).catch((error: RaftError) => error);
+  if (!(outcome instanceof RaftError) || outcome.exitCode !== 5 || retryMs === null) return outcome;
+  await new Promise<void>((resolve) => time.after(retryMs, resolve));
+  const options = { requestId: outcome.requestId!, timeoutMs: LONG_TIMEOUT_MS };
+  // A failed retry leaves the outcome unknown.
+  return client.send(entries, options).catch(({ message }: Error) => new RaftError(message, 5));
+}
+
+/** Maps each committed entry to all indexes at which it occurs. */
+function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
+  const indexes = cluster.host.heads
+    .filter(({ kind }) => kind === RECORD_KIND.user)
+    .flatMap(({ firstIndex, count }) => Array.from({ length: count }, (_, n) => firstIndex + n));
+  const log = new Map<string, number[]>();
+  for (const [at, entry] of cluster.committed().entries())
+    log.set(entry, [...(log.get(entry) ?? []), indexes[at]!]);
+  return log;
+}

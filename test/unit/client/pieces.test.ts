@@ -1,0 +1,146 @@
+/** The small pure parts of the client: request ids, outcomes, clusters heard. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { Address } from "../../../src/base/hosts.ts";
+import { ClusterBinding } from "../../../src/client/binding.ts";
+import { Call, type Refusal } from "../../../src/client/call.ts";
+import { Finder, heardClusters } from "../../../src/client/leader-tracker.ts";
+import type { ClientWire } from "../../../src/client/network.ts";
+import { newClientId, parseRequestId, renderRequestId } from "../../../src/client/session.ts";
+import type { Beacon } from "../../../src/discovery/beacon.ts";
+import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import { systemEntropy } from "../../../src/os/clock.ts";
+import type { AppendRequest } from "../../../src/protocol/requests.ts";
+import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
+import { keyTagOf, newKey, openKey } from "../../../src/transport/key.ts";
+import { SIMILAR_NAMES } from "../../support/similar-names.ts";
+import { hintOf, refusal } from "../../support/client/fake-cluster.ts";
+
+describe("request ids", () => {
+  it("a printed one comes back as it was, in any process", () => {
+    const place = fc.oneof(
+      fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
+    );
+    fc.assert(
+      fc.property(place, place, (firstSequence, bornAt) => {
+        const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
+        expect(parseRequestId(renderRequestId(id))).toEqual(id);
+      }),
+    );
+  });
+
+  it("that differ only in case, spacing or Unicode form are different", () => {
+    const ids = SIMILAR_NAMES.map((text) => parseRequestId(text).clientId);
+    expect(new Set(ids).size).toBe(SIMILAR_NAMES.length);
+  });
+
+  it("any other text is a name of the user's own: the same client for the same text, without a session start", () => {
+    expect(parseRequestId("order 66")).toEqual({
+      clientId: parseRequestId("order 66").clientId,
+      firstSequence: 1,
+      bornAt: 0,
+    });
+    expect(parseRequestId("order 66").clientId).toMatch(/^[0-9a-f]{32}$/);
+    expect(parseRequestId("order 67").clientId).not.toBe(parseRequestId("order 66").clientId);
+    for (const text of [
+      "",
+      "9f2c81d0",
+      "9f2c81d07a6b5c4d-0-1",
+      "9f2c81d07a6b5c4d-1-0",
+      "9F2C81D07A6B5C4D-1-1",
+      "9f2c81d07a6b5c4d-zzzzzzzzzzz-1",
+    ]) {
+      expect(parseRequestId(text)).toMatchObject({ firstSequence: 1, bornAt: 0 });
+    }
+  });
+});
+
+describe("what may be said of a request", () => {
+  const busy = refusal("busy");
+  const last = (number: number): Refusal => refusal("if last", "", { number });
+  it.each([
+    ["no copy was sent", 0, [], busy, "safe"],
+    ["a copy is open", 1, [], busy, "unknown"],
+    ["its copy was refused", 1, [1], refusal("not leader"), "safe"],
+    ["the node cannot say", 1, [1], refusal("unknown"), "unknown"],
+    ["one of two copies is open", 2, [2], busy, "unknown"],
+    ["both copies were refused", 2, [1, 2], busy, "safe"],
+    ["one refusal came twice", 2, [1, 1], busy, "unknown"],
+    ["a later entry is committed behind --if-last", 2, [2], last(9), "safe"],
+    ["--if-last names an entry that may still come", 2, [2], last(7), "unknown"],
+    ["the session was forgotten while a copy is open", 2, [2], refusal("forgotten"), "unknown"],
+  ])("when %s", (_, copies, refused, reason, verdict) => {
+    const request = { type: "append", ifLast: 8 } as AppendRequest;
+    const call = new (class extends Call {
+      ended(): void {}
+    })(request, "leader", 0);
+    for (let copy = 1; copy <= copies; copy++) call.sent(copy, copy);
+    for (const copy of refused) call.refused(copy, reason);
+    expect(call.verdict).toBe(verdict);
+  });
+});
+
+describe("clusters heard", () => {
+  const own = openKey("raft");
+  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): Hint =>
+    hintOf(id, { state, ...fields });
+
+  it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
+    const secret = newKey("raft", systemEntropy);
+    const clusters = heardClusters(
+      [
+        hint(2, { type: "leader", term: 7 }),
+        hint(1, { type: "member", term: 6, leader: 3 }),
+        hint(3, { type: "leader", term: 5 }, { bye: true }),
+        hint(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
+        hint(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
+        hint(9, { type: "outside" }, { auth: "key", keyTag: keyTagOf(secret) }),
+        hint(8, { type: "outside" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
+      ],
+      own,
+    );
+    expect(
+      clusters.map(({ cluster, keyDiffers, version, leader, waitingFor, nodes }) => [
+        cluster,
+        keyDiffers ? version : "ours",
+        leader?.id,
+        waitingFor,
+        nodes.map(({ id }) => id),
+      ]),
+    ).toEqual([
+      ["g5", "ours", undefined, [3], [1, 2]],
+      ["raft", "ours", 2, [], [1, 2]],
+      ["raft", "same", undefined, [], [9]],
+      ["raft", "newer", undefined, [], [8]],
+    ]);
+  });
+});
+
+// ---------------------------------------------------------------------------------------------
+// Where a client looks for nodes.
+
+it("asks an address once for each beacon that names it, and what was typed again and again", () => {
+  const asked: (readonly [Address, number | undefined])[] = [];
+  const wire = {
+    dial: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
+    query: () => undefined,
+  } as unknown as ClientWire;
+  const finder = new Finder(
+    wire,
+    openKey("raft"),
+    new ClusterBinding(wire, "raft", null),
+    () => undefined,
+  );
+  const [typed, named] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
+  finder.addAddress(typed!);
+  const beacon = { cluster: "raft", bye: false };
+  finder.hinted({ beacon, address: named!, heardMs: 0 } as unknown as Hint);
+  finder.look(1_000);
+  expect(asked).toEqual([
+    [typed, undefined],
+    [named, 1],
+    [typed, undefined],
+  ]);
+});

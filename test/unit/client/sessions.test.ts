@@ -1,0 +1,146 @@
+/** Many sessions over one client, against scripted nodes on virtual time: each has its own order
+ *  and its own fate, and they share everything else. */
+
+import { describe, expect, it } from "vitest";
+import { RaftError, type Receipt } from "../../../src/client/types.ts";
+import { connected, connectedWith, type FakeCluster } from "../../support/client/fake-cluster.ts";
+
+const SESSIONS = 50;
+
+/** 0: it was added. */
+function codeOf(sent: Promise<Receipt>): Promise<number> {
+  return sent.then(
+    () => 0,
+    (error: unknown) => (error instanceof RaftError ? error.exitCode : NaN),
+  );
+}
+
+/** The entries of one session, in the order of the log. */
+function entriesOf(cluster: FakeCluster, session: number): string[] {
+  return cluster.committed().filter((text) => text.startsWith(`${session}:`));
+}
+
+describe("sessions of one client", () => {
+  it("are a client of the cluster each, and the requests of one turn leave together", async () => {
+    const { cluster, client } = await connected();
+    const sessions = Array.from({ length: SESSIONS }, () => client.session());
+    const all = sessions.map((session, at) => session.send(`${at}:0`));
+    await cluster.time.settled(Promise.all(all));
+    const appends = cluster.requests.filter(({ request }) => request.type === "append");
+    expect(appends).toHaveLength(SESSIONS);
+    const clientIds = appends.map(({ request }) => request.type === "append" && request.clientId);
+    expect(new Set(clientIds).size).toBe(SESSIONS);
+    const births = cluster.requests.filter(({ request }) => request.type === "leader");
+    expect(births.length).toBeLessThan(SESSIONS / 5);
+    // The wire delays each by 1 to 2 ms.
+    const times = appends.map(({ atMs }) => atMs);
+    expect(Math.max(...times) - Math.min(...times)).toBeLessThan(1);
+  });
+
+  it("lose nothing, double nothing and keep each its order through loss, copies and a new leader", async () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const { cluster, client } = await connected(3, 1, seed);
+      cluster.loss = 0.1;
+      cluster.doubling = 0.1;
+      const all: Promise<Receipt>[] = [];
+      for (let session = 0; session < SESSIONS; session++) {
+        const writer = client.session();
+        for (let at = 0; at < 20; at++)
+          all.push(writer.send(`${session}:${at}`, { timeoutMs: 30_000 }));
+      }
+      await cluster.time.run(20);
+      cluster.elect(2, 0);
+      const receipts = await cluster.time.settled(Promise.all(all));
+      // What was there already were their own copies.
+      expect(receipts.filter(({ duplicate }) => duplicate)).toEqual([]);
+      for (let session = 0; session < SESSIONS; session++) {
+        const expected = Array.from({ length: 20 }, (_, at) => `${session}:${at}`);
+        expect(entriesOf(cluster, session), `seed ${seed}`).toEqual(expected);
+      }
+    }
+  });
+
+  it("fail each for itself: an unknown outcome in one holds up no other", async () => {
+    const { cluster, client } = await connected();
+    const [one, other] = [client.session(), client.session()];
+    await cluster.time.settled(Promise.all([one.send("1:0"), other.send("2:0")]));
+    cluster.answer("append", ({ payloads }) =>
+      new TextDecoder().decode(payloads).endsWith("1:1") ? "silence" : undefined,
+    );
+    const lost = codeOf(one.send("1:1", { timeoutMs: 500 }));
+    for (let at = 1; at <= 5; at++)
+      await cluster.time.settled(other.send(`2:${at}`, { timeoutMs: 100 }));
+    expect(await cluster.time.settled(lost)).toBe(5);
+    await cluster.time.settled(one.send("1:2"));
+    expect(entriesOf(cluster, 1)).toEqual(["1:0", "1:2"]);
+    expect(entriesOf(cluster, 2)).toHaveLength(6);
+  });
+
+  it("that the cluster forgot begin anew, and those that it knows go on meanwhile", async () => {
+    const { cluster, client } = await connected();
+    const [idle, busy] = [client.session(), client.session()];
+    await cluster.time.settled(idle.send("1:0"));
+    const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
+    await cluster.time.settled(busy.send("2:0"));
+    cluster.forget(clientId, 15);
+    const before = cluster.requests.length;
+    await cluster.time.settled(Promise.all([idle.send("1:1"), busy.send("2:1")]));
+    expect(cluster.committed()).toEqual(["1:0", "2:0", "2:1", "1:1"]);
+    const since = cluster.requests.slice(before);
+    // What was heard of the log until then may be too old as well.
+    expect(since.filter(({ request }) => request.type === "append").length).toBeLessThan(5);
+  });
+
+  it("that the cluster forgot with several requests under way keep the order of the calls", async () => {
+    for (let seed = 1; seed <= 50; seed++) {
+      const { cluster, client } = await connected(3, 1, seed);
+      await cluster.time.settled(client.send("0"));
+      cluster.forget(cluster.host.heads.at(-1)?.clientId ?? "", 15);
+      const all: Promise<unknown>[] = [];
+      for (const entry of ["1", "2", "3", "4", "5"]) {
+        all.push(client.send(entry));
+        await cluster.time.run(0.1);
+      }
+      await cluster.time.settled(Promise.all(all));
+      expect(cluster.committed(), `seed ${seed}`).toEqual(["0", "1", "2", "3", "4", "5"]);
+    }
+  });
+
+  it("close each for itself: what waits in it is rejected, the others go on", async () => {
+    const { cluster, client } = await connected();
+    const [one, other] = [client.session(), client.session()];
+    await cluster.time.settled(Promise.all([one.send("1:0"), other.send("2:0")]));
+    cluster.node(1).hearsClient = false;
+    const open = codeOf(one.send("1:1"));
+    await cluster.time.run(5);
+    // Of this one nothing has left.
+    const early = codeOf(one.send("1:2"));
+    one.close();
+    const codes = Promise.all([open, early, codeOf(one.send("1:3"))]);
+    expect(await cluster.time.settled(codes)).toEqual([5, 4, 4]);
+    cluster.node(1).hearsClient = true;
+    await cluster.time.settled(other.send("2:1"));
+    expect(cluster.committed().toSorted()).toEqual(["1:0", "2:0", "2:1"]);
+    cluster.node(1).hearsClient = false;
+    const last = codeOf(other.send("2:2"));
+    await cluster.time.run(5);
+    await client.close();
+    expect(await last).toBe(5);
+    expect(await codeOf(other.send("2:3"))).toBe(4);
+  });
+
+  it("share what their client may hold: more is refused, and taken once there is room", async () => {
+    const { cluster, client } = await connectedWith("0:0");
+    cluster.node(1).hearsClient = false;
+    const entry = new Uint8Array(1 << 20);
+    const code = (): Promise<number> => codeOf(client.session().send(entry));
+    const taken = Array.from({ length: 64 }, code);
+    // Held as well when all of it is on its way.
+    await cluster.time.run(100);
+    expect(await cluster.time.settled(code())).toBe(4);
+    expect(await cluster.time.settled(code())).toBe(4);
+    cluster.node(1).hearsClient = true;
+    expect(new Set(await cluster.time.settled(Promise.all(taken)))).toEqual(new Set([0]));
+    expect(await cluster.time.settled(code())).toBe(0);
+  });
+});

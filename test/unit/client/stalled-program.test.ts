@@ -1,0 +1,50 @@
+/** Tests a client inside a program that blocks its event loop for longer than a call's timeout. */
+
+import { describe, expect, it } from "vitest";
+import { connectedWith, failure } from "../../support/client/fake-cluster.ts";
+
+const ONE_WAY_LATENCY_MS = 600;
+const TIMEOUT_MS = 2_000;
+const STALL_MS = 3_000;
+
+/**
+ * Starts a send, and stalls the program once while the response is in flight. The stall happens in
+ * the `step`-th immediate callback after a retransmission timer has fired, so the response arrives
+ * while the client is part of the way through handling that timer.
+ */
+async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: boolean }) {
+  const { cluster, client } = await connectedWith("first");
+  const { time } = cluster;
+  cluster.latencyMs = ONE_WAY_LATENCY_MS;
+  if (isResponseLost) cluster.answer("append", () => "silence");
+  const sent = client.send("second", { timeoutMs: TIMEOUT_MS });
+  const appends = () => cluster.requests.filter(({ request }) => request.type === "append");
+  const appendsBefore = appends().length;
+  await time.run(TIMEOUT_MS, () => appends().length > appendsBefore);
+  await time.run(2 * cluster.commitMs);
+
+  const stalls: number[] = [];
+  let immediates = 0;
+  const soon = (run: () => void) =>
+    time.after(0, () => {
+      if (++immediates === step) stalls.push((time.nowMs += STALL_MS));
+      run();
+    });
+  Object.assign(time.clock, { soon });
+  return { cluster, sent, stalls, appends };
+}
+
+describe("a client in a program that stalls past the deadline of a call", () => {
+  it.each([1, 2])("returns the response that arrived during a stall in step %i", async (step) => {
+    const { cluster, sent, stalls } = await sendAndStall(step, { isResponseLost: false });
+    expect(await cluster.time.settled(sent)).toMatchObject({ count: 1 });
+    expect(stalls).toHaveLength(1);
+  });
+
+  it.each([1, 2])("times out without retransmitting after a stall in step %i", async (step) => {
+    const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
+    expect(await failure(cluster, sent)).toMatchObject({ exitCode: 5 });
+    await cluster.time.run(2 * ONE_WAY_LATENCY_MS);
+    expect(appends().filter(({ atMs }) => atMs > stalls[0]!)).toEqual([]);
+  });
+});

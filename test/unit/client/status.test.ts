@@ -1,0 +1,275 @@
+/** How the reports of nodes become one table. */
+
+import { describe, expect, it } from "vitest";
+import {
+  type Heard,
+  isComplete,
+  joiningFact,
+  mergeStatus,
+  statusFacts,
+} from "../../../src/client/status.ts";
+import type { ClusterStatus } from "../../../src/client/types.ts";
+import type { NodeReport, PeerReport } from "../../../src/protocol/requests.ts";
+import {
+  incarnationOf,
+  KEY,
+  memberOf,
+  peerOf as peer,
+  reportOf as report,
+} from "../../support/client/fake-cluster.ts";
+
+const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
+
+const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly Heard[] =>
+  reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs }));
+const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(heardOf(reports), KEY);
+const isAll = (...reports: NodeReport[]): boolean => isComplete(heardOf(reports));
+const short = (...reports: NodeReport[]) =>
+  merge(...reports).rows.map(
+    ({ id, member, role, lastIndex, lag }) => `${id} ${member} ${role} ${lastIndex} ${lag}`,
+  );
+
+const leader = report(1, {
+  role: "leader",
+  leader: 1,
+  leaderSinceMs: 7_000,
+  peers: [peer(2, { lastContactMs: 130_000, matchIndex: 42, term: 1 }), peer(3)],
+});
+
+it("a member that said goodbye is shown as stopped, with its place, and not waited for", () => {
+  const gone = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
+  const seen = { ...leader, peers: [gone, peer(3)] };
+  const row = merge(seen, report(3)).rows.find(({ id }) => id === 2);
+  expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
+  expect(isAll(seen, report(3))).toBe(true);
+});
+
+it("a member that is silent was there when anybody heard it last, not only the leader", () => {
+  const early = peer(2, { lastContactMs: 20_000, lastHeardWallMs: 1_000, matchIndex: 42 });
+  const late = peer(2, { lastContactMs: 13_000, lastHeardWallMs: 8_000, stopped: true });
+  const seen = { ...leader, peers: [early, peer(3)] };
+  const row = merge(seen, report(3, { peers: [late] })).rows.find(({ id }) => id === 2);
+  expect(row).toMatchObject({ lastContactMs: 13_000, lastHeardWallMs: 8_000, stopped: true });
+  expect(row?.lastIndex).toBe(42);
+});
+
+it.each([
+  [50, { lastContactMs: 390 }, true],
+  [50, { lastContactMs: 600 }, false],
+  [1_000, { lastContactMs: 600 }, true],
+  [1_000, { lastContactMs: 600, stopped: true }, false],
+  [1_000, { lastContactMs: null }, false],
+])(
+  "with a heartbeat of %d ms a voter that the leader knows by %j is there: %s",
+  (heartbeatMs, known, there) => {
+    const seen = { ...leader, peers: [peer(2, known), peer(3)] };
+    const heard = heardOf([seen, report(3)], heartbeatMs);
+    const row = mergeStatus(heard, KEY).rows.find(({ id }) => id === 2);
+    expect(row).toMatchObject({ role: "unreachable", there });
+    // Whoever is there will answer, so it is worth waiting for.
+    expect(isComplete(heard)).toBe(!there);
+  },
+);
+
+it.each([
+  ["the leader does not hear", 3_000, 12],
+  ["that does not hear the leader", 12, 3_000],
+])("a voter that answers and %s is none that may be counted on", (_, there, here) => {
+  const seen = { ...leader, peers: [peer(2), peer(3, { lastContactMs: there })] };
+  const cut = report(3, { peers: [peer(1, { lastContactMs: here })] });
+  const status = merge(seen, report(2, { peers: [peer(3)] }), cut);
+  expect(status).toMatchObject({ healthy: false, reachableVoters: 2, canLose: 0 });
+  expect(status.rows[2]).toMatchObject({ role: "follower" });
+  expect(status.rows[2]?.cutOff).toContain(2);
+  // A new leader has yet to hear from everybody, and a slow one seldom does.
+  expect(merge({ ...seen, leaderSinceMs: 500 }, report(2), cut).healthy).toBe(true);
+  expect(mergeStatus(heardOf([seen, report(2), cut], 500), KEY).healthy).toBe(true);
+});
+
+it("a cluster that was founded anew is well once it can lose a voter, if the one before could", () => {
+  const isWell = (voters: number, parentVoters: number): boolean => {
+    const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
+    const [one, ...others] = [1, 2, 3].slice(0, voters);
+    const peers = others.map((id) => peer(id));
+    const leads = { role: "leader", leaderSinceMs: 500, peers } as const;
+    const told = others.map((id) => report(id, { configuration, parentVoters }));
+    return merge(report(one!, { configuration, parentVoters, ...leads }), ...told).healthy;
+  };
+  expect([1, 2, 3].map((voters) => isWell(voters, 3))).toEqual([false, false, true]);
+  expect([isWell(1, 0), isWell(1, 1), isWell(3, 5)]).toEqual([true, true, true]);
+});
+
+describe("another process under a member's id", () => {
+  const stranger = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
+  const seenByLeader = { ...leader, peers: [...leader.peers, stranger] };
+  const wiped = report(2, { incarnation: incarnationOf(9), state: "outside", configuration: null });
+
+  it("has a row of its own, and says nothing about the member", () => {
+    const status = merge(seenByLeader, report(3), wiped);
+    const rows = status.rows.filter(({ id }) => id === 2);
+    expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
+      ["voter", "unreachable", 130_000],
+      ["none", "outside", 6_000],
+    ]);
+  });
+
+  it("is shown as the leader hears it when it does not answer", () => {
+    expect(short(seenByLeader, report(3)).at(-1)).toBe("2 none outside null null");
+  });
+
+  it("is not seen in the one that the member has replaced, which was silent before it began", () => {
+    const rows = (uptimeMs: number) =>
+      merge(seenByLeader, report(2, { uptimeMs }), report(3)).rows.map(({ id }) => id);
+    expect([rows(5_000), rows(60_000)]).toEqual([
+      [1, 2, 3],
+      [1, 2, 3, 2],
+    ]);
+  });
+
+  it("is waited for", () => {
+    expect(isAll(leader, report(3))).toBe(true);
+    expect(isAll(seenByLeader, report(3))).toBe(false);
+    expect(isAll(seenByLeader, report(3), wiped)).toBe(true);
+  });
+});
+
+describe("before founding", () => {
+  const waits = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
+
+  it("what most were told counts, and the others are told apart", () => {
+    const odd = report(3, { ...waits, founders: [1, 2, 3, 4, 5] });
+    const status = merge(odd, report(1, waits), report(2, waits));
+    expect(status).toMatchObject({
+      waitingFor: [],
+      disagreement: [
+        { founders: [1, 2, 3], by: [1, 2] },
+        { founders: [1, 2, 3, 4, 5], by: [3] },
+      ],
+    });
+    expect(status.rows.map(({ id }) => id)).toEqual([1, 2, 3]);
+  });
+
+  it("a founder is waited for that says little, as all do until then", () => {
+    const complete = (lastContactMs: number): boolean =>
+      isAll(report(1, { ...waits, peers: [peer(2, { lastContactMs })] }));
+    expect([complete(4_000), complete(60_000)]).toEqual([false, true]);
+  });
+
+  it("a node outside knows for whom everybody waits", () => {
+    const status = merge(report(5, { ...waits, state: "outside" }));
+    expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
+    expect(status.rows.map(({ id, role }) => `${id} ${role}`)).toEqual([
+      "1 unheard",
+      "2 unheard",
+      "3 unheard",
+      "5 outside",
+    ]);
+  });
+});
+
+it("voters that came back without their data are lost when the others are no majority", () => {
+  const renewed = (id: number): NodeReport =>
+    report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
+  const alone = report(3, { leader: null, role: "pre-candidate" });
+  expect(merge(alone, renewed(1), renewed(2)).lost).toEqual([1, 2]);
+  expect(merge(alone, renewed(1)).lost).toEqual([]);
+  expect(merge(leader, report(3), renewed(2)).lost).toEqual([]);
+});
+
+it("a node that was removed stands outside, whatever it takes itself for", () => {
+  const removed = report(4, { role: "pre-candidate", leader: null });
+  expect(short(leader, report(3), removed).at(-1)).toBe("4 none outside 57 null");
+});
+
+describe("status", () => {
+  it("a deposed leader that has not heard of it yet is not the leader", () => {
+    const deposed = report(2, { role: "leader", term: 1, leader: 2 });
+    expect(merge(deposed, leader).leader).toBe(1);
+    expect(merge(deposed, report(3)).leader).toBe(null);
+  });
+
+  it("the newest committed configuration counts, not one that is only appended", () => {
+    const grown = { index: 60, members: [...MEMBERS, memberOf(4, "learner")] };
+    expect(merge({ ...leader, configuration: grown }, report(3)).rows).toHaveLength(3);
+    expect(
+      merge({ ...leader, configuration: grown, commitIndex: 60 }, report(3)).rows.map(
+        ({ id, member }) => `${id} ${member}`,
+      ),
+    ).toContain("4 learner");
+  });
+
+  it("strangers come after the members: those that answer, and those that only the leader hears", () => {
+    const outside = report(22, { state: "outside", clusterId: null, configuration: null });
+    const seen = {
+      ...leader,
+      peers: [
+        ...leader.peers,
+        peer(9, { member: false }),
+        peer(8, { member: false, lastContactMs: 90_000 }),
+        peer(7, { member: false, stopped: true }),
+      ],
+    };
+    expect(short(seen, report(3), outside).slice(3)).toEqual([
+      "9 none outside null null",
+      "22 none outside null null",
+    ]);
+  });
+
+  it("a voter that does not vote is reachable but does not count", () => {
+    const status = merge(leader, report(2, { mute: "damage" }), report(3));
+    expect(status).toMatchObject({ healthy: false, reachableVoters: 2, canLose: 0 });
+  });
+
+  it("a joining member is a voter that is missing, and on its way as its leader knows it", () => {
+    const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "joining")] };
+    const told = (entries: number, silentMs: readonly number[] = []): NodeReport => {
+      const peers = [2, 3, 4].map((id, at) =>
+        peer(id, { lastContactMs: silentMs[at] ?? 12, matchIndex: entries }),
+      );
+      return { ...leader, configuration, peers };
+    };
+    const fact = { type: "joining", id: 4, entries: 35, of: 57, missing: [] };
+    const status = merge(told(35), report(2), report(3), report(4));
+    expect(status).toMatchObject({ healthy: false, voters: 3, reachableVoters: 3, canLose: 1 });
+    expect(statusFacts(status)).toEqual([fact]);
+    expect(joiningFact(4, told(35, [9_000]))).toEqual({ ...fact, missing: [2] });
+    expect(joiningFact(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, missing: [4] });
+    // Outside it says little.
+    expect(joiningFact(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
+    expect(joiningFact(3, told(35))).toBeNull();
+    // No entry has a number between the log that a cluster was founded on and its own.
+    const parent = { clusterId: "", index: 57, term: 2, chain: 0, earlier: [] };
+    const child = { ...told(35), parent, commitIndex: 1_000_000_003 };
+    expect(joiningFact(4, child)).toEqual({ ...fact, of: 60 });
+    expect(merge(child).rows.find(({ id }) => id === 4)?.lag).toBe(25);
+    // The backup of a second restore began after the gap of the first one, so that gap is unknown.
+    const trimmed = {
+      ...child,
+      parent: { ...parent, index: 1_000_000_009 },
+      firstIndex: 1_000_000_005,
+      commitIndex: 2_000_000_003,
+    };
+    expect(merge(trimmed).rows.find(({ id }) => id === 4)?.lag).toBe(8);
+  });
+
+  it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {
+    const configuration = { index: 9, members: [...MEMBERS, memberOf(4, "learner")] };
+    const complete = (fields: Partial<PeerReport>, ...more: NodeReport[]): boolean => {
+      const seen = { ...leader, configuration, peers: [...leader.peers, peer(4, fields)] };
+      return isAll(seen, report(3), ...more);
+    };
+    expect(complete({ matchIndex: 0, lastContactMs: 4_000 })).toBe(false);
+    expect(complete({ matchIndex: null, lastContactMs: 4_000 })).toBe(false);
+    expect(complete({ matchIndex: 0, lastContactMs: 4_000 }, report(4))).toBe(true);
+    expect(complete({ matchIndex: 0, lastContactMs: 60_000 })).toBe(true);
+    expect(complete({ matchIndex: 57, lastContactMs: 4_000 })).toBe(true);
+  });
+
+  it("waits for nobody that the leader has not heard lately", () => {
+    expect(isAll()).toBe(false);
+    expect(isAll(leader)).toBe(false);
+    expect(isAll(leader, report(3))).toBe(true);
+    expect(isAll(report(3))).toBe(false);
+    expect(isAll(report(1), report(2), report(3))).toBe(true);
+  });
+});

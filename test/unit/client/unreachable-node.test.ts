@@ -1,0 +1,53 @@
+/** What a long-lived client does with writes when the nodes that it knows no longer respond. */
+
+import { describe, expect, it } from "vitest";
+import { connected, connectedWith, failure } from "../../support/client/fake-cluster.ts";
+
+describe("a write", () => {
+  it("is not applied if all nodes have said goodbye", async () => {
+    const { cluster, client } = await connectedWith("before");
+    for (const id of [1, 2, 3]) cluster.stop(id);
+    expect((await failure(cluster, client.send("after"))).exitCode).toBe(3);
+    expect((await failure(cluster, client.release("api", 7))).exitCode).toBe(3);
+  });
+
+  it("has an unknown outcome only until the client has noticed that all nodes are silent", async () => {
+    const { cluster, client } = await connectedWith("before");
+    for (const id of [1, 2, 3]) cluster.kill(id);
+    const first = await failure(cluster, client.send("first"));
+    expect(first.exitCode).toBe(5);
+    expect(first.message).toMatch(
+      /^outcome unknown: the entry was sent to node 1, which stopped responding/,
+    );
+    expect((await failure(cluster, client.send("second"))).exitCode).toBe(3);
+  });
+
+  it("is withheld from a silent leader, and sent as soon as that leader answers a probe", async () => {
+    const { cluster, client } = await connected(1);
+    await cluster.time.settled(client.send("before"));
+    cluster.node(1).heardByClient = false;
+    await failure(cluster, client.send("unknown"));
+    // The leader still receives requests, so it would append this entry if it were sent.
+    expect((await failure(cluster, client.send("not applied"))).exitCode).toBe(3);
+
+    const sent = client.send("after");
+    await cluster.time.run(1_500);
+    cluster.requests.length = 0;
+    cluster.node(1).heardByClient = true;
+    await cluster.time.settled(sent);
+    expect(cluster.time.nowMs - cluster.requests[0]!.atMs).toBeLessThan(20);
+    expect(cluster.committed()).toEqual(["before", "unknown", "after"]);
+  });
+
+  it("goes to the next leader as soon as the client hears of it", async () => {
+    const { cluster, client } = await connectedWith("before");
+    cluster.stop(1);
+    const sent = client.send("after");
+    await cluster.time.run(300);
+    cluster.elect(2);
+    const electedMs = cluster.time.nowMs;
+    cluster.tell(3);
+    await cluster.time.settled(sent);
+    expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
+  });
+});

@@ -1,0 +1,75 @@
+/** When a disk is said to be full or to fill up, and how much of the log to keep then. */
+
+import { describe, expect, it } from "vitest";
+import { fillingDisk, fullDisks, fullInMs } from "../../../src/diagnostics/findings.ts";
+import { lab } from "../../support/cli/cli-fixture.ts";
+
+const DAY_MS = 86_400_000;
+const KEEP_ALL = { bytes: null, ageMs: null };
+
+describe("a full disk", () => {
+  it.each([
+    ["a large log goes to three quarters", 41e9, 300e6, 250e9, 30e9],
+    ["... or further, where that is not enough", 2e9, 10e6, 250e9, 900e6],
+    ["a small log is not what fills it", 16e6, 300e6, 250e9, null],
+    ["a small disk has little to spare", 28e6, 8.3e6, 42e6, 20e6],
+    ["one of which nobody can tell", 28e6, 0, 0, null],
+  ])("%s", (_, logBytes, freeBytes, diskBytes, keepBytes) => {
+    const use = { peer: lab[3], logBytes, freeBytes, diskBytes, fullInMs: null };
+    expect(fullDisks([use])).toMatchObject([{ peers: [lab[3]], logBytes, diskBytes, keepBytes }]);
+  });
+
+  it("is told with others that the same helps, and then of the most that all can keep", () => {
+    const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
+    const uses = [
+      { ...full, peer: lab[1], logBytes: 41e9 },
+      { ...full, peer: lab[2], logBytes: 1e6 },
+      { ...full, peer: lab[3], logBytes: 12e9 },
+    ];
+    expect(fullDisks(uses)).toMatchObject([
+      { peers: [lab[1], lab[3]], keepBytes: 9e9 },
+      { peers: [lab[2]], keepBytes: null },
+    ]);
+    expect(fullDisks([])).toEqual([]);
+  });
+});
+
+describe("the time until a disk is full", () => {
+  /** A gigabyte a day for ten days, a segment each. */
+  const closed = Array.from({ length: 10 }, (_, at) => {
+    const firstIndex = at * 100 + 1;
+    const place = { firstIndex, lastIndex: firstIndex + 99 };
+    return {
+      ...place,
+      recordBytes: 1e9,
+      lastUserIndex: place.lastIndex,
+      newestTimeMs: (at + 1) * DAY_MS,
+    };
+  });
+  const nowMs = 10 * DAY_MS + 1;
+
+  it.each([
+    ["goes by the last week", 12e9, KEEP_ALL, 12],
+    ["does not end where the rule ends the log before", 12e9, { bytes: 20e9, ageMs: null }, null],
+    ["or the age of its entries", 12e9, { bytes: null, ageMs: 20 * DAY_MS }, null],
+    ["ends all the same if the rule is too large", 12e9, { bytes: 30e9, ageMs: null }, 12],
+  ])("%s", (_, roomBytes, rule, days) => {
+    const leftMs = fullInMs(roomBytes, 10e9, rule, closed, nowMs);
+    expect(leftMs === null ? null : Math.round(leftMs / DAY_MS)).toBe(days);
+  });
+
+  it("is not foreseen in a young log, nor in one that does not grow", () => {
+    expect(fullInMs(1, 0, KEEP_ALL, [], nowMs)).toBe(null);
+    expect(fullInMs(1, 1e9, KEEP_ALL, closed.slice(0, 2), DAY_MS + 60_000)).toBe(null);
+    expect(fullInMs(1, 1e9, KEEP_ALL, closed, 99 * DAY_MS)).toBe(null);
+  });
+
+  it("is told of the first disk, if it is soon", () => {
+    const use = { freeBytes: 9e9, diskBytes: 250e9, logBytes: 41e9 };
+    const later = { ...use, peer: lab[1], fullInMs: 20 * DAY_MS };
+    const first = { ...use, peer: lab[3], fullInMs: 12 * DAY_MS };
+    expect(fillingDisk([later, first])).toMatchObject([{ peer: lab[3], keepBytes: 30e9 }]);
+    expect(fillingDisk([{ ...later, fullInMs: 31 * DAY_MS }])).toEqual([]);
+    expect(fillingDisk([{ ...later, fullInMs: null }])).toEqual([]);
+  });
+});

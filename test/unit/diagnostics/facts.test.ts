@@ -1,0 +1,252 @@
+/** Every fact with the sentence that says it, word for word as people read it; and that each
+ *  command in it exists. */
+
+import { describe, expect, it } from "vitest";
+import { renderCommandHelp } from "../../../src/cli/help/usage.ts";
+import { loadCommand } from "../../../src/cli/registry.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import {
+  commandVoice,
+  type Fact,
+  SEEN_BY_ONE,
+  SENTENCES,
+  sentenceOf,
+} from "../../../src/diagnostics/diagnostics.ts";
+import {
+  goneSentence,
+  heldSentence,
+  identitySentence,
+} from "../../../src/diagnostics/directory-errors.ts";
+import { at, hints, lab } from "../../support/cli/cli-fixture.ts";
+
+const host = "10.0.0.9";
+const silent = {
+  type: "silent",
+  peer: lab[2],
+  sinceMs: at(14, 12, 30),
+  silentMs: 9_000,
+  stopped: false,
+  suspended: null,
+  left: null,
+} as const;
+const MEMBERS_UNKNOWN =
+  "it cannot be sure who the members are, because its log has corrupt entries that may include a membership change";
+const SUSPENDED = `suspended (Ctrl-Z, PID 4711)\nTo resume it, run "fg" in its terminal. To kill it:\n    kill -9 4711`;
+const gone = { type: "data gone", needed: 1 } as const;
+const otherThings = { leftBytes: 512e6, logBytes: 16e6, diskBytes: 250e9, keepBytes: null };
+const behind = {
+  type: "left behind",
+  id: 2,
+  own: "5f3c19ab".padEnd(32, "0"),
+  child: "9c01d2e4".padEnd(32, "0"),
+  from: 918_205,
+  dataDir: "/data/2",
+} as const;
+const older = { type: "older cluster", otherMembers: [3], lost: [] } as const;
+
+function clusters(count: number): Extract<Fact, { type: "other clusters" }>["heard"] {
+  return Array.from({ length: count }, (_, at) => {
+    return { id: 3, host, cluster: `g${at + 1}`, userHost: "bob@lab-09", missingKey: null };
+  });
+}
+
+/** In the order of the table, each as it may be: sentences.txt says how they read. */
+const EXAMPLES: readonly Fact[] = [
+  { type: "other version", host, version: "older" },
+  { type: "other version", host, version: "newer" },
+  { type: "other key", host, keyed: "both" },
+  { type: "other key", host, keyed: "theirs" },
+  { type: "other key", host, keyed: "ours" },
+  { type: "other key", host, keyed: "client" },
+  { type: "own multicast unheard", interface: "10.0.0.7", tryHost: null },
+  { type: "problem", text: 'cannot resolve the --peers host "lab-8" to an IPv4 address' },
+  { type: "not between them", hears: 2, unheard: 3 },
+  { type: "not founded", ids: [2, 3] },
+  {
+    type: "other founders",
+    said: [
+      { founders: [1, 2, 3], by: [1, 2] },
+      { founders: [3, 4, 5], by: [3] },
+    ],
+  },
+  {
+    type: "other timings",
+    peer: lab[2],
+    theirs: "--heartbeat-interval 500ms --election-timeout 1500ms",
+    ours: "--heartbeat-interval 50ms --election-timeout 250ms",
+  },
+  { type: "other clusters", heard: clusters(1) },
+  { type: "other clusters", heard: [{ ...clusters(1)[0]!, missingKey: "ours" }] },
+  { type: "other clusters", heard: [{ ...clusters(1)[0]!, missingKey: "theirs" }] },
+  // Anybody can invent them.
+  { type: "other clusters", heard: clusters(171) },
+  { type: "unheard", ids: [3], ownHost: "10.0.0.7" },
+  { type: "no majority", ids: [2, 3], needed: 2, voters: 3 },
+  { type: "no majority", ids: [3], needed: 2, voters: 3 },
+  silent,
+  { ...silent, left: { here: 4, of: 5 } },
+  { ...silent, left: { here: 1, of: 3 } },
+  { ...silent, left: { here: 2, of: 3 } },
+  { ...silent, stopped: true },
+  { ...silent, sinceMs: null, suspended: SUSPENDED },
+  { type: "cut off", id: 3, leader: 1, heardBy: [2] },
+  { type: "broken link", ids: [2, 3] },
+  { type: "joining", id: 4, entries: 61, of: 100, missing: [] },
+  { type: "joining", id: 4, entries: 100, of: 100, missing: [3] },
+  { type: "joining", id: 4, entries: 0, of: 0, missing: [4] },
+  { type: "fewer voters", voters: 1, meant: 3 },
+  { type: "clocks apart" },
+  { type: "retention delayed", rule: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+  { type: "rot", repaired: 3, left: 0, keepFrom: null },
+  { type: "rot", repaired: 3, left: 1, keepFrom: 5_000 },
+  { type: "let go", from: 17, first: 5_000 },
+  { type: "disk full", ...otherThings, peers: [lab[3]] },
+  { type: "disk full", ...otherThings, peers: [lab[1], lab[3]] },
+  { type: "disk full", ...otherThings, peers: [lab[1], lab[3]], logBytes: 41e9, keepBytes: 30e9 },
+  { type: "disk fills", peer: lab[3], logBytes: 41e9, leftMs: 12 * 86_400_000, keepBytes: 30e9 },
+  { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "disk" },
+  { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "leader's log" },
+  { type: "stalled", peer: lab[3], stalledMs: 12_000, cause: "unknown" },
+  { type: "corrupt log", id: 3, intactFrom: null, hasLeader: true },
+  { type: "corrupt log", id: 3, intactFrom: 5_000, hasLeader: true },
+  { type: "corrupt log", id: 3, intactFrom: 5_000, hasLeader: false },
+  { type: "corrupt header", peer: lab[3], isReplaceable: true },
+  { type: "corrupt header", peer: lab[3], isReplaceable: false },
+  { type: "headers repaired", count: 2 },
+  { type: "does not vote", peer: lab[3], reason: MEMBERS_UNKNOWN, lostData: false },
+  {
+    type: "does not vote",
+    peer: lab[3],
+    reason: MEMBERS_UNKNOWN,
+    lostData: false,
+    remedy: "new term",
+  },
+  {
+    type: "does not vote",
+    peer: lab[3],
+    reason: "its log differs from the leader's log at committed index 5",
+    lostData: false,
+    remedy: "replace",
+  },
+  {
+    type: "does not vote",
+    peer: lab[3],
+    reason: "its disk lost entry 5, which it had acknowledged",
+    lostData: true,
+  },
+  { ...gone, ids: [2, 3], best: { id: 1, entries: 57, knowsCommitted: true } },
+  { ...gone, ids: [2], best: { id: 1, entries: 57, knowsCommitted: false } },
+  {
+    type: "trouble",
+    id: 2,
+    text: "repaired 1 corrupt log file header\nThe disk of lab-08 may be failing.",
+  },
+  { type: "second node", peer: lab[2] },
+  { type: "id in use", peer: lab[1], sinceMs: at(14, 5), freeId: 4, founded: true },
+  // An odd number of founders, three or more.
+  { type: "not a founder", id: 1, founders: [2, 3, 4] },
+  { type: "not a founder", id: 5, founders: [1] },
+  { type: "not a founder", id: 3, founders: [1, 2] },
+  { type: "not a founder", id: 9, founders: [1, 2, 3, 4] },
+  { type: "not a founder", id: 9, founders: [1, 2, 3, 4, 5] },
+  { type: "outside", id: 1, members: [2, 3, 4] },
+  // Another node, which is ended from here.
+  { type: "outside", id: 4, members: [1] },
+  { type: "fenced", id: 1, foundedMs: at(14, 5) },
+  { type: "fenced", id: 4, foundedMs: null },
+  { type: "copied", id: 1, lost: [] },
+  { type: "copied", id: 1, lost: [1, 2] },
+  { ...older, peer: lab[2], foundedMs: at(14, 5), entries: 42, selfIsOlder: false },
+  { ...older, peer: lab[2], foundedMs: null, entries: null, selfIsOlder: true },
+  { ...older, peer: lab[3], foundedMs: null, entries: 42, selfIsOlder: false, lost: [1, 2] },
+  { ...behind, entries: 14 },
+  { ...behind, entries: 0 },
+  { ...behind, entries: null },
+  { type: "successor missing", successor: "9c01d2e4".padEnd(32, "0") },
+  { type: "moved to successor", peer: lab[2], successor: "9c01d2e4".padEnd(32, "0") },
+  { type: "two clusters", peers: [lab[1], lab[2]], newer: 1 },
+  { type: "two foundings", peers: [lab[2]], members: [], selfIsMember: false },
+  { type: "two foundings", peers: [lab[2]], members: [lab[3]], selfIsMember: true },
+];
+
+function said(fact: Fact, by: Hints = hints, machine = "this machine"): string {
+  return sentenceOf(fact, { ...commandVoice("raft", by), self: 1, ending: "Ctrl-C", machine }, 10);
+}
+
+it("each fact is told as sentences.txt has it; -u writes it anew", async () => {
+  const told = [...Map.groupBy(EXAMPLES, ({ type }) => type)].map(([type, facts]) => {
+    const sentences = facts.map((fact) => said(fact).replaceAll(/^/gm, "    "));
+    return `${type}\n${sentences.join("\n\n")}\n`;
+  });
+  await expect(told.join("\n")).toMatchFileSnapshot("sentences.txt");
+  expect([...new Set(EXAMPLES.map(({ type }) => type))]).toEqual(Object.keys(SENTENCES));
+});
+
+it("what a node says that others quote is never about the place where that is read", () => {
+  const quoted = EXAMPLES.filter(({ type }) => SEEN_BY_ONE.has(type));
+  for (const fact of quoted)
+    expect(said(fact, hints, "lab-07")).not.toMatch(/\bhere\b|this machine/i);
+});
+
+it("puts each command on a line of its own, after a sentence that ends in a colon", () => {
+  for (const fact of EXAMPLES) {
+    const lines = said(fact).split("\n");
+    expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
+    for (const [at, line] of lines.entries()) {
+      if (!line.includes("./raft ")) continue;
+      expect(line).toMatch(/^ {4}\.\/raft /);
+      expect(lines[at - 1]).toMatch(/:$|^ {4}\.\/raft /);
+    }
+  }
+});
+
+it("says what is deleted or lost before each destructive command", () => {
+  const text = EXAMPLES.map((fact) => said(fact)).join("\n");
+  const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
+  expect(steps.length).toBeGreaterThan(10);
+  for (const step of steps) expect(step).toMatch(/delete|will be lost/);
+});
+
+it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
+  const fact = { ...older, peer: lab[2], foundedMs: null, entries: null, selfIsOlder: true };
+  const voice = { ...commandVoice("raft", hints), self: 1, ending: "./raft stop 1" };
+  expect(sentenceOf(fact, voice)).toContain(":\n    ./raft stop 1\n    ./raft wipe 1\n");
+});
+
+/** Why a data directory cannot be used. */
+function refusals(): readonly string[] {
+  const refused = { path: "/d", cluster: "raft", id: 1, hints };
+  const holder = { user: "ana", host: "lab-07", pid: 1, address: "", sinceMs: 0 };
+  const problems = ["unreadable", "other id"] as const;
+  return [
+    ...[null, "another machine"].map((machineBootId) =>
+      heldSentence({ ...holder, machineBootId }, refused, refused),
+    ),
+    ...problems.map((problem) => identitySentence({ problem, reason: "", found: null }, refused)),
+    goneSentence("identity", refused),
+  ];
+}
+
+describe("what a person is told to type", () => {
+  const local = new Hints("./raft", "", 3);
+  const text = EXAMPLES.map((fact) => `${said(fact)}\n${said(fact, local)}`)
+    .concat(refusals())
+    .join("\n");
+  const commands = new Map(
+    [...text.matchAll(/\.\/raft ([a-z-]+)([^.,;)\n]*)/g)].map(([line, name = "", rest = ""]) => {
+      return [line.trim(), [name, rest]] as const;
+    }),
+  );
+
+  it.each([...commands].map(([line, [name, rest]]) => [line, name, rest] as const))(
+    "%s is in the help",
+    async (_, name, rest) => {
+      const command = await loadCommand(name);
+      if (command === null) throw new Error(`there is no command ${name}`);
+      const help = renderCommandHelp("./raft", command);
+      const [action = ""] = command.words.firstOf === undefined ? [] : rest.trim().split(" ");
+      expect(help).toContain(action);
+      for (const flag of rest.match(/--[a-z-]+/g) ?? []) expect(help).toContain(flag);
+    },
+  );
+});

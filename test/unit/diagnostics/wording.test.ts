@@ -1,0 +1,33 @@
+/** The common message format. */
+import { describe, expect, it } from "vitest";
+import { advice, asParagraph, hostText, labeled } from "../../../src/diagnostics/format.ts";
+
+const message = `node 2 is stopped\n${advice("To start it:", "raft up --id 2")}`;
+
+describe("labeled", () => {
+  it("puts the label on the first line and indents the other lines", () => {
+    expect(labeled("error", message)).toBe(
+      "error: node 2 is stopped\n  To start it:\n      raft up --id 2",
+    );
+  });
+});
+
+describe("asParagraph", () => {
+  it("turns the first line into a sentence", () => {
+    expect(asParagraph(message)).toBe("Node 2 is stopped.\n  To start it:\n      raft up --id 2");
+  });
+
+  it("does not capitalize a host name or a file name", () => {
+    expect(asParagraph("lab-2 is unreachable")).toBe("lab-2 is unreachable.");
+    expect(asParagraph("raft.key is missing")).toBe("raft.key is missing.");
+  });
+});
+
+describe("hostText", () => {
+  it.each([
+    ["ana@lab-08.example", "lab-08.example"],
+    ['ana@x": run this', 'host "x\\": run this"'],
+  ])("quotes the host name in %s only if it has unusual characters", (userHost, text) => {
+    expect(hostText({ id: 2, userHost, address: null, dataDir: null })).toBe(text);
+  });
+});

@@ -1,0 +1,62 @@
+/** Beacons and questions as bytes: what is sent, and what strangers may send instead. */
+
+import { describe, expect, it } from "vitest";
+import {
+  decodeDiscovery,
+  encodeBeacon,
+  encodeQuery,
+  isDiscoveryDatagram,
+} from "../../../src/discovery/beacon.ts";
+import type { Wire } from "../../../src/base/schema.ts";
+import { beaconOf, bootId, forged } from "../../support/discovery/discovery-fixture.ts";
+
+/** The fields of a good beacon, as packed. */
+function fieldsOf(): Wire[] {
+  return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
+}
+
+describe("beacons and questions", () => {
+  it("fit into one small datagram, however much a node has to say", () => {
+    const ids = Array.from({ length: 16 }, (_, at) => 984 + at);
+    const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
+    const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });
+    const query = { voice: bootId(2), interface: "255.255.255.255", way: "broadcast" } as const;
+    const bytes = encodeQuery({ ...query, beacon });
+    expect(decodeDiscovery(bytes)).toEqual({ type: "query", query: { ...query, beacon } });
+  });
+
+  it("are told apart from data datagrams by their first bytes", () => {
+    expect(isDiscoveryDatagram(encodeBeacon(beaconOf(1)))).toBe(true);
+    expect(isDiscoveryDatagram(Buffer.from("rF\u0001\u0001"))).toBe(false);
+    expect(isDiscoveryDatagram(new Uint8Array(0))).toBe(false);
+    expect(decodeDiscovery(Buffer.from("rF\u0001\u0001"))).toBe("not discovery");
+  });
+
+  it("are refused when a well sealed field is wrong", () => {
+    expect(decodeDiscovery(forged(fieldsOf(), 2))).toMatchObject({ type: "beacon" });
+    const wrong: readonly (readonly [number, Wire])[] = [
+      ...["", "-raft", "a/b", "x".repeat(33), 1].map((cluster) => [0, cluster] as const),
+      ...[2, "closed"].map((auth) => [1, auth] as const),
+      [2, 2 ** 32],
+      [3, "00"],
+      [4, 256],
+      [5, 1_000],
+      [6, null],
+      [7, "x".repeat(65)],
+      ...[0, 65_536].map((port) => [8, port] as const),
+      ...[[], [4], [0, [1_000]], [1, 1], [2, 1], [3, -1]].map((state) => [9, state] as const),
+      [10, 0],
+    ];
+    for (const [at, value] of wrong) {
+      const fields = fieldsOf();
+      fields[at] = value;
+      expect([at, value, typeof decodeDiscovery(forged(fields, 2))]).toEqual([at, value, "string"]);
+    }
+    expect(decodeDiscovery(forged(fieldsOf().slice(0, -1), 2))).toBeTypeOf("string");
+    // What a newer version says more is passed over.
+    expect(decodeDiscovery(forged([...fieldsOf(), 1], 2))).toEqual(
+      decodeDiscovery(forged(fieldsOf(), 2)),
+    );
+    expect(decodeDiscovery(forged(fieldsOf(), 3))).toBe("unknown kind");
+  });
+});

@@ -1,0 +1,237 @@
+/** Discovery with real sockets on this machine's loopback, on a port of its own. */
+
+import { Socket } from "node:dgram";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import type { Address } from "../../../src/base/hosts.ts";
+import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
+import { REJOIN_MS, SCAN_MS, broadcastOf } from "../../../src/discovery/multicast-socket.ts";
+import { boundSocket, freePort } from "../../support/sockets.ts";
+import {
+  type Voice,
+  beaconOf,
+  bootId,
+  openVoice,
+} from "../../support/discovery/discovery-fixture.ts";
+
+async function voice(...how: Parameters<typeof openVoice>): Promise<Voice> {
+  const opened = await openVoice(...how);
+  onTestFinished(() => opened.discovery.close());
+  return opened;
+}
+
+/** Asks until it holds. */
+async function asking({ discovery }: Voice, holds: () => boolean): Promise<void> {
+  const asked = (): boolean => {
+    discovery.query();
+    return holds();
+  };
+  await expect.poll(asked, { timeout: 5_000, interval: 20 }).toBe(true);
+}
+
+/** By which a node says who it is. */
+function questionOf(id: number): Uint8Array {
+  const query = { voice: bootId(99), interface: "10.0.0.9", way: "unicast" } as const;
+  return encodeQuery({ ...query, beacon: beaconOf(id) });
+}
+
+const idsHeard = ({ hints }: Voice): number[] =>
+  [...new Set(hints.map(({ beacon }) => beacon.id))].sort((a, b) => a - b);
+
+describe("on one machine", () => {
+  it("a node is heard by its question alone, and does not hear itself", async () => {
+    const port = await freePort();
+    const one = await voice(port, beaconOf(1));
+    const two = await voice(port, beaconOf(2));
+    await asking(one, () => idsHeard(two).includes(1) && idsHeard(one).includes(2));
+    expect(idsHeard(one)).toEqual([2]);
+  });
+});
+
+describe("without multicast", () => {
+  it("a typed address is asked at its data port, and at its host's discovery port", async () => {
+    const asked = new Set<Socket>();
+    const sockets = [await boundSocket("127.0.0.1"), await boundSocket("127.0.0.1")];
+    for (const socket of sockets)
+      socket.on("message", (datagram) => {
+        const decoded = decodeDiscovery(datagram);
+        if (typeof decoded === "string" || decoded.type !== "query") return;
+        if (decoded.query.way === "unicast") asked.add(socket);
+      });
+    const [dataPort, discoveryPort] = sockets.map((socket) => socket.address().port);
+    const elsewhere = await voice(discoveryPort!, null, { peers: [`2=127.0.0.1:${dataPort}`] });
+    await asking(elsewhere, () => asked.size === 2);
+    expect(elsewhere.discovery.report().ways).toEqual(["multicast", "peers"]);
+    for (const socket of sockets) socket.close();
+  });
+
+  it("a question at a data socket is answered from there, and the asker becomes a hint", async () => {
+    const node = await voice(await freePort(), beaconOf(2));
+    const from = { host: "10.0.0.7", port: 40_000 };
+    const answer = node.discovery.receive(questionOf(1), from);
+    expect(answer === null ? null : decodeDiscovery(answer)).toEqual({
+      type: "beacon",
+      beacon: beaconOf(2),
+    });
+    expect(node.hints).toMatchObject([
+      { beacon: { id: 1 }, address: { host: "10.0.0.7", port: 7_401 } },
+    ]);
+    expect(node.discovery.receive(Buffer.from("rB nonsense"), from)).toBeNull();
+  });
+
+  it("a node's own beacon that comes back leads nowhere", async () => {
+    const node = await voice(await freePort(), beaconOf(2));
+    for (const id of [2, 3])
+      node.discovery.receive(encodeBeacon(beaconOf(id)), { host: "10.0.0.7", port: 1 });
+    expect(idsHeard(node)).toEqual([3]);
+    expect(node.discovery.report().heard).toHaveLength(1);
+  });
+
+  it("a node is looked for where its beacon came from, whatever that says", async () => {
+    const client = await voice(await freePort(), null);
+    client.discovery.receive(questionOf(2), { host: "10.0.0.8", port: 1 });
+    expect(client.hints.map(({ address }) => address)).toEqual([{ host: "10.0.0.8", port: 7_402 }]);
+  });
+});
+
+describe("addresses to dial", () => {
+  const remembered = [{ host: "10.0.0.9", port: 7_450 }];
+  const atOnce = (delayMs: number, run: () => void) => {
+    if (delayMs === 0) run();
+    return () => {};
+  };
+
+  it("are the typed and the remembered ones, and names' as soon as they are known", async () => {
+    let nowMs = 0;
+    const told: Address[] = [];
+    const answers = new Map<string, (host: string | null) => void>();
+    const { discovery } = await voice(await freePort(), null, {
+      peers: ["3=10.0.0.9:7450", "lab-08:7401", "lab-08:7402", "nowhere", "10.0.0.7", "a b"],
+      remembered,
+      onAddress: (address) => told.push(address),
+      now: () => nowMs,
+      after: atOnce,
+      resolve: (name) => new Promise((answer) => answers.set(name, answer)),
+    });
+    const answer = async (name: string, host: string | null): Promise<void> => {
+      answers.get(name)?.(host);
+      await Promise.resolve();
+    };
+    discovery.query();
+    expect(told).toHaveLength(10);
+    expect(told[0]).toEqual(remembered[0]);
+    expect(told.at(-1)).toEqual({ host: "10.0.0.7", port: 7_409 });
+    const unknown = (name: string): string =>
+      `cannot resolve the --peers host "${name}" to an IPv4 address`;
+    expect(discovery.report().problems).toEqual([
+      expect.stringContaining('invalid --peers value "a b": expected HOST'),
+      unknown("lab-08"),
+      unknown("nowhere"),
+    ]);
+    await answer("nowhere", null);
+    await answer("lab-08", "10.0.0.8");
+    discovery.query();
+    expect(discovery.report().problems.slice(1)).toEqual([unknown("nowhere")]);
+    expect(told.slice(10)).toEqual([
+      { host: "10.0.0.8", port: 7_401 },
+      { host: "10.0.0.8", port: 7_402 },
+    ]);
+    // That machine got another address meanwhile.
+    nowMs += 10_000;
+    discovery.query();
+    await answer("lab-08", "10.0.0.18");
+    discovery.query();
+    expect(told.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
+  });
+
+  it("are looked up a few at a time where many names were typed", async () => {
+    const asked: string[] = [];
+    let answer = (): void => {};
+    const { discovery } = await voice(await freePort(), null, {
+      peers: Array.from({ length: 20 }, (_, at) => `lab-${at}`),
+      now: () => 0,
+      after: atOnce,
+      resolve(name) {
+        asked.push(name);
+        return new Promise((resolve) => (answer = () => resolve(null)));
+      },
+    });
+    discovery.query();
+    discovery.query();
+    expect(asked).toHaveLength(8);
+    answer();
+    await Promise.resolve();
+    discovery.query();
+    expect(asked.slice(8)).toEqual(["lab-8"]);
+  });
+});
+
+describe("over time", () => {
+  it("the group is left and joined again, and questions are still heard", async () => {
+    const port = await freePort();
+    let nowMs = 0;
+    let scan = (): void => {};
+    const node = await voice(port, beaconOf(1), {
+      now: () => nowMs,
+      after: (delayMs, run) => {
+        if (delayMs === SCAN_MS) scan = run;
+        return () => {};
+      },
+    });
+    const client = await voice(port, null);
+    for (let round = 0; round < 3; round++) {
+      nowMs += REJOIN_MS;
+      scan();
+      client.hints.length = 0;
+      await asking(client, () => idsHeard(client).includes(1));
+    }
+    expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
+  });
+
+  it("of a flood only so much is opened", async () => {
+    let nowMs = 0;
+    const node = await voice(await freePort(), beaconOf(1), { now: () => nowMs });
+    const question = questionOf(2);
+    const from = { host: "10.0.0.7", port: 1 };
+    for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
+    expect(node.hints).toHaveLength(4_000);
+    nowMs += 1_000;
+    for (let at = 0; at < 20_000; at++) node.discovery.receive(question, from);
+    expect(node.hints).toHaveLength(6_000);
+  });
+});
+
+describe("where the network refuses", () => {
+  it("a discovery port held by another program is a sentence, and asking still works", async () => {
+    const other = await boundSocket();
+    const { port } = other.address();
+    const client = await voice(port, null);
+    const heard = new Promise((resolve) => other.on("message", resolve));
+    client.discovery.query();
+    expect(client.discovery.report().problems).toEqual([
+      expect.stringContaining(`cannot open UDP port ${port} for discovery`),
+    ]);
+    expect(client.discovery.report().deaf).toEqual([]);
+    other.addMembership("239.255.82.70", "127.0.0.1");
+    client.discovery.query();
+    await heard;
+    other.close();
+  });
+
+  it("multicast, an interface is used all the same: broadcast may get through", async () => {
+    const refused = vi.spyOn(Socket.prototype, "setMulticastInterface");
+    refused.mockImplementation(() => {
+      throw new Error("EINVAL");
+    });
+    const node = await voice(await freePort(), beaconOf(1));
+    expect(refused).toHaveBeenCalled();
+    refused.mockRestore();
+    expect(node.discovery.report().interfaces).toEqual(["127.0.0.1"]);
+  });
+});
+
+it("the broadcast address ends in ones, and a network of two hosts has none", () => {
+  expect(broadcastOf("10.1.2.3", "255.255.255.0")).toBe("10.1.2.255");
+  expect(broadcastOf("172.16.5.9", "255.255.240.0")).toBe("172.16.15.255");
+  expect(broadcastOf("10.1.2.3", "255.255.255.254")).toBeNull();
+  expect(broadcastOf("10.1.2.3", "255.255.255.255")).toBeNull();
+});

@@ -1,0 +1,51 @@
+/** What a person may type after --peers. */
+
+import { describe, expect, it } from "vitest";
+import { parsePeer } from "../../../src/base/hosts.ts";
+import { expandPeer, parsePeers, PEERS_MAX } from "../../../src/discovery/peer-addresses.ts";
+import { systemResolve } from "../../../src/discovery/resolver.ts";
+
+describe("--peers", () => {
+  it.each([
+    ["10.0.0.8", { id: null, host: "10.0.0.8", port: null }],
+    ["lab-08", { id: null, host: "lab-08", port: null }],
+    [" lab-08.example.org:7402 ", { id: null, host: "lab-08.example.org", port: 7402 }],
+    ["2=10.0.0.8:7500", { id: 2, host: "10.0.0.8", port: 7500 }],
+    ["2=lab-08", { id: 2, host: "lab-08", port: 7402 }],
+  ])("reads %s", (text, spec) => {
+    expect(parsePeer(text)).toEqual(spec);
+  });
+
+  it.each([
+    ...["", "lab 08", "-lab", "fe80::1", "10.0.0", "10.0.0.256:7401", "lab:0", "lab:65536", "lab:"],
+    ...["0=lab:1", "1000=lab:1", "=lab:1", "1=2=lab:1"],
+  ])("refuses %j", (text) => {
+    expect(parsePeer(text)).toBeNull();
+  });
+
+  it("asks a bare host on the ports of the ids 1 to 9, any other on its port", () => {
+    const bare = expandPeer({ id: null, host: "lab", port: null }, "10.0.0.8");
+    expect(bare.map(({ port }) => port)).toEqual([
+      7401, 7402, 7403, 7404, 7405, 7406, 7407, 7408, 7409,
+    ]);
+    expect(bare.every(({ host }) => host === "10.0.0.8")).toBe(true);
+    expect(expandPeer({ id: null, host: "lab", port: 7500 }, "10.0.0.8")).toEqual([
+      { host: "10.0.0.8", port: 7500 },
+    ]);
+  });
+
+  it("keeps what is right beside what is wrong, and has a limit", () => {
+    expect(parsePeers(["lab", "0=lab:1"])).toMatchObject({
+      peers: [{ host: "lab" }],
+      problems: [expect.any(String)],
+    });
+    const many = parsePeers(Array.from({ length: PEERS_MAX + 1 }, (_, at) => `lab-${at}`));
+    expect(many.peers).toHaveLength(PEERS_MAX);
+    expect(many.problems).toHaveLength(1);
+  });
+});
+
+it("the system is asked for the address of a name", async () => {
+  expect(await systemResolve("localhost")).toBe("127.0.0.1");
+  expect(await systemResolve("nobody.invalid")).toBeNull();
+});

@@ -1,0 +1,58 @@
+# Input for `promtool test rules`. In each case one series becomes unhealthy and another does not.
+rule_files:
+  - ../../../src/docs/alerts.yml
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="raft",instance="a"}', values: 1x9 0x60 }
+      - { series: 'up{job="other",instance="b"}', values: 0x70 }
+      - { series: 'raft_has_leader{instance="a"}', values: 1x9 0x60 }
+      # An election that happens to coincide with a scrape.
+      - { series: 'raft_has_leader{instance="b"}', values: 1x8 0 1x19 0 1x40 }
+      - { series: 'raft_voters{instance="a"}', values: 3x70 }
+      - { series: 'raft_voters{instance="b"}', values: 3x70 }
+      - { series: 'raft_voters_reachable{instance="a"}', values: 3x9 2x60 }
+      - { series: 'raft_voters_reachable{instance="b"}', values: 3x70 }
+      - { series: 'raft_leader_changes_total{instance="a"}', values: 1x9 1+1x60 }
+      - { series: 'raft_leader_changes_total{instance="b"}', values: 1x19 2x50 }
+      - { series: 'raft_follower_lag_entries{follower="2"}', values: 0x9 0+5000x60 }
+      - { series: 'raft_follower_lag_entries{follower="3"}', values: 50x70 }
+      - { series: 'raft_appends_rejected_total{reason="disk_full"}', values: 0x9 0+1x60 }
+      - { series: 'raft_appends_rejected_total{reason="if_last_mismatch"}', values: 0+1x70 }
+      - { series: 'raft_corruptions_found_total{instance="a"}', values: 0x9 1x60 }
+      - { series: 'raft_corruptions_found_total{instance="b"}', values: 0x70 }
+      - { series: 'raft_corruptions_unrepaired{instance="a"}', values: 0x9 1x60 }
+      - { series: 'raft_corruptions_unrepaired{instance="b"}', values: 0x29 1 0x40 }
+      - { series: 'raft_datagrams_dropped_total{reason="wrong_key"}', values: 0x9 0+600x60 }
+      - { series: 'raft_datagrams_dropped_total{reason="duplicate"}', values: 0+600x70 }
+      - { series: 'raft_consumer_lag_entries{instance="a",consumer="mail"}', values: 0x9 2000x60 }
+      - { series: 'raft_consumer_lag_entries{instance="b",consumer="mail"}', values: 0x9 2000x60 }
+      - { series: 'raft_consumer_lag_entries{instance="a",consumer="audit"}', values: 5x70 }
+      - { series: 'raft_fsync_duration_seconds_bucket{le="0.1"}', values: 0+10x9 90x60 }
+      - { series: 'raft_fsync_duration_seconds_bucket{le="1"}', values: 0+10x70 }
+      - { series: 'raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x70 }
+      - { series: 'raft_disk_free_bytes{instance="a"}', values: 1000-1x70 }
+      - { series: 'raft_disk_free_bytes{instance="b"}', values: 1000000-1x70 }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname, instance, follower, reason, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="RaftNodeDown",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftNoLeader",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftVoterUnreachable",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftFrequentLeaderChanges",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftFollowerLagging",follower="2"}', value: 1 }
+          - { labels: '{alertname="RaftDiskFull",reason="disk_full"}', value: 1 }
+          - { labels: '{alertname="RaftSlowDisk"}', value: 1 }
+          - { labels: '{alertname="RaftCorruptionFound",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftCorruptionNotRepaired",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftDatagramsDropped",reason="wrong_key"}', value: 1 }
+          - { labels: '{alertname="RaftConsumerLagging",consumer="mail"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertname="RaftDiskFillingUp",alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }

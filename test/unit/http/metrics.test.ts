@@ -1,0 +1,40 @@
+/** The example alert rules, and the labels for the transport's reasons to drop a datagram. */
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { DROP_LABELS, UNCOUNTED_DROPS } from "../../../src/http/metrics.ts";
+import { hasPromtool, promtool } from "../../support/http/promtool.ts";
+
+const src = join(import.meta.dirname, "../../../src");
+
+describe.skipIf(!hasPromtool)("the example alert rules", () => {
+  it("pass promtool check rules", () => {
+    const rules = join(src, "docs/alerts.yml");
+    expect(promtool(["check", "rules", "--lint-fatal", rules])).toContain("SUCCESS");
+  });
+
+  it("fire for unhealthy series and for no others", () => {
+    const cases = join(import.meta.dirname, "alerts.test.yml");
+    expect(promtool(["test", "rules", cases])).toContain("SUCCESS");
+  });
+});
+
+describe("the labels of dropped datagrams", () => {
+  const transport = readdirSync(join(src, "transport"))
+    .filter((name) => name.endsWith(".ts"))
+    .map((name) => readFileSync(join(src, "transport", name), "utf8"))
+    .join("\n")
+    .replace("`too many ${kind}s`", '"too many nodes" "too many clients"');
+  const known = [...Object.values(DROP_LABELS).flat(), ...UNCOUNTED_DROPS];
+
+  it("name only reasons that the transport has", () => {
+    expect(known.filter((reason) => !transport.includes(`"${reason}"`))).toEqual([]);
+  });
+
+  it("cover every reason that the transport passes to drop()", () => {
+    const reasons = [...transport.matchAll(/drop\("([^"]+)"/g)].map((match) => match[1]!);
+    expect(reasons.length).toBeGreaterThan(20);
+    expect(reasons.filter((reason) => !known.includes(reason))).toEqual([]);
+  });
+});

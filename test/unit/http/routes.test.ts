@@ -1,0 +1,285 @@
+/** What each path answers, beside a log in memory. */
+
+import { describe, expect, it } from "vitest";
+import { RaftError } from "../../../src/client/types.ts";
+import { createHandler } from "../../../src/http/gateway.ts";
+import { TransferBudget } from "../../../src/http/limits.ts";
+import { problemOf } from "../../../src/http/problem.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { FakeLog } from "../../support/http/fake-log.ts";
+
+function gateway(clock = systemClock) {
+  const log = new FakeLog();
+  const options = { client: log, node: null, token: null, version: "1.0.0", clock };
+  const handle = createHandler(options, new TransferBudget(), new AbortController().signal);
+  const exchange = { isActive: () => true, setIdleTimeout: () => {} };
+  const ask = (path: string, init?: RequestInit): Promise<Response> =>
+    handle(new Request(`http://localhost${path}`, init), "127.0.0.1", exchange);
+  const post = (
+    body: string | Uint8Array<ArrayBuffer>,
+    headers: Record<string, string> = {},
+    query = "",
+  ) => ask(`/log${query}`, { method: "POST", body, headers });
+  return { log, ask, post };
+}
+
+const NDJSON = { "content-type": "application/x-ndjson" };
+
+describe("POST /log", () => {
+  it("adds the body as it is, under the key and the condition that it bears", async () => {
+    const { log, post } = gateway();
+    const bytes = Uint8Array.of(0, 10, 255);
+    const answer = await post(
+      bytes,
+      { "idempotency-key": "order-17" },
+      "?if-last=0&lock=vip&token=4711",
+    );
+    const lock = { name: "vip", token: 4_711 };
+    expect(await answer.text()).toBe(
+      '{"index":1,"count":1,"term":1,"timeMs":5,"duplicate":false}\n',
+    );
+    expect(log.entries[0]?.bytes).toEqual(bytes);
+    expect(log.options).toEqual([{ ifLast: 0, lock, requestId: "order-17" }]);
+  });
+
+  it.each([
+    ["a\nb\n", ["a", "b"]],
+    ["a\r\n\n{}", ["a", "", "{}"]],
+    ["\n", [""]],
+  ])("adds %j as lines where it says that it has lines", async (body, entries) => {
+    const { log, post } = gateway();
+    const place = { index: 1, count: entries.length };
+    expect(await (await post(body, NDJSON)).json()).toMatchObject(place);
+    expect(log.entries.map(({ bytes }) => new TextDecoder().decode(bytes))).toEqual(entries);
+  });
+
+  it.each([
+    ["nothing", "", {}, "", 400],
+    ["an empty key", "a", { "idempotency-key": "" }, "", 400],
+    ["a parameter that nobody knows", "a", {}, "?iflast=3", 400],
+    ["no index", "a", {}, "?if-last=-1", 400],
+    ["a lock without its token", "a", {}, "?lock=vip", 400],
+    ["an entry that is too large", "a".repeat(1_048_577), {}, "", 413],
+    ["too many entries", "\n".repeat(16_385), NDJSON, "", 413],
+    ["a repeated parameter", "a", {}, "?if-last=0&if-last=7", 400],
+    ["a key in the generated form", "a", { "idempotency-key": "0123456789abcdef-2-5" }, "", 400],
+    ["a content coding", "a", { "content-encoding": "identity, br" }, "", 415],
+    ["a partial body", "a", { "content-range": "bytes 0-0/2" }, "", 400],
+    ["a multipart body", "a", { "content-type": "Multipart/form-data; boundary=x" }, "", 415],
+    ["UTF-16", "a\0", { "content-type": 'application/x-ndjson; charset="UTF-16LE"' }, "", 415],
+    ["non-ASCII Latin-1", "é", { "content-type": "text/plain;charset=ISO-8859-1" }, "", 415],
+    ["an unknown charset", "a", { "content-type": "text/plain; charset=x" }, "", 415],
+    ["an unknown expectation", "a", { expect: "202-accepted" }, "", 417],
+    ["If-Match", "a", { "if-match": '"7"' }, "", 412],
+    ["If-None-Match: *", "a", { "if-none-match": "*" }, "", 412],
+    ["If-Unmodified-Since", "a", { "if-unmodified-since": new Date(0).toUTCString() }, "", 412],
+  ])("refuses %s and adds nothing", async (_, body, headers, query, status) => {
+    const { log, post } = gateway();
+    const answer = await post(body, headers, query);
+    expect(answer.status).toBe(status);
+    expect(answer.headers.get("content-type")).toBe("application/problem+json");
+    expect(await answer.json()).toEqual({ status, detail: expect.any(String) });
+    expect(log.entries).toEqual([]);
+  });
+
+  it.each([
+    [{ "content-type": "Application/X-NDJSON; charset=UTF-8" }, 2],
+    [{ "content-type": "application/jsonl" }, 2],
+    [{ "content-type": "application/x-ndjson-patch" }, 1],
+    [{ "content-type": "application/x-www-form-urlencoded" }, 1],
+    [{ "content-type": "text/plain; charset=ISO-8859-1" }, 1],
+    [{ "content-encoding": "identity", expect: "100-Continue", "if-match": "*" }, 1],
+  ])("accepts %j and stores the bytes unchanged, as %i entries", async (headers, count) => {
+    const { log, post } = gateway();
+    expect(await (await post("a=%20+\nb", headers)).json()).toMatchObject({ count });
+    expect(log.entries.map(({ bytes }) => Buffer.from(bytes)).join("\n")).toBe("a=%20+\nb");
+  });
+
+  it("does not return a generated request ID, under which a retry might never finish", async () => {
+    const { log, post } = gateway();
+    log.failure = new RaftError("unknown", 5, { requestId: "0123456789abcdef-2-5" });
+    const detail = expect.stringContaining("no Idempotency-Key");
+    expect(await (await post("a")).json()).toEqual({ status: 504, detail });
+  });
+
+  it("does not skip the check of Raft-Cluster-Id while the cluster ID is unknown", async () => {
+    const { log, post } = gateway();
+    log.clusterId = null;
+    log.failure = new RaftError("no leader", 4);
+    expect((await post("a", { "raft-cluster-id": "c1".repeat(16) })).status).toBe(503);
+    expect(log.entries).toEqual([]);
+  });
+
+  const first = { fact: { type: "let go", from: 1, first: 41_000 } } as const;
+  it.each([
+    [new RaftError("nobody", 3), 503, {}],
+    [new RaftError("no leader", 4, { advice: "Safe to send again." }), 503, {}],
+    [new RaftError("unknown", 5, { requestId: "9f-1-2s" }), 504, { requestId: "9f-1-2s" }],
+    [new RaftError("damaged", 7), 500, {}],
+    [new RaftError("is at index 42", 8, { lastIndex: 42 }), 412, { lastIndex: 42 }],
+    [
+      new RaftError("vip is another's", 8, { isLockLost: true, requestId: "x" }),
+      412,
+      { requestId: "x" },
+    ],
+    [new RaftError("other text", 8, { requestId: "x" }), 422, { requestId: "x" }],
+    [
+      new RaftError("entries before index 41000 have been trimmed", 8, first),
+      410,
+      { first: 41_000 },
+    ],
+    [new RaftError("two clusters", 8), 409, {}],
+    [new Error("two and two are five"), 500, {}],
+  ])("tells %s as %i", async (failure, status, fields) => {
+    const { log, post } = gateway();
+    log.failure = failure;
+    const answer = await post("a");
+    expect(answer.status).toBe(status);
+    expect(answer.headers.get("retry-after")).toBe(status === 503 ? "1" : null);
+    const detail = expect.stringMatching(new RegExp(failure.message.split("\n")[0]!, "i"));
+    expect(await answer.json()).toEqual({ status, detail, ...fields });
+  });
+});
+
+describe("problemOf", () => {
+  it("advises a request instead of a command if entries have been trimmed", () => {
+    const fact = { type: "let go", from: 1, first: 41_000 } as const;
+    const { message } = problemOf(new RaftError("trimmed: raft log --from 41000", 8, { fact }));
+    expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
+    expect(message).not.toContain("raft log");
+  });
+
+  it.each([
+    ["the disk is full\nTo fix it:\n    raft a\n    raft b", "The disk is full."],
+    [
+      "the disk is full\nOne. Two. To fix it:\n    raft a\nThree.",
+      "The disk is full. One. Two. Three.",
+    ],
+  ])("keeps the cause and omits the commands of %j", (what, cause) => {
+    expect(problemOf(new RaftError(what, 4)).message).toBe(`${cause} It is safe to retry.`);
+  });
+
+  it.each([4, 5] as const)("advises the same Idempotency-Key after exit code %i", (exitCode) => {
+    const { message } = problemOf(new RaftError("no leader", exitCode, { requestId: "order-17" }));
+    expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
+  });
+});
+
+describe("GET /log", () => {
+  it("gives entries as log --json does, and where to go on", async () => {
+    const { log, ask } = gateway();
+    log.add("noop", "");
+    log.add("entry", "olá", Uint8Array.of(255));
+    log.add("noop", "");
+    const answer = await ask("/log");
+    expect(await answer.text()).toBe(
+      [
+        '{"index":2,"term":1,"timeMs":5,"entry":"olá"}\n',
+        '{"index":3,"term":1,"timeMs":5,"base64":"/w=="}\n',
+      ].join(""),
+    );
+    expect(answer.headers.get("raft-next")).toBe("5");
+    const rest = await ask("/log?from=4");
+    expect([await rest.text(), rest.headers.get("raft-next")]).toEqual(["", "5"]);
+  });
+
+  it("gives 1,000 entries or 1 MiB at a time", async () => {
+    const { log, ask } = gateway();
+    log.add("entry", ...Array.from({ length: 2_500 }, (_, at) => `${at}`));
+    log.add("entry", ...Array.from({ length: 5 }, () => "x".repeat(400_000)));
+    const sizes: number[] = [];
+    let from = "1";
+    for (let text = "?"; text !== "";) {
+      const answer = await ask(`/log?from=${from}`);
+      from = answer.headers.get("raft-next") ?? "";
+      text = await answer.text();
+      sizes.push(text.split("\n").length - 1);
+    }
+    expect(sizes).toEqual([1_000, 1_000, 502, 2, 1, 0]);
+    expect(from).toBe("2506");
+  });
+
+  it("waits for an entry, and no longer than it is told", async () => {
+    const { log, ask } = gateway();
+    log.add("entry", "a");
+    const waiting = ask("/log?from=2&wait=20s");
+    await new Promise((resolve) => void setTimeout(resolve, 20));
+    log.add("noop", "");
+    log.add("entry", "b");
+    expect(await (await waiting).text()).toMatch(/^\{"index":3,.*"b"\}\n$/);
+    const vain = await ask("/log?from=4&wait=20ms");
+    expect([vain.status, await vain.text(), vain.headers.get("raft-next")]).toEqual([200, "", "4"]);
+  });
+
+  it("keeps an idle follow stream alive with spaces", async () => {
+    const { log, ask } = gateway({ ...systemClock, after: (_, run) => systemClock.after(1, run) });
+    const reader = (await ask("/log?follow=1")).body!.getReader();
+    const read = async () => new TextDecoder().decode((await reader.read()).value);
+    expect([await read(), await read(), await read()]).toEqual([" ", " ", " "]);
+    log.add("entry", "a");
+    let text = "";
+    while (!text.endsWith("\n")) text += await read();
+    expect(JSON.parse(text)).toMatchObject({ entry: "a" });
+    await reader.cancel();
+  });
+
+  it.each(["from=0", "wait=30", "follow=yes", "n=3"])("refuses %s", async (query) =>
+    expect((await gateway().ask(`/log?${query}`)).status).toBe(400),
+  );
+});
+
+describe("everything else", () => {
+  it("gives one entry as its bytes", async () => {
+    const { log, ask } = gateway();
+    log.add("noop", "");
+    log.add("entry", Uint8Array.of(0, 255));
+    expect(new Uint8Array(await (await ask("/log/2")).arrayBuffer())).toEqual(
+      Uint8Array.of(0, 255),
+    );
+    const statuses = ["/log/1", "/log/3", "/log/x"].map(async (path) => (await ask(path)).status);
+    expect(await Promise.all(statuses)).toEqual([404, 404, 400]);
+  });
+
+  it("answers monitors also where no node runs", async () => {
+    const { log, ask } = gateway();
+    expect(await (await ask("/leader")).json()).toEqual({
+      id: 2,
+      address: "10.0.0.5:7402",
+      term: 7,
+    });
+    expect((await ask("/livez")).status).toBe(200);
+    expect((await ask("/readyz")).status).toBe(200);
+    log.failure = new RaftError("no leader", 4);
+    expect((await ask("/readyz")).status).toBe(503);
+    expect((await ask("/status")).status).toBe(404);
+    expect(await (await ask("/metrics")).text()).toMatch(/^raft_build_info\{version="1.0.0"\} 1$/m);
+  });
+
+  it.each([
+    ["PUT", "/log", "POST, GET, HEAD, OPTIONS"],
+    ["DELETE", "/log/3", "GET, HEAD, OPTIONS"],
+    ["POST", "/livez", "GET, HEAD, OPTIONS"],
+  ])("names what %s %s allows", async (method, path, allowed) => {
+    const answer = await gateway().ask(path, { method });
+    expect([answer.status, answer.headers.get("allow")]).toEqual([405, allowed]);
+    expect(await answer.json()).toEqual({ status: 405, detail: expect.stringContaining(method) });
+  });
+
+  it("responds to OPTIONS with the methods, or with the result of a health check", async () => {
+    const { log, ask } = gateway();
+    const { status, headers } = await ask("/log", { method: "OPTIONS" });
+    expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
+    for (const path of ["/", "/readyz"]) {
+      log.failure = new RaftError("no leader", 4);
+      expect((await ask(path, { method: "OPTIONS" })).status).toBe(503);
+    }
+  });
+
+  it("names its paths to whoever asks for another", async () => {
+    const answer = await gateway().ask("/else");
+    expect(answer.status).toBe(404);
+    expect(await answer.text()).toMatch(
+      /\/else does not exist.* \/log, \/log\/INDEX, .* and \/metrics/,
+    );
+  });
+});

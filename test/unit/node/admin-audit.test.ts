@@ -1,0 +1,80 @@
+/** Which administrative requests a node reports, and to whom it attributes them. */
+
+import { describe, expect, it } from "vitest";
+import { AdminAudit } from "../../../src/node/admin-audit.ts";
+import type { NodeEvent } from "../../../src/node/events.ts";
+import { refused } from "../../../src/node/responses.ts";
+import type { AdminRequest, Response } from "../../../src/protocol/requests.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+
+const address = { host: "10.0.0.7", port: 50_000 };
+const client = { remote: { kind: "client", address } } as Connection;
+const follower = { remote: { kind: "node", identity: { id: 3 } } } as Connection;
+const REMOVE: AdminRequest = {
+  type: "members",
+  configurationIndex: 4,
+  change: { type: "remove", id: 2 },
+};
+
+function done(index: number): Response {
+  return { type: "done", text: "", configuration: { index, members: [] } };
+}
+
+/** Returns the outcomes that are reported if copies of one request get these responses, one
+ *  per second, and the client then stops. */
+function outcomesOf(request: AdminRequest, ...responses: readonly Response[]): readonly string[] {
+  const events: NodeEvent[] = [];
+  let nowMs = 0;
+  const audit = new AdminAudit(
+    (event) => void events.push(event),
+    () => nowMs,
+  );
+  const sent: Response[] = [];
+  for (const response of responses) {
+    audit.observe(client, audit.callerOf(client, 1), request, (one) => sent.push(one))(response);
+    nowMs += 1_000;
+    audit.tick();
+  }
+  nowMs += 10_000;
+  audit.tick();
+  expect(sent).toEqual(responses);
+  return events.map((event) => (event.type === "admin" ? event.outcome.type : event.type));
+}
+
+describe("AdminAudit", () => {
+  it("reports each outcome of a retransmitted request once", () => {
+    const [busy, late] = [refused("busy"), refused("bad request")];
+    const responses = [refused("not leader"), busy, busy, done(9), done(9), late];
+    expect(outcomesOf(REMOVE, ...responses)).toEqual(["done"]);
+    expect(outcomesOf(REMOVE, late, late)).toEqual(["rejected"]);
+  });
+
+  it("reports a rejection that the client retries only if the client gives up", () => {
+    const retries = Array.from({ length: 5 }, () => refused("busy"));
+    expect(outcomesOf(REMOVE, ...retries, done(9))).toEqual(["done"]);
+    expect(outcomesOf(REMOVE, ...retries)).toEqual(["rejected"]);
+  });
+
+  it("distinguishes an unknown outcome from a rejection", () => {
+    expect(outcomesOf(REMOVE, refused("unknown"))).toEqual(["unknown"]);
+  });
+
+  it("does not report a request that changed nothing", () => {
+    expect(outcomesOf(REMOVE, done(4))).toEqual([]);
+    const dryRun = { type: "keep", after: null, rule: { bytes: 1e9, ageMs: null } } as const;
+    expect(outcomesOf(dryRun, { type: "kept", firstEntry: 5 })).toEqual([]);
+  });
+
+  it("uses a name only for its request, and a stated address only from a node", () => {
+    const audit = new AdminAudit(
+      () => {},
+      () => 0,
+    );
+    const stated = { userHost: "ana@lab-07", address: { host: "10.9.9.9", port: 1 } };
+    for (const from of [client, follower])
+      audit.handleCaller(from, { type: "caller", requestId: 5, ...stated });
+    expect(audit.callerOf(client, 5)).toEqual({ ...stated, address, via: null });
+    expect(audit.callerOf(follower, 5)).toEqual({ ...stated, via: 3 });
+    expect(audit.callerOf(follower, 6)).toEqual({ userHost: null, address: null, via: 3 });
+  });
+});

@@ -1,0 +1,87 @@
+/** Whatever a member is asked has one answer, wherever the leadership goes meanwhile. */
+
+import { expect, it } from "vitest";
+import type { Answer } from "../../../src/node/responses.ts";
+import { encodePayloads } from "../../../src/protocol/record.ts";
+import type { Response } from "../../../src/protocol/requests.ts";
+import type { MembershipChange } from "../../../src/raft/types.ts";
+import { Rolls } from "../../support/fuzz/bytes.ts";
+import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
+
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 8);
+const STEPS = 2_000;
+/** Nothing waits for longer. */
+const END_MS = 40_000;
+
+/** Cuts and mends one member's links, and asks all the while. Then everything is mended. */
+function play(seed: number): void {
+  const world = new MemberWorld(new Rolls(seed));
+  const { rolls } = world;
+  const answers: Response[][] = [];
+  for (let step = 0; step < STEPS; step++) {
+    if (rolls.oneIn(200)) world.cut = rolls.below(4);
+    world.arrive(20);
+    const told: Response[] = [];
+    if (ask(world, step, (response) => told.push(response))) answers.push(told);
+    world.turn(rolls.below(5));
+  }
+  world.cut = 0;
+  pass(world, END_MS);
+  const types = answers.map((told) => told.map(({ type }) => type).join(", "));
+  expect(types.filter((told) => told === "" || told.includes(","))).toEqual([]);
+  expect(world.parts.map(({ member }) => member.appends.heldBytes)).toEqual([0, 0, 0]);
+}
+
+function pass(world: MemberWorld, ms: number): void {
+  const endMs = world.nowMs + ms;
+  world.until(() => world.nowMs >= endMs, 20);
+}
+
+/** As clients, operators and other members do; false when there is nobody to ask. */
+function ask(world: MemberWorld, step: number, answer: Answer): boolean {
+  const { rolls, nowMs } = world;
+  const { member } = world.part(1 + rolls.below(3));
+  const { core, log, reads } = member;
+  if (rolls.oneIn(4)) {
+    const consistency = rolls.pick(["stale", "linearizable"] as const);
+    const from = core.commitIndex + rolls.below(3);
+    const waitMs = rolls.below(500);
+    reads.offer({ type: "read", from, bytesMax: 1_000, consistency, waitMs }, answer, nowMs);
+    return true;
+  }
+  if (core.role !== "leader") return false;
+  if (rolls.oneIn(10)) {
+    const { index, members } = core.configuration;
+    const { id, role } = rolls.pick(members);
+    const change: MembershipChange = { type: role === "learner" ? "promote" : "demote", id };
+    member.offerConfiguration(change, index, answer);
+    return true;
+  }
+  // A large one that comes again takes the place of its first copy.
+  const isLarge = rolls.oneIn(20);
+  const clientId = String(isLarge ? 100 + step : rolls.below(20)).padStart(32, "0");
+  const { lastSequence = 0 } = log.session(clientId) ?? {};
+  const firstSequence = Math.max(1, lastSequence + rolls.below(4));
+  const ifLast = rolls.oneIn(4) ? Math.max(0, log.summary.lastUserIndex - rolls.below(2)) : null;
+  const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
+  const request = { clientId, firstSequence, count: 1, bornAt: 0, ifLast, payloads };
+  member.appends.offer({ type: "append", ...request }, answer, nowMs);
+  return true;
+}
+
+it("each request is answered once, and nothing is kept of it", () => {
+  for (let seed = 1; seed <= SEEDS; seed++) play(seed);
+});
+
+it("a read that a follower asked of a leader that died is answered by the next one", () => {
+  const world = new MemberWorld(new Rolls(1));
+  pass(world, 3_000);
+  const follower = world.parts.find(({ member }) => member.core.role === "follower");
+  world.cut = world.leader?.self.id ?? 0;
+  const told: Response[] = [];
+  const read = { type: "read", from: 1, bytesMax: 1, consistency: "linearizable" } as const;
+  const answer = (response: Response): void => void told.push(response);
+  follower?.member.reads.offer({ ...read, waitMs: 0 }, answer, world.nowMs);
+  pass(world, 1_900);
+  expect(told).toMatchObject([{ type: "records" }]);
+});

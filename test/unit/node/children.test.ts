@@ -1,0 +1,62 @@
+/** Who waits when a cluster was founded on the log of another one that may live. */
+
+import { describe, expect, it } from "vitest";
+import type { FoundingRecord } from "../../../src/base/types.ts";
+import { childrenHeard, heirOf } from "../../../src/node/bootstrap/successors.ts";
+import type { NodeHello } from "../../../src/protocol/hello.ts";
+import { clusterIdOf, logIdOf } from "../../../src/storage/directory/identity.ts";
+import { FOUNDING } from "../../support/storage/log-fixture.ts";
+
+type Said = Pick<NodeHello, "founding" | "children">;
+
+function childOf(of: FoundingRecord, index: number, digit: string): FoundingRecord {
+  const founders = [{ id: 3, incarnation: digit.repeat(32) }];
+  const earlier = of.parent === null ? [] : [...of.parent.earlier, of.parent.index];
+  const parent = { clusterId: logIdOf(of), index, term: 1, chain: 1, earlier };
+  return { cluster: "raft", founders, parent };
+}
+
+const CHILD = childOf(FOUNDING, 20, "7");
+const ID = clusterIdOf(CHILD);
+const hears = (founding: FoundingRecord): Said => ({ founding, children: [] });
+const WAITS = [{ clusterId: ID, outlived: false }];
+const OUTLIVED = [{ clusterId: ID, outlived: true }];
+
+describe("a member that hears a child of its cluster", () => {
+  it("waits while it has no leader, also when the child is silent again", () => {
+    const waits = childrenHeard([], FOUNDING, false, [hears(CHILD)]);
+    expect(waits).toEqual(WAITS);
+    expect(childrenHeard(waits, FOUNDING, false, [])).toEqual(WAITS);
+    expect(heirOf(waits)?.clusterId).toBe(ID);
+  });
+
+  it("waits for no child that was founded while it led, now or later", () => {
+    const lives = childrenHeard([], FOUNDING, true, [hears(CHILD)]);
+    expect(lives).toEqual(OUTLIVED);
+    expect(childrenHeard(lives, FOUNDING, false, [hears(CHILD)])).toEqual(OUTLIVED);
+    expect(heirOf(lives)).toBeUndefined();
+  });
+
+  it("waits for a child that another member knows", () => {
+    expect(childrenHeard([], FOUNDING, false, [{ founding: FOUNDING, children: WAITS }])).toEqual(
+      WAITS,
+    );
+  });
+
+  it("waits no more when it leads, or hears a member that did so since", () => {
+    expect(childrenHeard(WAITS, FOUNDING, true, [])).toEqual(OUTLIVED);
+    const member = { founding: FOUNDING, children: OUTLIVED };
+    expect(childrenHeard(WAITS, FOUNDING, false, [hears(CHILD), member])).toEqual(OUTLIVED);
+    const another = { founding: CHILD, children: OUTLIVED };
+    expect(childrenHeard(WAITS, FOUNDING, false, [another])).toEqual(WAITS);
+  });
+
+  it("waits for a child's child too, and no child for another one, nor for its parent", () => {
+    const next = childOf(CHILD, 1_000_000_005, "8");
+    const beside = childOf(FOUNDING, 25, "9");
+    expect(childrenHeard([], FOUNDING, false, [hears(next)])).toHaveLength(1);
+    expect(childrenHeard([], CHILD, false, [hears(next)])).toHaveLength(1);
+    const nephew = childOf(beside, 1_000_000_005, "a");
+    expect(childrenHeard([], CHILD, false, [FOUNDING, beside, nephew].map(hears))).toEqual([]);
+  });
+});

@@ -1,0 +1,213 @@
+/** Why a data directory cannot be used, as a sentence whatever refuses. */
+
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { seededRandom } from "../../../src/base/random.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+import { openKey, startNode } from "../../../src/index.ts";
+import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
+import { endOf } from "../../../src/node/shutdown.ts";
+import { systemClock, systemEntropy } from "../../../src/os/clock.ts";
+import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
+import { openRealDisk } from "../../../src/os/file-system.ts";
+import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { boundSocket } from "../../support/sockets.ts";
+import {
+  appendText,
+  flushed,
+  FOUNDING,
+  FRESH_IDENTITY,
+  settled,
+  SMALL,
+} from "../../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): DataDirectory {
+  return openDataDirectory({
+    path: "/data",
+    cluster: "raft",
+    id: 1,
+    entropy: systemEntropy,
+    clock: systemClock,
+    userHost: "ana@lab-07",
+    hints: new Hints("./raft").with({ directoryOf: () => "data" }),
+    ground: {
+      lock: () => ({
+        ok: true,
+        lock: { describe: () => {}, release: () => {}, abandon: () => {} },
+      }),
+      openDisk: () => disk,
+      isNetworkDisk: () => false,
+      lookForSpace: (_, done) => done(space),
+      limits,
+      syncProblem: null,
+    },
+  });
+}
+
+function thrownBy(run: () => unknown): unknown {
+  try {
+    return run();
+  } catch (error) {
+    return error;
+  }
+}
+
+describe("the data of a running node", () => {
+  /** A member's directory on either disk. */
+  function running(disk: Disk): DataDirectory {
+    const directory = open(disk);
+    directory.writeFounding(FOUNDING, 0);
+    directory.becomeMember(FOUNDING);
+    directory.openStore(FOUNDING, () => {});
+    directory.tick(1_000);
+    directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
+    directory.tick(2_000);
+    return directory;
+  }
+
+  it("has room for what is free, less what stays free and what came since", async () => {
+    const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
+    const directory = open(new MemoryDisk(), SMALL, space);
+    directory.writeFounding(FOUNDING, 0);
+    directory.becomeMember(FOUNDING);
+    const { log } = directory.openStore(FOUNDING, () => {});
+    expect(directory.roomBytes).toBe(Infinity);
+    directory.tick(1_000);
+    expect(directory.roomBytes).toBe(800_000);
+    appendText(log, 1, ["x".repeat(1_000)]);
+    expect(directory.roomBytes).toBe(800_000 - log.recordBytes);
+    expect(log.recordBytes).toBeGreaterThan(1_000);
+    // Whoever catches up fills many segments between two looks: they and their records count once.
+    while (log.recordBytes < 500_000) {
+      appendText(log, 1, ["x".repeat(5_000)]);
+      await flushed(log);
+    }
+    expect(directory.roomBytes).toBeGreaterThan(200_000);
+    expect(directory.roomBytes).toBeLessThan(300_000);
+    space.freeBytes = 100_000;
+    directory.tick(2_000);
+    expect(directory.roomBytes).toBe(0);
+  });
+
+  const segmentOf = (disk: Disk): string => disk.list().find((name) => name.endsWith("log")) ?? "";
+
+  it.each(["identity", "segment"])("that lacks its %s ends it, on either disk", (what) => {
+    const path = temporaryFolder("directory");
+    for (const disk of [new MemoryDisk(), openRealDisk(path, true)]) {
+      const directory = running(disk);
+      const name = what === "identity" ? what : segmentOf(disk);
+      const bytes = disk.open(name, false).readSync(0, 100);
+      disk.remove(name);
+      // A copy of it is another file.
+      if (what === "segment") disk.open(name, true).writeSync(0, bytes);
+      expect(thrownBy(() => directory.tick(2_999))).toBeUndefined();
+      const error = thrownBy(() => directory.tick(3_000));
+      expect(error).toMatchObject({
+        exitCode: 7,
+        message:
+          `/data/${name} was deleted or replaced while the node was running\n` +
+          "The node has stopped, because it can no longer store entries safely. Start it again:\n    ./raft up --id 1 --data-dir data\n" +
+          'Then, to add it to cluster "raft" again, ' +
+          "run this on the machine of any other member:\n" +
+          "    ./raft members replace 1",
+      });
+      directory.abandon();
+    }
+  });
+
+  it("may get new numbers for files that nobody holds open, as on FAT", () => {
+    const disk = new MemoryDisk();
+    const directory = running(disk);
+    const bytes = disk.open("identity", false).readSync(0, disk.open("identity", false).size());
+    disk.remove("identity");
+    disk.open("identity", true).writeSync(0, bytes);
+    expect(thrownBy(() => directory.tick(3_000))).toBeUndefined();
+    directory.abandon();
+  });
+});
+
+it("a changed address is written without a sync in the loop", async () => {
+  const disk = new MemoryDisk();
+  const directory = open(disk);
+  directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
+  const blocking = { syncDirectory: { value: () => expect.unreachable("a sync in the loop") } };
+  Object.defineProperties(disk, blocking);
+  directory.tick(2_000);
+  directory.rememberAddress(2, { host: "10.0.0.9", port: 7_402 });
+  await settled();
+  directory.tick(3_000);
+  await settled();
+  disk.powerCut(() => 0.99);
+  const read = readIdentity(disk);
+  expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
+});
+
+it("where the system refuses a new log, the reason comes with what to type afterwards", () => {
+  const disk = new MemoryDisk();
+  const directory = open(disk);
+  disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
+  expect(() => directory.becomeMember(FOUNDING)).toThrow(
+    /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again:\n {4}\.\/raft up --id 1 --data-dir data$/,
+  );
+});
+
+describe("a start on a disk of whatever size", () => {
+  /** What a member's first start writes, as far as an earlier one has not. */
+  function start(disk: MemoryDisk): void {
+    const directory = open(disk, SMALL);
+    if (directory.identity.founding === null) directory.writeFounding(FOUNDING, 0);
+    if (!directory.identity.member) directory.becomeMember(FOUNDING);
+    directory.openStore(FOUNDING, expect.unreachable);
+    directory.abandon();
+  }
+
+  it.each(["process ends", "power goes"])(
+    "succeeds, or says that it is full, and succeeds when there is room, also when the %s",
+    (how) => {
+      let refused = 0;
+      for (let bytes = 0, isEnough = false; !isEnough; bytes += 250) {
+        const disk = new MemoryDisk({ capacityBytes: bytes });
+        const error = thrownBy(() => start(disk));
+        isEnough = error === undefined;
+        if (!isEnough) {
+          const end = { type: "disk", text: expect.stringContaining("ENOSPC") };
+          expect(endOf(error, "/data"), `${bytes} bytes`).toEqual(end);
+          refused += 1;
+        }
+        if (how === "power goes") disk.powerCut(seededRandom(bytes));
+        else disk.crash();
+        disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+        expect(() => start(disk), `${bytes} bytes, then enough`).not.toThrow();
+      }
+      expect(refused).toBeGreaterThan(60);
+    },
+  );
+});
+
+// ---------------------------------------------------------------------------------------------
+// A start that is refused before anybody met the node.
+
+it("leaves nothing behind, and what was there before as it was", async () => {
+  const folder = temporaryFolder("refused");
+  const other = await boundSocket("127.0.0.1");
+  onTestFinished(() => void other.close());
+  const { port } = other.address();
+  const dataDir = join(folder, "4");
+  const start = { key: openKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
+  await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+  expect(existsSync(dataDir)).toBe(false);
+  writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
+  await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+  expect(readdirSync(dataDir)).toContain("identity");
+  const theirs = join(folder, "theirs");
+  mkdirSync(theirs);
+  writeFileSync(join(theirs, "notes.txt"), "");
+  await expect(startNode({ ...start, dataDir: theirs })).rejects.toThrow(
+    "theirs: it contains unrelated files, such as notes.txt\nChoose an empty directory",
+  );
+  expect(readdirSync(theirs)).toEqual(["notes.txt"]);
+});

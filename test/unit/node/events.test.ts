@@ -1,0 +1,63 @@
+/** What people are told of a node, and when. */
+
+import { expect, it } from "vitest";
+import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
+import { FactWatch } from "../../../src/node/diagnostic-tracker.ts";
+
+// ---------------------------------------------------------------------------------------------
+// When a fact is told: not at once, then ever more seldom.
+
+/** The seconds at which something is told, looking twice a second. `holds` null: nothing does. */
+function toldAt(seconds: number, holds: (second: number) => Fact | null): readonly number[] {
+  const watch = new FactWatch();
+  const told: number[] = [];
+  for (let nowMs = 0; nowMs <= seconds * 1_000; nowMs += 500) {
+    const fact = holds(nowMs / 1_000);
+    const events = watch.look(fact === null ? [] : [fact], nowMs);
+    if (events.some(({ type }) => type === "fact")) told.push(nowMs / 1_000);
+  }
+  return told;
+}
+
+const outside: Fact = { type: "outside", id: 4, members: [1, 2, 3] };
+
+it("after 2 s, 10 s, 1 min and then every 10 min", () => {
+  expect(toldAt(1_900, () => outside)).toEqual([2, 10, 60, 600, 1_200, 1_800]);
+});
+
+it("after 10 s at first, where others may be about to be started", () => {
+  const unheard: Fact = { type: "unheard", ids: [3], ownHost: "10.0.0.7" };
+  expect(toldAt(61, () => unheard)).toEqual([10, 60]);
+});
+
+it("anew after a break, and not at all while breaks are short", () => {
+  expect(toldAt(13, (second) => (second === 5 ? null : outside))).toEqual([2, 7.5]);
+  expect(toldAt(13, (second) => (second % 2 === 0 ? null : outside))).toEqual([]);
+});
+
+it("is not over while only its details change", () => {
+  const watch = new FactWatch();
+  const changed: Fact = { type: "outside", id: 4, members: [1, 2] };
+  for (const nowMs of [0, 2_000]) watch.look([outside], nowMs);
+  expect(watch.look([changed], 2_100)).toEqual([]);
+  expect(watch.look([], 2_200)).toEqual([{ type: "over", fact: changed }]);
+});
+
+it("and stands in the report of that node as long as it holds", () => {
+  const watch = new FactWatch();
+  const told = [0, 1_900, 2_000].map((nowMs) => {
+    watch.look([outside], nowMs);
+    return watch.told.length;
+  });
+  expect([told, watch.look([], 2_100), watch.told]).toEqual([
+    [0, 0, 1],
+    [{ type: "over", fact: outside }],
+    [],
+  ]);
+});
+
+it("as the same where only its details change, and as another one when others are meant", () => {
+  const fenced = (foundedMs: number): Fact => ({ type: "fenced", id: 2, foundedMs });
+  expect(toldAt(9, fenced)).toEqual([2]);
+  expect(toldAt(9, (second) => ({ ...outside, members: [second < 5 ? 1 : 2] }))).toEqual([2, 7]);
+});

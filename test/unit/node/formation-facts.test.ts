@@ -1,0 +1,116 @@
+/** What stands between a node and its cluster while that is founded, and after. */
+
+import { expect, it } from "vitest";
+import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
+import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../../src/discovery/discovery.ts";
+import { formationFacts, otherTimings } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { keyTagOf, openKey } from "../../../src/transport/key.ts";
+import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
+import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
+
+const KEY = openKey(CLUSTER);
+
+const quiet: DiscoveryReport = {
+  interfaces: ["10.0.0.7", "127.0.0.1"],
+  ways: ["multicast"],
+  heard: [],
+  deaf: [],
+  problems: [],
+};
+
+function hears(...heard: readonly Hint[]): DiscoveryReport {
+  return { ...quiet, heard };
+}
+
+function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): Hint {
+  const beacon = beaconOf(2, { keyTag: keyTagOf(KEY), ...parts });
+  return { beacon, address: { host, port: 7_402 }, heardMs: 0 };
+}
+
+function formationOf(id: number): Formation {
+  const options = { cluster: CLUSTER, id, incarnation: `${id}a`, founders: [1, 2, 3] };
+  return new Formation({ ...options, record: null, member: false });
+}
+
+function factsOf(
+  formation: Formation,
+  discovery: DiscoveryReport,
+  unmet: readonly Hint[] = [],
+): readonly Fact[] {
+  const around = { discovery, key: KEY, ownHost: "10.0.0.7", cluster: null, unmet };
+  return formationFacts(formation, around);
+}
+
+const unheard = { type: "unheard", ids: [2, 3], ownHost: "10.0.0.7" };
+
+it("a founder suspects a firewall only where nothing was measured", () => {
+  const text = "no IPv4 address is known for nosuchhost (--peers)";
+  expect(factsOf(formationOf(1), quiet)).toEqual([unheard]);
+  expect(factsOf(formationOf(1), { ...quiet, problems: [text] })).toEqual([
+    { type: "problem", text },
+  ]);
+});
+
+it("another machine that is heard is named, never this one, where the own multicast is dropped", () => {
+  const tried = (...heard: readonly Hint[]): unknown =>
+    factsOf(formationOf(1), { ...hears(...heard), deaf: ["10.0.0.7"] });
+  const own = [heardFrom("127.0.0.1"), heardFrom("10.0.0.7")];
+  const deaf = { type: "own multicast unheard", interface: "10.0.0.7" };
+  expect(tried(...own)).toEqual([{ ...deaf, tryHost: null }]);
+  expect(tried(...own, heardFrom("10.0.0.8"))).toEqual([{ ...deaf, tryHost: "10.0.0.8" }]);
+});
+
+it("who runs with other timings is named, and nobody else", () => {
+  const { timings } = helloOf({ id: 1 });
+  const hellos = [
+    helloOf({ id: 2 }),
+    { ...helloOf({ id: 3 }), timings: { ...timings, heartbeatMs: 500 } },
+  ];
+  expect(otherTimings(hellos, timings)).toMatchObject([{ type: "other timings", peer: { id: 3 } }]);
+});
+
+it("a founder that left before it had signed is waited for", () => {
+  const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+  const formation = formationOf(1);
+  hear(formation, helloOf({ id: 2, founding: foundingRecord(CLUSTER, founders) }));
+  expect(factsOf(formation, quiet)).toEqual([{ ...unheard, ids: [3] }]);
+});
+
+it("who is no founder is told so, but not beside a cluster that it hears", () => {
+  const heard = heardFrom("10.0.0.8", { clusterId: "5f".repeat(16) });
+  expect(factsOf(formationOf(5), quiet)).toEqual([
+    { type: "not a founder", id: 5, founders: [1, 2, 3] },
+  ]);
+  expect(factsOf(formationOf(5), hears(heard))).toEqual([]);
+});
+
+it("a member is told of another key where it meets nobody, or where another member has it", () => {
+  const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+  const record = foundingRecord(CLUSTER, founders);
+  const options = { cluster: CLUSTER, id: 1, incarnation: "1a", founders: [1, 2, 3] };
+  const member = new Formation({ ...options, record, member: true });
+  const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
+  const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
+  expect(factsOf(member, other)).toEqual([fact]);
+  hear(member, helloOf({ id: 2, incarnation: "2a", founding: record, member: true }));
+  expect(factsOf(member, other)).toEqual([]);
+  expect(factsOf(member, other, other.heard)).toEqual([fact]);
+});
+
+it("nobody is told to begin anew while a cluster of this name has another key", () => {
+  const key = { keyTag: 8, auth: "key" } as const;
+  const missing = { type: "other key", host: "10.0.0.8", keyed: "theirs" };
+  expect(factsOf(formationOf(5), hears(heardFrom("10.0.0.8", key)))).toEqual([missing]);
+  const founders = [1, 2, 3].map((id) => ({ id, incarnation: id === 1 ? "old" : `${id}a` }));
+  const renewed = formationOf(1);
+  const founding = foundingRecord(CLUSTER, founders);
+  hear(renewed, helloOf({ id: 2, incarnation: "2a", founding, member: true }));
+  const types = (parts: Parameters<typeof beaconOf>[1]): readonly string[] =>
+    factsOf(renewed, hears(heardFrom("10.0.0.8", parts))).map(({ type }) => type);
+  expect(types({ ...key, cluster: "g4" })).toContain("older cluster");
+  expect(types(key)).toContain("other key");
+  expect(types(key)).not.toContain("older cluster");
+});

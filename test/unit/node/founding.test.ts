@@ -1,0 +1,128 @@
+/** What a node makes of those that it meets, and of a configuration that a member shows it. */
+
+import { expect, it } from "vitest";
+import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { Founding } from "../../../src/node/bootstrap/bootstrapper.ts";
+import { DEFAULT_TIMINGS, type NodeEdges } from "../../../src/node/types.ts";
+import type { NodeHello } from "../../../src/protocol/hello.ts";
+import type { Configuration } from "../../../src/raft/types.ts";
+import { keyTagOf, openKey } from "../../../src/transport/key.ts";
+import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
+import { CLUSTER, helloOf } from "../../support/node/bootstrap-fixture.ts";
+
+const KEY = openKey(CLUSTER);
+const FOUNDERS = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
+const RECORD = foundingRecord(CLUSTER, FOUNDERS);
+
+function configuration(index: number, ids: readonly number[]): Configuration {
+  return { index, members: ids.map((id) => ({ id, incarnation: `${id}a`, role: "voter" })) };
+}
+
+/** A node, and what it does. `own`: as a member of cluster A. */
+function setUp(id: number, own: Configuration | null = null, incarnation = `${id}a`) {
+  const done: string[] = [];
+  const met: NodeHello[] = [];
+  const member = own !== null;
+  const who = { cluster: CLUSTER, id, incarnation, founders: [1, 2, 3] };
+  const formation = new Formation({ ...who, record: member ? RECORD : null, member });
+  const identity = { founding: null, foundedMs: 0, member, children: [] };
+  const core = { configuration: own, reportLeftOut: () => {} };
+  const parts = {
+    options: { key: KEY, timings: DEFAULT_TIMINGS },
+    self: who,
+    clock: { monotonicMs: () => 0, wallMs: () => 5_000 },
+    formation,
+    directory: {
+      clusterId: "A",
+      identity,
+      writeFounding: (founding: object, foundedMs: number) =>
+        void Object.assign(identity, { founding, foundedMs }),
+      becomeMember: () => {},
+    },
+    endpoint: {
+      nodes: () => met.map((hello) => ({ remote: { kind: "node", hello } })),
+      helloChanged: () => void done.push("hello"),
+    },
+    peers: {
+      memories: new Map(),
+      ownAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
+      nameOf: (of: number) => ({ id: of, userHost: null }),
+      membership: member ? { core } : null,
+    },
+    emit: ({ type }: { type: string }) => void done.push(type),
+  };
+  const founding = new Founding(parts as unknown as NodeEdges);
+  const show = (clusterId: string, shown: Configuration) => {
+    const hello = helloOf({ id: 1, clusterId, founding: RECORD, member: true, foundedMs: 42 });
+    return founding.takeFence(hello, { type: "fence", clusterId, term: 1, configuration: shown });
+  };
+  const hear = (hello: NodeHello) => {
+    met.splice(0, Infinity, ...met.filter(({ bootId }) => bootId !== hello.bootId), hello);
+    founding.heard(hello);
+  };
+  const look = (...heard: readonly Hint[]) =>
+    founding.look({ interfaces: [], ways: [], heard, deaf: [], problems: [] });
+  return { founding, formation, identity, core, done, met, hear, show, look };
+}
+
+it("whoever falls silent is told to the others at once: they sign with nobody who has met two of one id", () => {
+  const { founding, formation, done, met, hear } = setUp(1);
+  const both = [2, 3].map((id) => helloOf({ id }));
+  for (const goes of [() => founding.proceed(), () => hear(both[0]!)]) {
+    both.forEach(hear);
+    done.length = met.length = 0;
+    goes();
+    expect(formation.processes.length).toBeLessThan(2);
+    expect(done).toEqual(["hello"]);
+  }
+});
+
+it("a founder is said to be met, also where all have signed before this node looks around", () => {
+  const { done, hear } = setUp(1);
+  for (const record of [null, RECORD])
+    for (const id of [2, 3]) hear(helloOf({ id, founding: record, met: FOUNDERS.slice(0, 1) }));
+  expect(done.filter((what) => what !== "hello")).toEqual(["met", "met", "founded"]);
+});
+
+it("a configuration of one cluster does not hide that of another, which lets this node in", () => {
+  const { identity, show } = setUp(4);
+  show("A", configuration(50, [1, 2, 3]));
+  show("B", configuration(7, [1, 2, 3]));
+  expect(show("B", configuration(3, [1, 2, 3, 4]))).toBeNull();
+  expect(show("B", configuration(8, [1, 2, 3, 4]))).toEqual(RECORD);
+  expect(identity.foundedMs).toBe(42);
+});
+
+it("a cluster lives from when one of its nodes that are here has known a leader", () => {
+  const { hear, show, look } = setUp(2, null, "2b");
+  const hears = (bootId: string, leader: number | null): string | undefined => {
+    const state = { type: "member", term: 1, leader } as const;
+    const beacon = beaconOf(1, { keyTag: keyTagOf(KEY), clusterId: "A", bootId, state });
+    return look({ beacon, address: { host: "10.0.0.1", port: 7_401 }, heardMs: 0 })[0]?.type;
+  };
+  hear(helloOf({ id: 1, clusterId: "A", founding: RECORD, member: true }));
+  const before = hears("1a.1", 1);
+  show("A", configuration(5, [1, 2, 3]));
+  const told = [
+    before,
+    hears("1a.1", null),
+    hears("gone", 1),
+    hears("1a.1", 1),
+    hears("1a.1", null),
+  ];
+  const older = "older cluster";
+  expect(told).toEqual([older, older, older, "fenced", "fenced"]);
+});
+
+it("a removal is over when the log names this node again, and a second one is told", () => {
+  const { show, look, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
+  const removed = { type: "outside", id: 4, members: [1, 2, 3] };
+  show("A", configuration(5, [1, 2, 3]));
+  expect(look()).toEqual([removed]);
+  core.configuration = configuration(6, [1, 2, 3, 4]);
+  expect(look()).toEqual([]);
+  show("A", configuration(7, [1, 2, 3]));
+  expect(look()).toEqual([removed]);
+});

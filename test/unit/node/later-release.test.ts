@@ -1,0 +1,53 @@
+/** A leader of a later release whose followers were set back to the one before, when it had just
+ *  written what they do not know. */
+
+import { expect, it, vi } from "vitest";
+import type * as Format from "../../../src/protocol/format.ts";
+import { FORMAT } from "../../../src/protocol/format.ts";
+import { encodeFormat, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { Rolls } from "../../support/fuzz/bytes.ts";
+import { MemberWorld, type Part } from "../../support/fuzz/replica-fixture.ts";
+
+const LATER = FORMAT + 100;
+const STEP_MS = 10;
+/** A minute of the world. */
+const STEPS_MAX = 6_000;
+
+/** The newest format that the node at work knows. */
+const release = vi.hoisted(() => ({ knows: 0 }));
+
+vi.mock("../../../src/protocol/format.ts", async (load) => ({
+  ...(await load<typeof Format>()),
+  isKnown: (format: number) => format <= release.knows,
+}));
+
+it("they refuse that record, elect another leader, and it is taken back", () => {
+  release.knows = LATER;
+  const world = new MemberWorld(new Rolls(1));
+  const isLeader = ({ member: { core } }: Part): boolean =>
+    core.role === "leader" && core.termAt(core.commitIndex) === core.term;
+  let later: Part | null = null;
+  const until = (isDone: () => boolean): void => {
+    for (let step = 0; !isDone(); step++) {
+      expect(step).toBeLessThan(STEPS_MAX);
+      world.turn(STEP_MS);
+      for (const sent of world.flying.splice(0)) {
+        release.knows = later === null || later === world.part(sent.to) ? LATER : FORMAT;
+        world.deliver(sent);
+      }
+      release.knows = LATER;
+    }
+  };
+  until(() => world.parts.some(isLeader));
+  const leader = world.parts.find(isLeader)!;
+  later = leader;
+  const index = leader.member.appendOwn(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
+  expect(leader.member.log.summary.format).toBe(LATER);
+  until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
+  expect(world.parts.map(({ member }) => member.log.summary.format)).toEqual([
+    FORMAT,
+    FORMAT,
+    FORMAT,
+  ]);
+  expect(isLeader(leader)).toBe(false);
+});

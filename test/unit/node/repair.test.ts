@@ -1,0 +1,115 @@
+/** Asking other members for what this disk lost, and the search for it. */
+
+import { describe, expect, it } from "vitest";
+import { Repair } from "../../../src/node/replica/repair.ts";
+import { Scrub } from "../../../src/node/replica/scrubber.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+import { appendText, begun, flipInside, flushed } from "../../support/storage/log-fixture.ts";
+
+const PEERS = [{}, {}] as unknown as readonly Connection[];
+const ANSWER = { type: "heal", firstIndex: 5, bytes: new Uint8Array(0) } as const;
+
+/** A log whose entries `from` to 7 are missing; an answer brings `brings` of them. */
+function setUp(): { repair: Repair; log: { from: number; brings: number } } {
+  const log = { from: 5, brings: 0 };
+  const store = {
+    get damage() {
+      return log.from > 7 ? [] : [{ from: log.from, to: 7 }];
+    },
+    fillGap(_: Uint8Array, repaired: () => void) {
+      log.from += log.brings;
+      if (log.from > 7) repaired();
+    },
+  };
+  return { repair: new Repair(store as unknown as LogStore), log };
+}
+
+/** What an answer heals. */
+function taken(repair: Repair): readonly number[] | null {
+  let range: readonly number[] | null = null;
+  repair.take(ANSWER, (from, to) => (range = [from, to]));
+  return range;
+}
+
+describe("repair", () => {
+  it("asks on at once as long as answers bring something", () => {
+    const { repair, log } = setUp();
+    log.brings = 2;
+    expect(repair.ask(PEERS, 0)?.frame).toMatchObject({ from: 5, to: 7 });
+    expect(taken(repair)).toBeNull();
+    expect(repair.ask(PEERS, 1)?.frame).toMatchObject({ from: 7, to: 7 });
+    expect(taken(repair)).toEqual([7, 7]);
+    expect(repair.ask(PEERS, 2)).toBeNull();
+    expect(repair.nextDeadlineMs()).toBe(Infinity);
+  });
+
+  it("asks the next member a second later when an answer brought nothing", () => {
+    const { repair } = setUp();
+    const first = repair.ask(PEERS, 0)?.connection;
+    expect(taken(repair)).toBeNull();
+    expect(repair.ask(PEERS, 1)).toBeNull();
+    expect(repair.nextDeadlineMs()).toBe(1_000);
+    expect(repair.ask(PEERS, 1_000)?.connection).not.toBe(first);
+  });
+});
+
+it("what was let go is answered with the head of this log, up to the last entry in front of it", () => {
+  const log = { baseIndex: 10, firstEntry: 12, snapshotHead: () => ANSWER.bytes, read: () => null };
+  const repair = new Repair(log as unknown as LogStore);
+  const supplied = [10, 11].map((from) => repair.supply({ type: "needRecords", from, to: 20 }));
+  expect(supplied).toMatchObject([{ type: "heal", firstIndex: 11 }, null]);
+});
+
+// ---------------------------------------------------------------------------------------------
+// The search for rot: everything old is read, once a day, and hardly any time goes into it.
+
+const DAY_MS = 86_400_000;
+const STEP_MS = 0.25;
+/** What a turn of the loop costs besides, on a busy machine. */
+const TURN_MS = 0.4;
+
+it("finds what has rotted though nobody reads it, and takes less than 2% of a core", async () => {
+  const { disk, log } = begun();
+  const records: Uint8Array[] = [];
+  const write = async (): Promise<void> => {
+    for (let at = 0; at < 60; at++) {
+      records.push(appendText(log, 1, [`${records.length} ${"x".repeat(3_000)}`]).slice());
+      await flushed(log);
+    }
+  };
+  await write();
+  let nowMs = 1_000;
+  const readStored: LogStore["readStored"] = (...wanted) => {
+    nowMs += STEP_MS;
+    return log.readStored(...wanted);
+  };
+  const slow = Object.create(log, { readStored: { value: readStored } }) as LogStore;
+  const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
+  const scrub = new Scrub(slow, { ...clock, after: () => () => {}, soon: () => {} });
+  /** Runs until a round has ended; gives the part of that time that went into it. */
+  const round = (): number => {
+    const { endedMs } = scrub;
+    const beganMs = scrub.nextDeadlineMs();
+    for (let workedMs = 0; ;) {
+      const turnMs = scrub.nextDeadlineMs();
+      nowMs = turnMs;
+      log.tick(nowMs);
+      scrub.tick();
+      log.endTurn();
+      workedMs += nowMs - turnMs + TURN_MS;
+      if (scrub.endedMs !== endedMs) return workedMs / (nowMs - beganMs);
+    }
+  };
+  // What is written since the start has its turn on the next day.
+  await write();
+  flipInside(disk, records[80]!);
+  flipInside(disk, records[20]!);
+  expect(round()).toBeLessThan(0.02);
+  expect(log.damage).toMatchObject([{ from: 21, to: 21 }]);
+  flipInside(disk, records[40]!);
+  expect(scrub.nextDeadlineMs()).toBeGreaterThan(DAY_MS);
+  round();
+  expect(log.damage.map(({ from }) => from)).toEqual([21, 41, 81]);
+  log.close();
+});

@@ -1,0 +1,35 @@
+/** How a node handles the request to stop waiting for a successor cluster. */
+
+import { describe, expect, it } from "vitest";
+import { Founding } from "../../../src/node/bootstrap/bootstrapper.ts";
+import type { Child } from "../../../src/node/bootstrap/successors.ts";
+import type { NodeEdges } from "../../../src/node/types.ts";
+
+const NOW_MS = 100_000;
+const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
+
+/** Returns a node that waits for clusters A and B, and last had contact with A `ageMs` ago. */
+function waitingNode(ageMs: number) {
+  const identity: { children: readonly Child[] } = { children: WAITING };
+  const connection = { remote: { hello: { clusterId: "A" } }, lastHeardMs: NOW_MS - ageMs };
+  const founding = new Founding({
+    clock: { monotonicMs: () => NOW_MS },
+    directory: { identity, writeChildren: (children: Child[]) => (identity.children = children) },
+    endpoint: { nodes: () => [connection], helloChanged: () => {} },
+  } as unknown as NodeEdges);
+  return { founding, identity };
+}
+
+describe("Founding.resume", () => {
+  it("changes nothing if the successor responded within one keep-alive interval", () => {
+    const { founding, identity } = waitingNode(8_000);
+    expect(founding.resume(["A", "B"], NOW_MS)).toBe("A");
+    expect(identity.children).toEqual(WAITING);
+  });
+
+  it("keeps waiting for a successor that the user did not confirm", () => {
+    const { founding, identity } = waitingNode(10_000);
+    expect(founding.resume(["A"], NOW_MS)).toBeNull();
+    expect(identity.children).toEqual([{ clusterId: "A", outlived: true }, WAITING[1]]);
+  });
+});

@@ -1,0 +1,73 @@
+/** The lines of `raft up --verbose` and `raft simulate --trace`. */
+
+import { describe, expect, it } from "vitest";
+import { coreEventLine, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
+import type { RaftMessage } from "../../../src/raft/types.ts";
+
+const at = { term: 3, round: 1 } as const;
+const heartbeat = { type: "heartbeat", ...at, commitIndex: 39 } as const;
+
+describe("formatMessage", () => {
+  const last = { lastIndex: 7, lastTerm: 2 };
+  const indexes = { prevIndex: 9, matchIndex: 8, hintIndex: 4, hintTerm: 1, durableIndex: 5 };
+  const reply = { type: "appendReply", ...at, ...indexes } as const;
+
+  it.each<[string, RaftMessage]>([
+    ["PreVote  term=3 lastLogIndex=7 lastLogTerm=2", { type: "preVote", ...at, ...last }],
+    [
+      "RequestVote  term=3 lastLogIndex=7 lastLogTerm=2",
+      { type: "vote", ...at, ...last, ordered: false },
+    ],
+    ["RequestVote reply  term=3 voteGranted=true", { type: "voteReply", ...at, answer: "granted" }],
+    [
+      "RequestVote reply  term=3 voteGranted=false",
+      { type: "voteReply", ...at, answer: "refused" },
+    ],
+    [
+      "PreVote reply  term=3 voteGranted=false (the voter still has a leader, or is abstaining)",
+      { type: "preVoteReply", ...at, answer: "withheld", askedTerm: 3 },
+    ],
+    [
+      "AppendEntries  term=3 prevLogIndex=7 prevLogTerm=2 entries=[] leaderCommit=6",
+      { type: "append", ...at, prevIndex: 7, prevTerm: 2, commitIndex: 6, records: [] },
+    ],
+    ["AppendEntries reply  term=3 success=true matchIndex=8", { ...reply, result: "matched" }],
+    [
+      "AppendEntries reply  term=3 success=false prevLogIndex=9 hintIndex=4 hintTerm=1",
+      { ...reply, result: "conflict" },
+    ],
+    [
+      "InstallSnapshot  term=3 lastIncludedIndex=7 lastIncludedTerm=2",
+      { type: "installSnapshot", ...at, ...last, configuration: { index: 0, members: [] } },
+    ],
+    ["TimeoutNow  term=3", { type: "timeoutNow", ...at }],
+  ])("uses the names of the paper: %s", (line, message) => {
+    expect(formatMessage(message)).toBe(line);
+  });
+});
+
+describe("MessageTrace", () => {
+  it("names the sender and the receiver, and labels a heartbeat", () => {
+    expect(new MessageTrace().line(2, 1, heartbeat)).toBe(
+      "1 -> 2  AppendEntries (heartbeat)  term=3 leaderCommit=39",
+    );
+  });
+
+  it("omits a heartbeat that is identical to the previous one from the same sender", () => {
+    const trace = new MessageTrace();
+    expect(trace.line(2, 1, heartbeat)).not.toBeNull();
+    expect(trace.line(2, 1, { ...heartbeat, round: 2 })).toBeNull();
+    expect(trace.line(2, 3, heartbeat)).not.toBeNull();
+    expect(trace.line(2, 1, { ...heartbeat, commitIndex: 40 })).not.toBeNull();
+    const preVote = { type: "preVote", term: 4, round: 1, lastIndex: 1, lastTerm: 1 } as const;
+    expect(trace.line(2, 1, preVote)).toBe(trace.line(2, 1, preVote));
+  });
+});
+
+describe("coreEventLine", () => {
+  it("names the term that a pre-candidate asks about, not its current term", () => {
+    const role = { type: "role", votes: [], reason: "timeout" } as const;
+    expect(coreEventLine({ ...role, role: "pre-candidate", term: 3 })).toContain("for term 4");
+    expect(coreEventLine({ ...role, role: "leader", term: 3 })).toContain("in term 3");
+  });
+});

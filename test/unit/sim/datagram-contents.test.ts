@@ -1,0 +1,61 @@
+/** How `raft simulate --trace` names the contents of a dropped datagram. */
+
+import { describe, expect, it } from "vitest";
+import { pack } from "../../../src/base/schema.ts";
+import type { WireFrame } from "../../../src/protocol/frames.ts";
+import { DatagramContents } from "../../../src/sim/datagram-contents.ts";
+import { encodeFrame } from "../../../src/transport/codec.ts";
+
+const FROM = { host: "10.0.0.1", port: 7401 };
+const TO = { host: "10.0.0.2", port: 7402 };
+
+function send(contents: DatagramContents, ...frames: WireFrame[]): readonly string[] {
+  const datagram = new Uint8Array(64);
+  contents.record(FROM, TO, datagram, pack([0, null, ...frames.map(encodeFrame)]));
+  return contents.of(datagram);
+}
+
+/** Returns fragment `part` of a frame that is cut every 1,000 bytes. */
+function fragment(frame: WireFrame, stream: number, part: number): WireFrame {
+  const whole = pack(encodeFrame(frame));
+  const bytes = whole.subarray(part * 1_000, (part + 1) * 1_000);
+  return { type: "chunk", stream, totalBytes: whole.length, partBytes: 1_000, part, bytes };
+}
+
+describe("DatagramContents", () => {
+  it("names every message in a datagram", () => {
+    const timeoutNow = {
+      type: "raft",
+      message: { type: "timeoutNow", term: 2, round: 1 },
+    } as const;
+    const request = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(1) } as const;
+    expect(send(new DatagramContents(), timeoutNow, request)).toEqual([
+      "TimeoutNow  term=2",
+      "client request",
+    ]);
+  });
+
+  it("names AppendEntries in all fragments of such a message, and only in those", () => {
+    const contents = new DatagramContents();
+    const bytes = new Uint8Array(2_500);
+    const place = { prevIndex: 1, prevTerm: 1, commitIndex: 1, records: [] };
+    const message = { type: "append", term: 2, round: 1, ...place } as const;
+    const append = { type: "raft", message, bytes } as const;
+    const response = { type: "response", requestId: 4, body: bytes } as const;
+    const fragments = [fragment(append, 1, 0), fragment(response, 2, 0), fragment(append, 1, 2)];
+    expect(fragments.flatMap((frame) => send(contents, frame))).toEqual([
+      "AppendEntries (fragment 1 of 3)",
+      "large message (fragment 1 of 3)",
+      "AppendEntries (fragment 3 of 3)",
+    ]);
+  });
+
+  it("does not report the previous contents of a reused buffer", () => {
+    const contents = new DatagramContents();
+    const datagram = new Uint8Array(64);
+    contents.record(FROM, TO, datagram, pack([0, null]));
+    expect(contents.of(datagram)).toEqual(["keep-alive (not a Raft message)"]);
+    contents.record(FROM, TO, datagram);
+    expect(contents.of(datagram)).toEqual(["connection handshake (not a Raft message)"]);
+  });
+});

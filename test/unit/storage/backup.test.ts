@@ -1,0 +1,377 @@
+/** Backups: closed segments that are added to and never changed; and logs that are read without
+ *  their node. */
+
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../../src/base/random.ts";
+import { type Disk, StorageDamage } from "../../../src/os/disk.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import { readSegmentHead } from "../../../src/storage/log/segment-file.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../../src/storage/offline/backup.ts";
+import { verifyDisk } from "../../../src/storage/offline/inspect.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import {
+  appendText,
+  begun,
+  begunAsMember,
+  contentsOf,
+  create,
+  flipInside,
+  flushed,
+  found,
+  FOUNDING,
+  leftOpen,
+  nextRecord,
+  SMALL,
+  texts,
+  textsIn,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+/** Of one read, bytes. */
+const PAGE = 700;
+
+/** A log that runs, with so many entries, and an empty one of each new leader. */
+async function running(entries: number, limits = SMALL): Promise<LogStore> {
+  const { log } = begun(limits);
+  await grow(log, entries);
+  return log;
+}
+
+async function grow(log: LogStore, entries: number): Promise<void> {
+  for (let at = 0; at < entries; at++) {
+    const term = 1 + Math.floor(log.lastIndex / 10);
+    if (term > log.lastTerm) appendText(log, term, [""], { kind: RECORD_KIND.noop });
+    const clientId = String(1 + (at % 3)).repeat(32);
+    await written(log, term, [`entry ${log.lastIndex + 1}`], { clientId });
+  }
+}
+
+function opened(disk: Disk, runId?: string): BackupWriter {
+  const copy = BackupWriter.open(disk, FOUNDING, runId);
+  if (typeof copy === "string") throw new Error(copy);
+  return copy;
+}
+
+/** Adds what the log has and the backup has not, up to `to`, and closes nothing. */
+function add(log: LogStore, copy: BackupWriter, to = log.lastIndex): void {
+  const isNew = copy.lastIndex < copy.firstIndex;
+  for (let next = isNew ? log.baseIndex + 1 : copy.lastIndex + 1; next <= to;) {
+    const page = found(log, next, PAGE);
+    if (page === null) throw new Error(`entry ${next} is there`);
+    expect(copy.add(page)).toBeNull();
+    next = page.lastIndex + 1;
+  }
+}
+
+function backUp(log: LogStore, disk: Disk): void {
+  const copy = opened(disk);
+  add(log, copy);
+  copy.close();
+}
+
+/** As `texts` gives them of a log that runs. */
+function heldTexts(disk: Disk, from?: number): readonly string[] {
+  const log = OfflineLog.open(disk, from, SMALL);
+  if (log === null) return [];
+  const entries: string[] = [];
+  for (let next = log.firstIndex; next <= log.lastIndex;) {
+    const { bytes, lastIndex } = log.read(next, PAGE);
+    entries.push(...textsIn(bytes));
+    next = lastIndex + 1;
+  }
+  log.close();
+  return entries;
+}
+
+function filesOf(disk: Disk): ReadonlyMap<string, string> {
+  return new Map(disk.list().map((name) => [name, contentsOf(disk, name).toString("hex")]));
+}
+
+describe("a backup", () => {
+  it("holds the whole log, is sound, and grows by files while none changes", async () => {
+    const log = await running(25);
+    const disk = new MemoryDisk();
+    for (let run = 1; run <= 3; run++) {
+      const before = filesOf(disk);
+      backUp(log, disk);
+      expect(heldTexts(disk)).toEqual(texts(log));
+      expect(verifyDisk(disk)).toMatchObject({ ok: true, isBackup: true });
+      expect([...filesOf(disk)].slice(0, before.size)).toEqual([...before]);
+      expect(disk.list()).toHaveLength(run);
+      expect(leftOpen(disk)).toEqual([]);
+      await grow(log, 15);
+    }
+    // No head tells what those before it do.
+    const told = disk.list().flatMap((name) => {
+      const head = readSegmentHead(disk.open(name, false), true);
+      return typeof head === "string" ? [] : (head.derived?.runs.map(({ term }) => term) ?? []);
+    });
+    expect(told).toEqual([...new Set(told)]);
+    const before = filesOf(disk);
+    opened(disk).close();
+    expect(filesOf(disk)).toEqual(before);
+  });
+
+  it("goes on after the power went at any moment", async () => {
+    const log = await running(40);
+    for (let seed = 1; seed <= 30; seed++) {
+      const random = seededRandom(seed);
+      const disk = new MemoryDisk();
+      // What was cut off may have been longer than what takes its place.
+      for (const to of [10, 25, 20, 30]) {
+        const copy = opened(disk);
+        add(log, copy, to);
+        if (random() < 0.5) copy.close();
+        const closed = heldTexts(disk);
+        disk.powerCut(random);
+        expect(heldTexts(disk), `seed ${seed}`).toEqual(closed);
+        expect(verifyDisk(disk).ok).toBe(true);
+      }
+      backUp(log, disk);
+      expect(heldTexts(disk)).toEqual(texts(log));
+    }
+  });
+
+  it("gives its room back when the disk is full, and goes on when there is some", async () => {
+    const log = await running(40);
+    const disk = new MemoryDisk();
+    const first = opened(disk);
+    add(log, first, 10);
+    first.close();
+    const used = disk.usedBytes();
+    disk.capacityBytes = used + 1_500;
+    const copy = opened(disk);
+    expect(() => add(log, copy)).toThrow(/ENOSPC/);
+    copy.discard();
+    expect(disk.usedBytes()).toBe(used);
+    disk.capacityBytes = Infinity;
+    backUp(log, disk);
+    expect(heldTexts(disk)).toEqual(texts(log));
+  });
+
+  it("begins where the log does, and later where its oldest file does, if it is put back too", async () => {
+    const log = await running(30, { ...SMALL, firstIndex: 100 });
+    const disk = new MemoryDisk();
+    backUp(log, disk);
+    expect(opened(disk).firstIndex).toBe(100);
+    const old = texts(log).length;
+    await grow(log, 10);
+    backUp(log, disk);
+    expect(heldTexts(disk)).toEqual(texts(log));
+    disk.rename("0000000001.log", "on tape");
+    expect(verifyDisk(disk).ok).toBe(true);
+    expect(heldTexts(disk)).toEqual(texts(log).slice(old));
+    await grow(log, 10);
+    backUp(log, disk);
+    expect(heldTexts(disk)).toEqual(texts(log).slice(old));
+    disk.rename("on tape", "0000000001.log");
+    expect(heldTexts(disk)).toEqual(texts(log));
+    expect(opened(disk).firstIndex).toBe(100);
+  });
+
+  it("of a large log has files of a bounded size", async () => {
+    const log = await running(0, LOG_LIMITS);
+    for (let at = 0; at < 35; at++) appendText(log, 1, ["x".repeat(1_000_000)]);
+    const disk = new MemoryDisk();
+    const copy = opened(disk);
+    for (let next = 1; next <= log.lastIndex; next = copy.lastIndex + 1)
+      expect(copy.add(found(log, next)!)).toBeNull();
+    copy.close();
+    expect(disk.list()).toHaveLength(2);
+  });
+
+  it("does not take records that do not follow", async () => {
+    const log = await running(10);
+    const other = await running(12);
+    const disk = new MemoryDisk();
+    backUp(log, disk);
+    const copy = opened(disk);
+    const next = found(other, log.lastIndex + 1, PAGE);
+    if (next === null) throw new Error("the other log is longer");
+    expect(copy.add(next)).toBeNull();
+    expect(copy.add(next)).toMatch(/^expected index \d+, but found \d+$/);
+    const bytes = new Uint8Array(next.bytes);
+    bytes[75] = (bytes[75] ?? 0) ^ 1;
+    expect(opened(disk).add({ ...next, bytes })).toBe("checksum mismatch");
+    const trim = nextRecord(log, 9, [Uint8Array.of(1)], { kind: RECORD_KIND.trim });
+    expect(opened(disk).add({ ...next, bytes: trim })).toMatch(/internal entry cannot be decoded/);
+  });
+
+  it("is not begun or continued among other things", async () => {
+    const log = await running(5);
+    const why = (disk: Disk, founding = FOUNDING): unknown => BackupWriter.open(disk, founding);
+    const disk = new MemoryDisk();
+    disk.open("lost+found", true).close();
+    backUp(log, disk);
+    expect(why(disk, { ...FOUNDING, cluster: "other" })).toBe(
+      "the directory contains a backup of another cluster",
+    );
+    disk.open("notes.txt", true).close();
+    expect(why(disk)).toBeInstanceOf(BackupWriter);
+    const home = new MemoryDisk();
+    home.open("notes.txt", true).close();
+    expect(why(home)).toBe('the directory contains unrelated files, such as "notes.txt"');
+    const node = new MemoryDisk();
+    create(node);
+    expect(why(node)).toBe("it is the data directory of a node");
+  });
+});
+
+describe("two concurrent backup runs", () => {
+  // Each run opens the directory, adds records, and closes its segment.
+  const orders = "aaabbb aababb aabbab aabbba abaabb ababab ababba abbaab abbaba abbbaa".split(" ");
+
+  it.each(orders)("leave an intact backup if their steps interleave as %s", async (order) => {
+    const log = await running(20);
+    for (const ids of [
+      { a: "1", b: "2" },
+      { a: "2", b: "1" },
+    ]) {
+      const disk = new MemoryDisk();
+      const finishedAt: number[] = [];
+      function* run(runId: string, to: number): Generator<void> {
+        const copy = opened(disk, runId);
+        try {
+          yield;
+          add(log, copy, to);
+          yield;
+          copy.close();
+          finishedAt.push(copy.lastIndex);
+        } catch (error) {
+          expect(error).toBeInstanceOf(ConcurrentBackup);
+          copy.discard();
+        }
+      }
+      const runs = { a: run(ids.a, 20), b: run(ids.b, 5) };
+      for (const name of order) runs[name as "a" | "b"].next();
+      expect(finishedAt).not.toEqual([]);
+      expect(opened(disk).lastIndex).toBe(Math.max(...finishedAt));
+      expect(disk.list()).toEqual(segmentNames(disk));
+      expect(verifyDisk(disk).ok).toBe(true);
+    }
+  });
+});
+
+describe("BackupWriter.open", () => {
+  it.each([0, 1])("accepts a segment that another run finishes after %i others", async (count) => {
+    const log = await running(10);
+    for (let listings = 1; listings <= 6; listings++) {
+      const disk = new MemoryDisk();
+      if (count > 0) backUp(log, disk);
+      await grow(log, 1);
+      const other = opened(disk, "1");
+      add(log, other);
+      const list = disk.list.bind(disk);
+      let calls = 0;
+      disk.list = () => {
+        const names = list();
+        if (++calls === listings) other.close();
+        return names;
+      };
+      expect(BackupWriter.open(disk, FOUNDING, "2")).toBeInstanceOf(BackupWriter);
+    }
+  });
+});
+
+describe("damage in a backup", () => {
+  async function threeFiles(): Promise<{ disk: MemoryDisk; names: readonly string[] }> {
+    const log = await running(8);
+    const disk = new MemoryDisk();
+    for (let run = 1; run <= 3; run++) {
+      backUp(log, disk);
+      await grow(log, 5);
+    }
+    return { disk, names: segmentNames(disk) };
+  }
+
+  it("of any bit is seen by verify, which names the file", async () => {
+    const { disk, names } = await threeFiles();
+    for (const name of names) {
+      // What closes an older file says nothing any more.
+      const end = (disk.durableBytes(name)?.length ?? 0) - (name === names.at(-1) ? 0 : 32);
+      for (let at = 0; at < end; at += 3) {
+        disk.flipBit(name, at * 8 + (at % 8));
+        const found = verifyDisk(disk).files.find(({ file }) => file === name);
+        expect(found, `${name} ${at}`).toMatchObject({ verdict: "damaged" });
+        disk.flipBit(name, at * 8 + (at % 8));
+      }
+    }
+    expect(verifyDisk(disk).ok).toBe(true);
+  });
+
+  it("by a file that is cut short or missing is seen, and nothing is added behind it", async () => {
+    const { disk, names } = await threeFiles();
+    const [, middle = "", last = ""] = names;
+    const bytes = disk.durableBytes(last)?.length ?? 0;
+    for (let size = 0; size < bytes; size += 7) {
+      const cut = disk.copy();
+      cut.cutFile(last, size);
+      expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
+      expect(() => opened(cut)).toThrow();
+      expect(OfflineLog.open(cut)?.damage, `${size} of ${bytes}`).toMatchObject({ file: last });
+      // A copy that took its room first.
+      cut.overwrite(last, size, new Uint8Array(bytes - size));
+      expect(OfflineLog.open(cut)?.damage, `zeros from ${size}`).toMatchObject({ file: last });
+    }
+    disk.remove(middle);
+    const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "damaged");
+    expect(damaged).toMatchObject([{ file: middle }]);
+    expect(() => opened(disk)).toThrow(/the file is missing/);
+  });
+});
+
+describe("a stopped node's log", () => {
+  /** With its identity, in several segments. */
+  async function stopped(): Promise<{ disk: MemoryDisk; all: readonly string[]; old: Uint8Array }> {
+    const { disk, log, hardStates } = begunAsMember();
+    let old: Uint8Array = new Uint8Array(0);
+    for (let at = 1; at <= 60; at++) {
+      const record = appendText(log, 1, [`entry ${at} `.padEnd(1_000, ".")]);
+      if (at === 20) old = record.slice();
+      await flushed(log);
+    }
+    const all = texts(log);
+    log.close();
+    hardStates.close();
+    return { disk, all, old };
+  }
+
+  it("is read without changing anything, a copy's too", async () => {
+    const { disk, all } = await stopped();
+    expect(segmentNames(disk).length).toBeGreaterThan(3);
+    const before = filesOf(disk);
+    expect(heldTexts(disk)).toEqual(all);
+    expect(heldTexts(disk.copy())).toEqual(all);
+    expect(filesOf(disk)).toEqual(before);
+  });
+
+  it("is read up to damage, which is told with its place, and from behind it", async () => {
+    const { disk, all, old } = await stopped();
+    flipInside(disk, old);
+    const log = OfflineLog.open(disk, undefined, SMALL);
+    expect(log?.read(19, 0).lastIndex).toBe(19);
+    expect(() => log?.read(20, 0)).toThrow(/^entry 20 is corrupt \(checksum mismatch/);
+    expect(log?.read(21, 0).firstIndex).toBe(21);
+    log?.close();
+    // Without its head a segment tells nothing: what is asked for may lie behind it.
+    disk.overwrite(segmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
+    expect(() => heldTexts(disk)).toThrow(StorageDamage);
+    const rest = heldTexts(disk, 50);
+    expect(rest.length).toBeGreaterThan(10);
+    expect(all.slice(-rest.length)).toEqual(rest);
+  });
+
+  it("is read up to its last segment where that one is lost", async () => {
+    const { disk, all } = await stopped();
+    const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
+    const newest = segmentNames(disk).findLast(isUsed) ?? "";
+    disk.overwrite(newest, 20, new Uint8Array(8));
+    expect(OfflineLog.open(disk, undefined, SMALL)?.damage).toMatchObject({ file: newest });
+    const rest = heldTexts(disk);
+    expect(rest.length).toBeGreaterThan(30);
+    expect(all.slice(0, rest.length)).toEqual(rest);
+  });
+});

@@ -1,0 +1,359 @@
+/** Rot, lost files and failing disks: recovered whole, or refused, or marked; never silently short.
+ *  Damage in any order with all else is in storage-corruption.test.ts. */
+
+import { afterEach, describe, expect, it } from "vitest";
+import { setBuggify } from "../../../src/base/buggify.ts";
+import { type Disk, type DiskError, DiskFailure } from "../../../src/os/disk.ts";
+import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import { BLOCK_BYTES } from "../../../src/storage/log/segment-file.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import {
+  altered,
+  appendText,
+  begun,
+  CLIENT,
+  flipInside,
+  flushed,
+  found,
+  heal,
+  open,
+  sealedLog,
+  settled,
+  SMALL,
+  texts,
+  tryOpen,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+const ENTRIES = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
+
+describe("a stopped log", () => {
+  it("that lost any of its files is refused", async () => {
+    const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
+    const origin = await sealedLog(entries);
+    const used = segmentNames(origin);
+    expect(used.length).toBeGreaterThan(3);
+    for (const name of used.slice(0, -1)) {
+      const disk = origin.copy();
+      disk.remove(name);
+      const files = disk.list();
+      expect(tryOpen(disk)).toMatchObject({ problem: "damaged" });
+      expect(disk.list()).toEqual(files);
+    }
+  });
+});
+
+describe("damage", () => {
+  it("that is not repaired does not keep a node from following, nor from restarting", async () => {
+    const disk = await sealedLog(ENTRIES);
+    const last = segmentNames(disk).at(-2) ?? "";
+    disk.flipBit(last, 1_000 * 8);
+    for (let start = 0; start < 3; start += 1) {
+      const store = open(disk);
+      expect(store.voteFromCommitIndex).toBe(40 + start);
+      await written(store.log, 1, [`more ${start}`], { sequence: 41 + start });
+      store.log.close();
+      store.hardStates.close();
+    }
+  });
+});
+
+it("what a disk that has failed does not give is not called damaged", async () => {
+  const disk = await sealedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
+  const failed: DiskError[] = [];
+  const { log } = open(disk, SMALL, { onFatal: (error) => void failed.push(error) });
+  for (let again = 0; again < 99; again++)
+    disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
+  expect(log.read(1, 1)).toBeNull();
+  expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
+  expect(log.isSought(1)).toBe(true);
+  expect(log.damage).toEqual([]);
+});
+
+describe("a restart", () => {
+  it("without new entries begins no new segment, after the first one sealed what it copied", async () => {
+    const { disk, ...first } = begun();
+    await written(first.log, 1, ["x"]);
+    disk.crash();
+    open(disk).log.close();
+    const files = segmentNames(disk);
+    for (let start = 0; start < 3; start += 1) open(disk).log.close();
+    expect(segmentNames(disk)).toEqual(files);
+  });
+});
+
+// ---------------------------------------------------------------------------------------------
+// The last batch that was acknowledged rots, and the power tears the one behind it. The torn one's
+// header says what was in front, so that is damage, and what is appended later is kept.
+
+const FILLS_A_SEGMENT = "x".repeat(15_000);
+
+it.each([
+  ["first segment", ["a"], false],
+  ["segment that a restart began", ["a", "b"], true],
+  ["segment that it begins", [FILLS_A_SEGMENT], false],
+])("damage at the end of the %s heals when a torn batch follows", async (_, before, restarts) => {
+  const { disk, ...made } = begun();
+  let { log } = made;
+  for (const text of before) await written(log, 1, [text]);
+  if (restarts) {
+    disk.crash();
+    ({ log } = open(disk));
+  }
+  const rotten = await written(log, 1, ["rotten".repeat(300)]);
+  const torn = await written(log, 1, ["torn".repeat(300)]);
+  disk.crash();
+  flipInside(disk, rotten);
+  flipInside(disk, torn);
+
+  const store = open(disk);
+  ({ log } = store);
+  const index = before.length + 1;
+  expect([log.lastIndex, store.voteFromCommitIndex]).toEqual([index, index]);
+  await written(log, 1, ["acknowledged"]);
+  disk.crash();
+  ({ log } = open(disk));
+  expect(log.lastIndex).toBe(index + 1);
+  expect(log.damage).toMatchObject([{ from: index, to: index }]);
+  expect(await heal(log, rotten)).toBe(true);
+  expect(texts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
+  log.close();
+});
+
+// ---------------------------------------------------------------------------------------------
+// A block that the disk refuses to read, until its file is another one.
+
+const OLD = "0000000001.log";
+
+/** The same disk, with such a block in the old segment. */
+function spoilt(disk: MemoryDisk, block: number): Disk {
+  const from = block * BLOCK_BYTES;
+  const to = from + BLOCK_BYTES;
+  const error = new DiskFailure("EIO", `${OLD}: input/output error`);
+  let isSpoilt = true;
+  const rename = (path: string, name: string): void => {
+    isSpoilt &&= name !== OLD;
+    disk.rename(path, name);
+  };
+  const other = altered(disk, (file) => {
+    if (file.path !== OLD) return {};
+    return {
+      readSync: (position, length, into) => {
+        if (isSpoilt && position < to && position + length > from) throw error;
+        return file.readSync(position, length, into);
+      },
+    };
+  });
+  return Object.assign(other, { rename });
+}
+
+it("is damage that others repair, wherever it lies in an old segment", async () => {
+  const whole = open(await sealedLog(ENTRIES)).log;
+  let healed = 0;
+  for (let block = 1; ; block++) {
+    const disk = await sealedLog(ENTRIES);
+    if (block * BLOCK_BYTES >= disk.open(OLD, false).size()) break;
+    const failed: DiskError[] = [];
+    const { log } = open(spoilt(disk, block), SMALL, {
+      onFatal: (error) => void failed.push(error),
+    });
+    for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
+    for (; log.damage.length > 0 && healed < 100; healed++) {
+      const copy = whole.readStored(log.damage[0]!.from, 1 << 20)!.bytes.slice();
+      await heal(log, copy);
+    }
+    expect(failed, `block ${block}`).toEqual([]);
+    expect(texts(log)).toEqual(ENTRIES);
+    log.close();
+  }
+  expect(healed).toBeGreaterThan(2);
+  expect(healed).toBeLessThan(100);
+});
+
+it("is repaired by several answers, also where each comes once more when the next is awaited", async () => {
+  const { log: whole } = open(await sealedLog(ENTRIES));
+  const { log } = open(spoilt(await sealedLog(ENTRIES), 1));
+  for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
+  let late: Uint8Array | null = null;
+  for (let answers = 0; answers < 10 && log.damage.length > 0; answers++) {
+    const next = whole.readStored(log.damage[0]!.from, 1)!.bytes.slice();
+    await heal(log, next);
+    if (late !== null) await heal(log, late);
+    late = next;
+  }
+  expect(texts(log)).toEqual(ENTRIES);
+});
+
+it("is repaired in the segment in use, though nothing more is appended", async () => {
+  const { disk, log } = begun();
+  const right = await written(log, 1, ["x".repeat(200)]);
+  await written(log, 1, ["two"]);
+  flipInside(disk, right);
+  expect(log.readStored(1, 1)).toBeNull();
+  // The first answer ends the segment.
+  await heal(log, right);
+  expect(await heal(log, right)).toBe(true);
+  disk.powerCut(() => 1);
+  expect(texts(open(disk).log)).toEqual(["x".repeat(200), "two"]);
+});
+
+it("brings no segment back that was let go while it was written anew", async () => {
+  const disk = await sealedLog(ENTRIES);
+  let goOn = (): void => {};
+  const slow = altered(disk, (file) => {
+    if (!file.path.endsWith(".healing")) return {};
+    return { writeSoon: (...what) => void (goOn = () => file.writeSoon(...what)) };
+  });
+  const { log } = open(slow);
+  const right = found(log, 2)!.bytes.slice();
+  flipInside(disk, right);
+  expect(found(log, 2)).toBeNull();
+  await heal(log, right);
+  log.committed(ENTRIES.length);
+  log.letGo(ENTRIES.length);
+  await settled();
+  const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
+  expect(left()).toEqual([`${OLD}.healing`]);
+  goOn();
+  await settled();
+  expect(left()).toEqual([]);
+});
+
+it("is not filled with what was never committed, also where more damage follows at once", async () => {
+  const padded = (text: string): string[] => [text.padEnd(200, ".")];
+  const [deposed, { disk, log: first }] = [begun().log, begun()];
+  for (const log of [deposed, first]) await written(log, 1, ["one"]);
+  const wrong = await written(deposed, 1, padded("never committed"));
+  const right = [await written(first, 2, padded("two")), await written(first, 2, padded("three"))];
+  await written(first, 2, ["four"]);
+  first.close();
+  for (const record of right) flipInside(disk, record);
+  const { log } = open(disk);
+  expect(log.damage.map(({ from }) => from)).toEqual([2, 3]);
+  expect(await heal(log, wrong)).toBe(false);
+  for (const record of right) await heal(log, record);
+  expect(texts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
+});
+
+describe("a truncation", () => {
+  afterEach(() => setBuggify(null));
+
+  it("between the steps of a repair costs no entry if the power fails before it is durable", async () => {
+    const { disk, log } = begun();
+    for (let at = 0; at < 40; at++) await written(log, 1, ["x".repeat(1_000)]);
+    const right = found(log, 2)!.bytes.slice();
+    flipInside(disk, right);
+    expect(found(log, 2)).toBeNull();
+    log.fillGap(right, () => {});
+    log.truncate(8);
+    for (let turn = 0; turn < 50; turn++) {
+      log.tick(0);
+      await settled();
+    }
+    disk.powerCut(() => 1);
+    const { log: after } = open(disk);
+    for (let index = 1; index <= after.lastIndex; index++) found(after, index);
+    expect(after.damage.filter(({ from }) => from !== 2)).toEqual([]);
+  });
+
+  it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
+    const long = "x".repeat(200);
+    const { disk, log: first } = begun();
+    for (let at = 1; at <= 6; at += 1) await written(first, 1, [`${at} ${long}`]);
+    const right = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
+    disk.crash();
+    // Begins a new segment with a copy of entry 6.
+    open(disk).log.close();
+    flipInside(disk, right);
+    const { log, voteFromCommitIndex } = open(disk);
+    expect([log.derivedKnown, voteFromCommitIndex, log.damage]).toEqual([true, 0, []]);
+    log.truncate(5);
+    expect([log.derivedKnown, log.damagedTo]).toEqual([false, 4]);
+    await written(log, 2, ["new"], { sequence: 5 });
+    expect(log.derivedKnown).toBe(false);
+    expect(log.damage).toMatchObject([{ from: 3 }]);
+    expect(await heal(log, right)).toBe(true);
+    expect([log.derivedKnown, log.damagedTo]).toEqual([true, 0]);
+    expect(log.session(CLIENT)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
+    log.close();
+  });
+
+  it("back behind the last head is taken in though more is appended in every turn than one step reads", async () => {
+    const entries = Array.from({ length: 60 }, () => "x".repeat(1_000));
+    const { disk, log: first } = begun(LOG_LIMITS);
+    let keptBytes = 0;
+    for (let at = 1; at <= 20; at += 1) {
+      const record = appendText(first, 1, entries);
+      if (at <= 17) keptBytes += record.length;
+      await flushed(first);
+    }
+    disk.crash();
+    // Begins a new segment with a copy of the last batch.
+    open(disk, LOG_LIMITS).log.close();
+    const { log } = open(disk, LOG_LIMITS);
+    const chain = found(log, 18 * 60)?.prevChain;
+    log.truncate(17 * 60 + 1, chain);
+    expect(log.derivedKnown).toBe(false);
+    for (let turn = 1; turn <= 30; turn += 1) {
+      log.tick(turn);
+      for (let at = 0; at < 2; at += 1) keptBytes += appendText(log, 2, entries).length;
+      await flushed(log);
+      log.endTurn();
+    }
+    expect([log.derivedKnown, log.grownBytes]).toEqual([true, keptBytes]);
+    log.close();
+  });
+
+  it("back behind the last head is taken in no longer once a snapshot replaces the log", async () => {
+    const limits = { ...SMALL, segmentBytesMin: 65_536 };
+    const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
+    const { log } = open(await sealedLog(entries, limits), limits);
+    const empty = open(await sealedLog([])).log.snapshotHead()!;
+    const chain = found(log, 17)?.prevChain;
+    setBuggify((place) => place === "short step");
+    log.truncate(17, chain);
+    expect(log.derivedKnown).toBe(false);
+    log.install(empty);
+    setBuggify(null);
+    log.tick(1);
+    expect([log.lastIndex, log.summary.lastUserIndex, log.session(CLIENT)]).toEqual([
+      0,
+      0,
+      undefined,
+    ]);
+    log.close();
+  });
+
+  it("at any moment of a search for damage leaves none that could never be repaired", async () => {
+    const entries = Array.from({ length: 4 }, (_, at) => `${at + 1} ${"x".repeat(200)}`);
+    const disk = await sealedLog(entries);
+    for (let rotten = 1; rotten <= 4; rotten += 1)
+      for (let from = 2; from <= 4; from += 1)
+        for (let steps = 0; steps <= 8; steps += 1) {
+          const copy = disk.copy();
+          const { log } = open(copy);
+          const turns = (count: number): void => {
+            for (let turn = 1; turn <= count; turn += 1) log.tick(turn);
+          };
+          const right = found(log, rotten)?.bytes.slice() ?? new Uint8Array();
+          const chain = found(log, from)?.prevChain;
+          flipInside(copy, right);
+          setBuggify((place) => place === "short step");
+          log.read(rotten, 1);
+          turns(steps);
+          log.truncate(from, chain);
+          await written(log, 2, ["new"], { sequence: from });
+          turns(20);
+          setBuggify(null);
+          const when = `${rotten} ${from} ${steps}`;
+          const kept = [...entries.slice(0, from - 1), "new"];
+          if (rotten < from) {
+            expect(found(log, rotten), when).toBe(null);
+            expect(await heal(log, right), when).toBe(true);
+          }
+          expect([when, texts(log), log.damage]).toEqual([when, kept, []]);
+          log.close();
+        }
+  });
+});

@@ -1,0 +1,195 @@
+/** A full disk is waited out: the log stays readable meanwhile, heals, and opens after a crash. */
+
+import { expect, it } from "vitest";
+import { encode } from "../../../src/base/schema.ts";
+import { nameChange } from "../../../src/protocol/leases.ts";
+import { encodeKeep, RECORD_KIND } from "../../../src/protocol/record.ts";
+import type { StoreOptions } from "../../../src/storage/open.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import {
+  appendText,
+  begun,
+  create,
+  flipInside,
+  flush,
+  found,
+  heal,
+  nextRecord,
+  open,
+  rottenLog,
+  settled,
+  SMALL,
+  texts,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+/** What is left of the disk is kept for the cluster itself. */
+const KEPT_FREE: Partial<StoreOptions> = { mayTake: (_, need) => need !== "entries" };
+
+it("damage waits on a full disk, and is repaired when there is room", async () => {
+  const { disk, right } = await rottenLog();
+  const { log } = open(disk);
+  for (let turn = 0; turn < 50; turn += 1) {
+    log.tick(turn * 10);
+    await settled();
+  }
+  const files = disk.list();
+  disk.capacityBytes = disk.usedBytes() + 100;
+  for (let tries = 0; tries < 2; tries += 1) expect(await heal(log, right)).toBe(false);
+  expect(log.damage).toMatchObject([{ from: 2, to: 2 }]);
+  expect(disk.list()).toEqual(files);
+  disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+  expect(await heal(log, right)).toBe(true);
+  expect(texts(log)).toEqual(["one", "x".repeat(200)]);
+  log.close();
+});
+
+it("damage is repaired from what is kept free of a disk: until then its node has no vote", async () => {
+  const { disk, right } = await rottenLog();
+  const { log } = open(disk, SMALL, KEPT_FREE);
+  expect([log.derivedKnown, log.acceptsEntries]).toEqual([false, false]);
+  expect(await heal(log, right)).toBe(true);
+  expect([log.derivedKnown, log.acceptsEntries]).toEqual([true, false]);
+  log.close();
+});
+
+it("damage that waits for room holds up no entry that has some", async () => {
+  const { disk, log } = begun();
+  disk.capacityBytes = disk.usedBytes();
+  const right = await written(log, 1, ["x".repeat(200)]);
+  // Until memory has it no more.
+  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
+  flipInside(disk, right);
+  expect([found(log, 1), log.acceptsEntries]).toEqual([null, false]);
+  expect(await heal(log, right)).toBe(false);
+  appendText(log, 1, ["more"]);
+  flush(log);
+  await settled();
+  expect([log.writing, log.unflushedBytes]).toEqual([false, 0]);
+  log.close();
+});
+
+it("damage that waits for room leaves a deletion what that needs", async () => {
+  const { disk, log } = begun(SMALL, { mayTake: (_, need) => need === "deletion" });
+  const right = await written(log, 1, ["x".repeat(200)]);
+  for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
+  flipInside(disk, right);
+  const files = disk.list();
+  expect(found(log, 1)).toBe(null);
+  for (let turn = 0; turn < 30; turn += 1) {
+    log.fillGap(right, () => {});
+    log.tick(turn * 100);
+    await settled();
+  }
+  expect([disk.list(), log.damage.length]).toEqual([files, 1]);
+  log.close();
+});
+
+it("a segment that found no room leaves none taken: others need it", async () => {
+  const { disk, log } = begun();
+  const before = disk.usedBytes();
+  disk.capacityBytes = before + 5_000;
+  await settled();
+  expect(log.acceptsEntries).toBe(false);
+  expect(disk.usedBytes()).toBe(before);
+  log.close();
+});
+
+it("a log that waits for room opens after a crash, though there is none", async () => {
+  const { disk, ...first } = begun();
+  let { log } = first;
+  let nowMs = 0;
+  const pass = async (ms: number): Promise<void> => {
+    for (const endMs = nowMs + ms; nowMs < endMs; nowMs += 10) {
+      log.tick(nowMs);
+      await settled();
+    }
+  };
+  await pass(500);
+  disk.capacityBytes = disk.usedBytes() + 100;
+  let acknowledged = 0;
+  // A leader goes on sending to a follower whose disk is full.
+  for (let at = 1; !log.writing; at += 1) {
+    appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
+    flush(log, (id) => (acknowledged = id), at);
+    await pass(20);
+  }
+  expect(log.acceptsEntries).toBe(false);
+  await pass(200);
+  disk.crash();
+  ({ log } = open(disk));
+  expect(texts(log)).toHaveLength(acknowledged);
+  log.close();
+});
+
+it("what is kept free of a disk is for what the cluster says to itself, with all in front of it", async () => {
+  const { log } = begun(SMALL, KEPT_FREE);
+  let nowMs = 0;
+  const written: number[] = [];
+  const pass = async (): Promise<void> => {
+    for (let turn = 0; turn < 30; turn += 1) {
+      flush(log, (index) => written.push(index), log.lastIndex);
+      nowMs += 100;
+      log.tick(nowMs);
+      await settled();
+    }
+  };
+  // More than the segment holds that is there.
+  for (let at = 1; at <= 20; at += 1) {
+    appendText(log, 1, ["x".repeat(1_000)]);
+    await pass();
+  }
+  // A lock takes nothing of it either.
+  const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+  const times = { periodMs: 5_000, position: null, after: 20 };
+  const claim = encode(nameChange, { type: "claim", name: "vip", kind: "lock", holder, ...times });
+  log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.claim }));
+  await pass();
+  expect([log.acceptsEntries, log.writing]).toEqual([false, true]);
+  const rule = encodeKeep({ bytes: 5, ageMs: null });
+  log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.keep }));
+  await pass();
+  expect([log.writing, written.at(-1)]).toEqual([false, 22]);
+  log.close();
+});
+
+// ---------------------------------------------------------------------------------------------
+// How much of the disk a log takes, with the sizes that run: the room that is written ahead stays
+// small beside it.
+
+const MIB = 1_048_576;
+const ENTRY = "x".repeat(MIB / 2);
+
+it("stops of the worst kind take no room for good", async () => {
+  const disk = new MemoryDisk();
+  create(disk, LOG_LIMITS);
+  for (let stops = 0; stops < 20; stops++) {
+    const { log } = open(disk, LOG_LIMITS);
+    // Two batches, and no seal: the next start begins another segment.
+    for (const text of ["one", "two"]) await written(log, 1, [text]);
+    disk.crash();
+  }
+  open(disk, LOG_LIMITS).log.close();
+  expect(disk.usedBytes() / MIB).toBeLessThan(9);
+});
+
+it("a long log has longer segments, not as many more", async () => {
+  const limits = { ...LOG_LIMITS, segmentBytesMin: 16_384 };
+  const { disk, log } = begun(limits);
+  for (let entries = 0; entries < 6 * MIB; entries += 40_000) {
+    await written(log, 1, ["x".repeat(40_000)]);
+  }
+  expect(disk.list().length).toBeLessThan(60);
+});
+
+it("a log takes 9 MiB at least, and at no moment a third more than its entries besides", async () => {
+  const { disk, log } = begun(LOG_LIMITS);
+  let nowMs = 0;
+  for (let entries = 0; entries < 100 * MIB; entries += ENTRY.length) {
+    await written(log, 1, [ENTRY]);
+    log.committed(log.lastIndex);
+    for (let turn = 0; turn < 10; turn++) log.tick((nowMs += 10));
+    expect(disk.usedBytes() / MIB).toBeLessThan(9 + (entries / MIB) * (4 / 3));
+  }
+});

@@ -1,0 +1,119 @@
+/** Term and vote at every crash point. */
+
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../../src/base/random.ts";
+import {
+  createHardState,
+  DAMAGE_FILE,
+  DamageNote,
+  openHardState,
+  slotsOf,
+} from "../../../src/storage/directory/hard-state.ts";
+import { wipeDisk } from "../../../src/storage/directory/identity.ts";
+import { begun, create, open, tryOpen, written } from "../../support/storage/log-fixture.ts";
+import { MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
+
+const vote = (id: number) => ({ id, incarnation: "a".repeat(32), bootId: "b".repeat(32) });
+
+/** One life after the other on a disk; each change votes for somebody else. */
+function live(random: () => number): void {
+  const tasks: (() => void)[] = [];
+  const disk = new MemoryDisk({ schedule: (run) => tasks.push(run) });
+  createHardState(disk, { term: 0, votedFor: null });
+  let acked = 0;
+  const expectKept = (left: MemoryDisk): void => {
+    const { term = -1, votedFor } = slotsOf(left)[0]?.hardState ?? {};
+    expect(term).toBeGreaterThanOrEqual(acked);
+    expect(votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
+  };
+  for (let life = 0; life < 4; life += 1) {
+    const stopped = stoppedDisk(disk, (left) => {
+      left.powerCut(random);
+      expectKept(left);
+    });
+    const store = openHardState(stopped, 0, ({ message }) => expect.unreachable(message));
+    if (store === null) throw new Error("wiped");
+    for (let step = 0, isFree = true; step < random() * 12; step += 1) {
+      if (isFree && random() < 0.6) {
+        isFree = false;
+        const term = store.current.term + 1;
+        store.write({ term, votedFor: vote(1 + (term % 3)) }, () => {
+          acked = term;
+          isFree = true;
+        });
+      } else tasks.shift()?.();
+    }
+    if (tasks.length === 0) {
+      const rotten = disk.copy();
+      const slot = random() < 0.5 ? 0 : 4_096;
+      rotten.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
+      expect(slotsOf(rotten)[0]?.hardState).toEqual(store.current);
+    }
+    if (random() < 0.3) disk.crash();
+    disk.powerCut(random);
+    tasks.length = 0;
+  }
+}
+
+describe("the hard state", () => {
+  it("is the old one or the new one after each step, of a start too, and at rest either slot may rot", () => {
+    for (let seed = 0; seed < 150; seed += 1) live(seededRandom(seed));
+  });
+
+  it("is gone without both slots, and the node is wiped", () => {
+    const disk = new MemoryDisk();
+    create(disk);
+    disk.flipBit("hardstate", 100);
+    disk.flipBit("hardstate", 4_096 * 8 + 100);
+    expect(tryOpen(disk)).toMatchObject({ ok: false, problem: "wiped" });
+  });
+
+  it("recovers at least the term of the last record, without a vote", async () => {
+    const { disk, ...store } = begun();
+    await written(store.log, 9, ["x"]);
+    store.log.close();
+    expect(open(disk).hardState).toEqual({ term: 9, votedFor: null });
+  });
+});
+
+// ---------------------------------------------------------------------------------------------
+// A node that lost entries to damage remembers how far it had acknowledged.
+
+const noneKept = (): number => 1;
+
+describe("the note of damage", () => {
+  it("is there after a power cut, until the log is whole up to it", () => {
+    const disk = new MemoryDisk();
+    expect(DamageNote.begin(disk, false, 9).index).toBe(0);
+    expect(disk.exists(DAMAGE_FILE)).toBe(false);
+    expect(DamageNote.begin(disk, true, 8).index).toBe(8);
+    disk.powerCut(noneKept);
+    expect(DamageNote.begin(disk, false, 5).index).toBe(8);
+    expect(DamageNote.begin(disk, true, 6).index).toBe(8);
+    expect(DamageNote.begin(disk, true, 12).index).toBe(12);
+    disk.powerCut(noneKept);
+    expect(DamageNote.begin(disk, false, 11).index).toBe(12);
+    expect(DamageNote.begin(disk, false, 12).index).toBe(0);
+    expect(disk.exists(DAMAGE_FILE)).toBe(false);
+  });
+
+  it("stands for what is here when it has rotted itself", () => {
+    const disk = new MemoryDisk();
+    DamageNote.begin(disk, true, 8);
+    disk.flipBit(DAMAGE_FILE, 3);
+    expect(DamageNote.begin(disk, false, 5).index).toBe(5);
+  });
+
+  it("that cannot be written ends the start", () => {
+    const disk = new MemoryDisk();
+    disk.faults.push({ operation: "sync", path: DAMAGE_FILE, code: "EIO", after: 0 });
+    expect(() => DamageNote.begin(disk, true, 8)).toThrow(expect.objectContaining({ code: "EIO" }));
+  });
+
+  it("goes with everything else of a directory that is wiped", () => {
+    const disk = new MemoryDisk();
+    DamageNote.begin(disk, true, 8);
+    wipeDisk(disk);
+    expect(disk.list()).toEqual([]);
+  });
+});

@@ -1,0 +1,188 @@
+/** Segment headers that become corrupt in a running or a stopped node. */
+
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../../src/base/random.ts";
+import { HARD_STATE_FILE, slotsOf } from "../../../src/storage/directory/hard-state.ts";
+import { wipeDisk } from "../../../src/storage/directory/identity.ts";
+import { segmentNames, creationOf, headerCopyName } from "../../../src/storage/log/file-names.ts";
+import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import {
+  begun,
+  contentsOf,
+  open,
+  settled,
+  texts,
+  tryOpen,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import { type MemoryDisk, stoppedDisk } from "../../support/storage/fake-disk.ts";
+
+const ENTRIES = Array.from({ length: 20 }, (_, at) => `entry ${at}`.padEnd(2_000, "."));
+const POSITIONS = [
+  ["first", 0],
+  ["middle", 1],
+  ["active", -1],
+] as const;
+
+/** Runs the scrubber over every segment at least once. */
+function scrub(log: LogStore): void {
+  for (let step = 0; step < 10; step += 1) log.headers.tick(step);
+}
+
+/** Returns an open log of three segments whose headers have copies. */
+async function scrubbedLog() {
+  const store = begun();
+  for (const entry of ENTRIES) await written(store.log, 1, [entry]);
+  scrub(store.log);
+  const names = segmentNames(store.disk).filter((name) => name <= store.log.currentFile);
+  expect(names).toHaveLength(3);
+  return { ...store, names };
+}
+
+function headerOf(disk: MemoryDisk, name: string): Buffer {
+  const bytes = contentsOf(disk, name);
+  return bytes.subarray(0, segmentHeadBytes(bytes));
+}
+
+function copyOf(name: string): string {
+  return headerCopyName(creationOf(name)!);
+}
+
+describe("a corrupt segment header", () => {
+  it.each(POSITIONS)("is repaired in the %s segment of a running node", async (_, position) => {
+    const { disk, log, names } = await scrubbedLog();
+    const name = names.at(position)!;
+    const header = headerOf(disk, name);
+    for (let byte = 0; byte < header.length; byte += 1) {
+      disk.flipBit(name, byte * 8 + (byte % 8));
+      scrub(log);
+      expect(headerOf(disk, name).equals(header), `byte ${byte}`).toBe(true);
+    }
+    expect(log.headers.repaired).toBe(header.length);
+  });
+
+  it.each(POSITIONS)("does not prevent a start if it is in the %s segment", async (_, position) => {
+    const { disk, log, names } = await scrubbedLog();
+    log.close();
+    const name = names.at(position)!;
+    const header = headerOf(disk, name);
+    for (let byte = 0; byte < header.length; byte += 1) {
+      const copy = disk.copy();
+      copy.flipBit(name, byte * 8 + (byte % 8));
+      const started = open(copy);
+      scrub(started.log);
+      expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
+      expect([started.log.lastIndex, started.voteFromCommitIndex]).toEqual([ENTRIES.length, 0]);
+    }
+  });
+
+  it("leaves only a gap to fill if its whole sector is lost", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    log.close();
+    disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
+    const started = open(disk).log;
+    expect(started.lastIndex).toBe(ENTRIES.length);
+    expect(started.damage).toHaveLength(1);
+  });
+
+  it("loses no entry if the power fails at any point of the repair", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    log.close();
+    const corrupt = disk.copy();
+    for (const name of names) corrupt.overwrite(name, 10, new Uint8Array(100).fill(0xaa));
+    const interrupted: MemoryDisk[] = [];
+    scrub(open(stoppedDisk(corrupt, (left) => interrupted.push(left))).log);
+    expect(interrupted.length).toBeGreaterThan(names.length * 2);
+    for (const [at, left] of interrupted.entries()) {
+      for (let seed = 0; seed < 5; seed += 1) {
+        const after = left.fork();
+        after.powerCut(seededRandom(at * 5 + seed));
+        expect(texts(open(after).log)).toEqual(ENTRIES);
+      }
+    }
+  });
+
+  it("is repaired before it is sent as a snapshot", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    const header = headerOf(disk, names[0]!);
+    disk.flipBit(names[0]!, 800);
+    expect(header.equals(log.snapshotHead()!)).toBe(true);
+  });
+
+  it("is reported and never sent if its copy is corrupt too", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    for (const name of [names[0]!, copyOf(names[0]!)]) disk.flipBit(name, 800);
+    expect(log.snapshotHead()).toBeNull();
+    expect(log.isSnapshotCorrupt).toBe(true);
+    log.close();
+    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: names[0] });
+  });
+
+  it("is not replaced by the copy of another segment", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    log.close();
+    disk.rename(copyOf(names[2]!), copyOf(names[1]!));
+    disk.flipBit(names[1]!, 800);
+    const before = contentsOf(disk, names[1]!);
+    expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: names[1] });
+    expect(contentsOf(disk, names[1]!).equals(before)).toBe(true);
+  });
+});
+
+describe("the copy of a header", () => {
+  it("is written again if it is corrupt or missing", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    const copies = names.map(copyOf);
+    const before = copies.map((name) => contentsOf(disk, name));
+    disk.flipBit(copies[0]!, 800);
+    disk.remove(copies[1]!);
+    disk.cutFile(copies[2]!, 10);
+    scrub(log);
+    expect(copies.map((name) => contentsOf(disk, name))).toEqual(before);
+  });
+
+  it("is written again if the disk cannot read it, and the log stays open", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    const copy = copyOf(names[0]!);
+    const before = contentsOf(disk, copy);
+    disk.faults.push({ operation: "read", path: copy, code: "EIO", after: 0 });
+    scrub(log);
+    expect(log.acceptsEntries).toBe(true);
+    expect(contentsOf(disk, copy)).toEqual(before);
+  });
+
+  it("waits for free space on a full disk", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    const copy = copyOf(names[0]!);
+    const before = contentsOf(disk, copy);
+    disk.remove(copy);
+    disk.capacityBytes = disk.usedBytes();
+    scrub(log);
+    disk.capacityBytes += before.length;
+    scrub(log);
+    expect(contentsOf(disk, copy)).toEqual(before);
+  });
+
+  it("is deleted with its segment, and by a wipe", async () => {
+    const { disk, log, names } = await scrubbedLog();
+    log.committed(log.lastIndex);
+    log.letGo(log.lastIndex);
+    for (let turn = 0; turn < 50 && disk.exists(names[0]!); turn += 1) await settled();
+    expect(names.map((name) => disk.exists(copyOf(name)))).toEqual([false, false, true]);
+    log.close();
+    wipeDisk(disk);
+    expect(disk.list()).toEqual([]);
+  });
+});
+
+describe("HardStateStore.scrub", () => {
+  it.each([[[0]], [[4_096]], [[0, 4_096]]])("rewrites the corrupt slots at %j", (offsets) => {
+    const { disk, hardStates } = begun();
+    const before = slotsOf(disk);
+    for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
+    hardStates.scrub();
+    disk.powerCut(seededRandom(1), 0);
+    expect(slotsOf(disk)).toEqual(before);
+  });
+});

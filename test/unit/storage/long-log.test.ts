@@ -1,0 +1,120 @@
+/** What a node needs for its log does not grow with it: neither memory nor open files, nor what a
+ *  start reads, but for a page of each segment. */
+
+import { expect, it } from "vitest";
+import type { Disk } from "../../../src/os/disk.ts";
+import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import {
+  altered,
+  appendText,
+  begun,
+  CountedDisk,
+  create,
+  flushed,
+  open,
+  SMALL,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+const SESSIONS = 1_000;
+const LIMITS = { ...SMALL, segmentBytesMin: 65_536, sessionsMax: SESSIONS };
+/** What a start may read of a segment that it does not write to. */
+const PAGE_BYTES = 4_096;
+/** What may stay in memory of each segment; its sessions alone are 32,000 bytes. */
+const SEGMENT_BYTES_HELD = 2_048;
+
+/** The bytes of all that `log` holds on to, but for its disk; an object counts as 50. */
+function heldBytes(log: LogStore, disk: Disk): number {
+  const seen = new Set<unknown>([disk, Object.getPrototypeOf(disk)]);
+  const left: unknown[] = [log];
+  let sum = 0;
+  while (left.length > 0) {
+    const value = left.pop();
+    if (typeof value === "string") sum += value.length;
+    if (typeof value !== "object" || value === null || seen.has(value)) continue;
+    seen.add(value);
+    if (ArrayBuffer.isView(value)) left.push(value.buffer);
+    else if (value instanceof ArrayBuffer) sum += value.byteLength;
+    else if (value instanceof Map) left.push(...value.keys(), ...value.values());
+    else left.push(...Object.values(value));
+    sum += 50;
+  }
+  return sum;
+}
+
+/** Makes the log longer by `count` segments. */
+async function grow(log: LogStore, disk: MemoryDisk, count: number): Promise<void> {
+  const wanted = segmentNames(disk).length + count;
+  while (segmentNames(disk).length < wanted) {
+    for (let at = 0; at < 15; at++) appendText(log, 1, ["x".repeat(900)]);
+    await flushed(log);
+    log.committed(log.lastIndex);
+  }
+}
+
+/** What a start needs that finds this log. */
+function started(disk: MemoryDisk) {
+  const copy = new CountedDisk(disk.copy());
+  const { log } = open(copy.disk, LIMITS);
+  const { readBytes, openFilesMax } = copy;
+  return { readBytes, openFilesMax, heldBytes: heldBytes(log, copy.disk) };
+}
+
+it("a log of ten times as many segments takes a page of reading for each, and no more files", async () => {
+  const disk = new MemoryDisk();
+  create(disk, LIMITS);
+  const counted = new CountedDisk(disk);
+  const { log } = open(counted.disk, LIMITS);
+  for (let client = 0; client < SESSIONS; client++)
+    appendText(log, 1, ["x"], { clientId: client.toString(16).padStart(32, "0") });
+  await grow(log, disk, 10);
+  const short = started(disk);
+  const heldBefore = heldBytes(log, counted.disk);
+  await grow(log, disk, 90);
+  const long = started(disk);
+  expect(long.readBytes - short.readBytes).toBeLessThanOrEqual(90 * PAGE_BYTES);
+  expect(long.openFilesMax).toBe(short.openFilesMax);
+  expect(long.heldBytes - short.heldBytes).toBeLessThan(90 * SEGMENT_BYTES_HELD);
+  expect(heldBytes(log, counted.disk) - heldBefore).toBeLessThan(90 * SEGMENT_BYTES_HELD);
+  expect(counted.openFilesMax).toBeLessThan(20);
+});
+
+it("a head that tells of hundreds of terms is read whole, though that takes more than a page", async () => {
+  const { disk, log } = begun(LIMITS);
+  for (let term = 1; term <= 300; term++) appendText(log, term, ["x"]);
+  for (const wanted = segmentNames(disk).length + 3; segmentNames(disk).length < wanted;) {
+    await written(log, 300, ["x".repeat(15_000)]);
+    log.committed(log.lastIndex);
+  }
+  log.close();
+  expect(open(disk, LIMITS).log.runs).toEqual(log.runs);
+  expect(log.runs).toHaveLength(300);
+});
+
+it("what has collected behind a slow sync is written in pieces that do not hold the loop", async () => {
+  const memory = new MemoryDisk();
+  create(memory, LOG_LIMITS);
+  let [written, most] = [0, 0];
+  const disk = altered(memory, (file) => ({
+    writeSync: (position, bytes) => {
+      written += bytes.length;
+      file.writeSync(position, bytes);
+    },
+    sync: (done) => {
+      most = Math.max(most, written);
+      written = 0;
+      file.sync(done);
+    },
+  }));
+  const { log } = open(disk, { ...LOG_LIMITS, segmentBytesMin: LOG_LIMITS.segmentBytesMax });
+  const entries = Array.from({ length: 10 }, () => "x".repeat(100_000));
+  for (let at = 0; at < 12; at += 1) appendText(log, 1, entries);
+  await flushed(log);
+  expect(log.unflushedBytes).toBe(0);
+  expect(most).toBeGreaterThan(2 << 20);
+  expect(most).toBeLessThan(5 << 20);
+  log.close();
+});

@@ -1,0 +1,238 @@
+/** The table of names: what counts at all, that any of it can be taken back, and that a full one
+ *  has room where it has to lie. Numbers in the names of tests are those of other designs'
+ *  mistakes. */
+
+import { describe, expect, it } from "vitest";
+import { packedBytes } from "../../../src/base/schema.ts";
+import { FRAME_BYTES_MAX } from "../../../src/protocol/frames.ts";
+import type { NameChange, NameKind } from "../../../src/protocol/leases.ts";
+import { type NamesHead, NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import { foundingHead } from "../../../src/storage/directory/identity.ts";
+import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { encodeFrame } from "../../../src/transport/codec.ts";
+import { Rolls } from "../../support/fuzz/bytes.ts";
+import { CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
+
+const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
+
+type Claim = Extract<NameChange, { type: "claim" }>;
+
+function claim(kind: NameKind, holder = ANA, more: Partial<Claim> = {}): Claim {
+  const usual = { name: "vip", periodMs: 5_000, position: null, after: 1_000 };
+  return { type: "claim", kind, holder, ...usual, ...more };
+}
+
+const release = { type: "release", name: "vip", forgets: false } as const;
+const forget = { ...release, forgets: true } as const;
+const done = { type: "done", name: "vip", exit: 3, tookMs: 41_000 } as const;
+const position = { type: "position", name: "vip" } as const;
+
+/** "ana lock", "ben reader from 5", "release", "position 7": the latter by who claimed at index
+ *  11. */
+function changeOf(text: string): NameChange {
+  const [what = "", kind = "", how = "", number] = text.split(" ");
+  if (what === "ana" || what === "ben") {
+    const more = { ...(how === "from" && { position: Number(number) }) };
+    const late = { ...(how === "after" && { after: Number(number) }) };
+    return claim(kind as NameKind, what === "ana" ? ANA : BEN, { ...more, ...late });
+  }
+  if (what === "position") return { ...position, token: 11, position: Number(kind) };
+  return { ...{ release, forget, done }[what as "done"], token: 11 };
+}
+
+it.each<[string, string, object | undefined]>([
+  ["a name is had by who claimed it, and the index is the token", "ana lock", { token: 11 }],
+  ["... stays with who has it", "ana lock, ben lock", { holder: ANA, token: 11 }],
+  [
+    "... goes to the next one after its release, with a higher token",
+    "ana lock, release, ben lock",
+    { holder: BEN, token: 13, sinceMs: 102 },
+  ],
+  [
+    "8: ... is not released by a late copy once it belongs to the next one",
+    "ana lock, release, ben lock, release",
+    { holder: BEN, token: 13 },
+  ],
+  [
+    "... is not claimed by a late copy for somebody who gave it back",
+    "ana lock after 10, release, ana lock after 10",
+    undefined,
+  ],
+  ["... of another kind is not taken", "ana reader, ben lock", { kind: "reader" }],
+  ["... nor when nobody runs that reader", "ana reader, release, ben lock", { holder: null }],
+  ["a reader begins behind its first claim", "ana reader", { position: 11 }],
+  ["... or where it was told to", "ana reader from 0", { position: 0 }],
+  ["... but not behind what is there", "ana reader from 99", { position: 11 }],
+  [
+    "... goes on where it was, whoever runs it",
+    "ana reader from 2, position 7, release, ben reader from 0",
+    { position: 7 },
+  ],
+  ["... never goes back", "ana reader from 2, position 7, position 5", { position: 7 }],
+  ["... has not done what is not there", "ana reader, position 99", { position: 11 }],
+  [
+    "24: ... has lost a position that was written after its release",
+    "ana reader from 2, release, position 7",
+    { position: 2 },
+  ],
+  ["... is not forgotten while somebody runs it", "ana reader, forget", { position: 11 }],
+  ["... is forgotten when nobody does", "ana reader, release, forget", undefined],
+  [
+    "a job is done once, by whoever had it first",
+    "ana once, done, ben once",
+    { holder: ANA, token: 11, sinceMs: 100, done: { exit: 3, tookMs: 41_000 } },
+  ],
+  [
+    "... that was begun is nobody else's, whatever became of it",
+    "ana once, release, ben once",
+    { holder: ANA, done: null },
+  ],
+  ["... until a person says so", "ana once, forget", undefined],
+  ["... that is done stays so", "ana once, done, forget", {}],
+  ["... is not done by a lock", "ana lock, done", { done: null }],
+])("%s", (_, changes, expected) => {
+  const table = new NameTable(NO_NAMES);
+  for (const [at, text] of changes.split(", ").entries())
+    table.apply(changeOf(text), 11 + at, 100 + at);
+  const row = table.get("vip");
+  if (expected === undefined) expect(row).toBeUndefined();
+  else expect(row).toMatchObject(expected);
+});
+
+/** Every name as long as it may be, held by somebody with a long name. */
+function longClaim(kind: NameKind, at: number, index: number): Claim {
+  const name = `${kind} ${at} `.padEnd(64, "x");
+  const userHost = "somebody@a-machine-with-a-long-name.local".slice(0, 40);
+  return claim(kind, { ...ANA, userHost }, { name, periodMs: 600_000, after: index });
+}
+
+/** 1,024 readers, as many jobs that run, and 10,000 that are done. */
+function fullTable(): { readonly table: NameTable; readonly next: number } {
+  const table = new NameTable(NO_NAMES);
+  let index = 2 ** 40;
+  const add = (kind: NameKind, at: number): void => {
+    const change = longClaim(kind, at, index);
+    table.apply(change, ++index, 1_700_000_000_000);
+    if (at >= 10_000) return;
+    const { name } = change;
+    table.apply({ ...done, exit: 255, tookMs: 2 ** 32 - 1, name, token: index }, ++index, 1);
+  };
+  for (let at = 0; at < 10_000; at++) add("once", at);
+  for (let at = 10_000; at < 11_024; at++) add("once", at);
+  for (let at = 10_000; at < 11_024; at++) add("reader", at);
+  return { table, next: index + 1 };
+}
+
+describe("a full table", () => {
+  const { table, next } = fullTable();
+
+  it("22: refuses one more, and pushes nobody out who is at work", () => {
+    for (const kind of ["once", "reader", "lock"] as const)
+      expect(table.after(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
+    expect([...table.open]).toHaveLength(2_048);
+  });
+
+  it("forgets the job that was done first, and has it again when that is taken back", () => {
+    const before = table.upTo(next - 1);
+    const [first, second] = before.rows.filter((row) => row.done !== null);
+    const { name, token } = [...table.open].find((row) => row.kind === "once")!;
+    table.apply({ ...done, name, token }, next, 1);
+    expect([table.get(first!.name), table.get(second!.name)]).toEqual([undefined, second]);
+    expect(table.get(first!.name, next - 1)).toEqual(first);
+    expect(sorted(table.upTo(next - 1))).toEqual(sorted(before));
+    table.rollback(next);
+    const doneNames = ({ rows }: NamesHead): readonly string[] =>
+      rows.flatMap((row) => (row.done === null ? [] : row.name));
+    expect(doneNames(table.upTo(next))).toEqual(doneNames(before));
+  });
+
+  it("fits into the head of a segment beside all sessions, and that into a frame", () => {
+    const names = table.upTo(next);
+    const sessions = new Uint8Array(LOG_LIMITS.sessionsMax * 32);
+    const head = {
+      segmentBytes: 33_554_432,
+      creation: 7,
+      clusterId: CLUSTER_ID,
+      firstIndex: next + 1,
+      termBefore: 1,
+      chainBefore: 1,
+      firstBatch: 1,
+      logStart: 1,
+      firstEntry: 1,
+      previous: 6,
+      derived: { ...foundingHead(FOUNDING), sessions, names },
+    };
+    const bytes = encodeSegmentHead(head);
+    const read = decodeSegmentHead(bytes);
+    expect(typeof read === "string" ? read : read.derived?.names).toEqual(names);
+    const at = { term: 1, round: 1, lastIndex: next, lastTerm: 1 };
+    const [configuration] = head.derived.configurations;
+    const message = { type: "installSnapshot", ...at, configuration: configuration! } as const;
+    const frame = encodeFrame({ type: "raft", message, bytes });
+    expect(packedBytes(frame)).toBeLessThan(FRAME_BYTES_MAX);
+  });
+});
+
+it("a start takes in a segment full of positions, of which it does not know what is settled", () => {
+  const table = new NameTable(NO_NAMES);
+  table.apply(claim("reader", ANA, { position: 0 }), 1, 1);
+  // A look at all of them for each takes minutes.
+  const count = 300_000;
+  for (let index = 2; index <= count; index++)
+    table.apply({ ...position, token: 1, position: index - 1 }, index, 1);
+  expect(table.get("vip", count - 1)?.position).toBe(count - 2);
+  table.settle(count);
+  expect(table.get("vip")?.position).toBe(count - 1);
+});
+
+/** Anything that may be asked of three names. */
+function anyChange(rolls: Rolls, index: number): NameChange {
+  const name = rolls.pick(["a", "b", "c"]);
+  const kind = rolls.pick(["lock", "reader", "once"] as const);
+  const after = index - 1 - rolls.below(8);
+  const token = Math.max(1, index - 1 - rolls.below(8));
+  return rolls.pick<NameChange>([
+    claim(kind, rolls.pick([ANA, BEN]), { name, after }),
+    { ...release, name, token },
+    { ...forget, name, token },
+    { ...done, name, token },
+    { ...position, name, token, position: index - rolls.below(4) },
+  ]);
+}
+
+/** Only jobs that are done have an order. */
+function sorted({ rows, freed }: NamesHead): NamesHead {
+  return { freed, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+}
+
+it("what is taken back was never there, and the past is told as it was", () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const rolls = new Rolls(seed);
+    const table = new NameTable(NO_NAMES);
+    let log: NameChange[] = [];
+    let settled = 0;
+    for (let step = 0; step < 200; step++) {
+      const turn = rolls.below(20);
+      if (turn === 0) {
+        const left = settled + rolls.below(log.length - settled + 1);
+        log = log.slice(0, left);
+        table.rollback(left + 1);
+      } else if (turn === 1) {
+        settled += rolls.below(log.length - settled + 1);
+        table.settle(settled);
+      } else {
+        const change = anyChange(rolls, log.length + 1);
+        log.push(change);
+        table.apply(change, log.length, 1);
+      }
+      if (!rolls.oneIn(5)) continue;
+      const upTo = settled + rolls.below(log.length - settled + 1);
+      const fresh = new NameTable(NO_NAMES);
+      for (const [at, change] of log.slice(0, upTo).entries()) fresh.apply(change, at + 1, 1);
+      expect(sorted(table.upTo(upTo))).toEqual(sorted(fresh.upTo(upTo)));
+      for (const name of ["a", "b", "c"]) expect(table.get(name, upTo)).toEqual(fresh.get(name));
+    }
+  }
+});

@@ -1,0 +1,345 @@
+/** A new cluster on the log of another one: on a copy of it, and where it lies. */
+
+import { describe, expect, it } from "vitest";
+import { encode } from "../../../src/base/schema.ts";
+import type { FoundingRecord } from "../../../src/base/types.ts";
+import { type Disk, StorageDamage } from "../../../src/os/disk.ts";
+import { nameChange } from "../../../src/protocol/leases.ts";
+import { encodeKeep, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { DamageNote } from "../../../src/storage/directory/hard-state.ts";
+import {
+  logIdOf,
+  openIdentity,
+  readIdentity,
+  writeIdentity,
+  type Identity,
+} from "../../../src/storage/directory/identity.ts";
+import { entriesBetween, isChildOf, newerOf } from "../../../src/storage/directory/successor.ts";
+import { finish } from "../../../src/storage/log/steps.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import {
+  BackupWriter,
+  OfflineLog,
+  PREDECESSOR,
+  recover,
+  restore,
+} from "../../../src/storage/offline/backup.ts";
+import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { createStore, openStore, type StoreOptions } from "../../../src/storage/open.ts";
+import {
+  appendText,
+  begunAsMember,
+  create,
+  flushed,
+  found,
+  FOUNDING,
+  MEMBER,
+  nextRecord,
+  open,
+  options,
+  SMALL,
+  texts,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+const CHILD = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+const GAP_END = 1_000_000_000;
+const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
+
+/** A stopped member with 31 entries, of which its cluster had let 9 go, and was to keep little. */
+async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] }> {
+  const { disk, log, hardStates } = begunAsMember();
+  appendText(log, 3, [""], { kind: RECORD_KIND.noop });
+  for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
+  log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
+  const rule = encodeKeep({ bytes: 1, ageMs: null });
+  log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.keep }));
+  await flushed(log);
+  const entries = texts(log);
+  log.close();
+  hardStates.close();
+  return { disk, entries };
+}
+
+/** A backup of that. */
+async function backup(): Promise<{
+  copied: MemoryDisk;
+  held: OfflineLog;
+  entries: readonly string[];
+}> {
+  const { disk, entries } = await parent();
+  const source = offline(disk);
+  const copied = new MemoryDisk();
+  const copy = BackupWriter.open(copied, FOUNDING);
+  if (typeof copy === "string") throw new Error(copy);
+  for (let next = 1; next <= source.lastIndex; next = copy.lastIndex + 1)
+    copy.add(source.read(next, 1_000));
+  copy.close();
+  return { copied, held: offline(copied), entries };
+}
+
+function offline(disk: Disk): OfflineLog {
+  const held = OfflineLog.open(disk, undefined, SMALL);
+  if (held === null) throw new Error("it holds a log");
+  return held;
+}
+
+function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
+  const made = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL);
+  if ("ok" in made) throw new Error(made.reason);
+  return made;
+}
+
+function foundingOf({ founding }: Identity): FoundingRecord {
+  if (founding === null) throw new Error("a founded node");
+  return founding;
+}
+
+/** As a node opens its log. */
+function optionsOf(disk: Disk, identity: Identity): StoreOptions {
+  const founding = foundingOf(identity);
+  return {
+    ...options(disk),
+    clusterId: logIdOf(founding),
+    incarnation: identity.logIncarnation,
+    founding,
+    isFounder: founding.founders.some(({ incarnation }) => incarnation === identity.incarnation),
+  };
+}
+
+const opened = (options: StoreOptions): LogStore => open(options.disk, SMALL, options).log;
+
+describe.each([
+  [
+    "restored",
+    async () => {
+      const { held, entries } = await backup();
+      const disk = new MemoryDisk();
+      return { disk, entries, identity: finish(restore(held, disk, CHILD)) };
+    },
+  ],
+  [
+    "recovered",
+    async () => {
+      const { disk, entries } = await parent();
+      return { disk, entries, identity: recovered(disk, MEMBER) };
+    },
+  ],
+] as const)("a %s log", (_how, make) => {
+  it("is the parent's, with this node as the only voter, and goes on far behind it", async () => {
+    const { disk, entries, identity } = await make();
+    expect(identity).toMatchObject({ member: true, founding: { parent: { index: 31 } } });
+    expect(inspectDisk(disk)).toMatchObject({ entries: 31, lastIndex: 31, lastTerm: 3 });
+    const started = openIdentity(disk, { ...START, id: identity.id });
+    expect(started).toMatchObject({ ok: true, fresh: false });
+    for (let start = 1; start <= 3; start++) {
+      const log = opened(optionsOf(disk, identity));
+      expect(log.configurations.at(-1)).toEqual({
+        index: 32,
+        members: [{ id: identity.id, incarnation: "7".repeat(32), role: "voter" }],
+      });
+      expect(log.runs[1]).toEqual({ firstIndex: 32, term: 1_003 });
+      expect(texts(log).slice(0, 31)).toEqual(entries);
+      expect(log.lastIndex).toBe(GAP_END + start - 1);
+      expect(found(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
+      await written(log, 1_003 + start, [`new ${start}`]);
+      // What the parent had let go, or would have, stays.
+      for (const index of [20, 31, log.lastIndex]) log.committed(index);
+      await flushed(log);
+      expect(log.firstEntry).toBe(1);
+      expect(log.summary.keep).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
+      expect(texts(log).at(-1)).toBe(`new ${start}`);
+      log.close();
+      expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
+    }
+  });
+
+  it("is given to newcomers from its first entry on", async () => {
+    const { disk, identity } = await make();
+    const log = opened(optionsOf(disk, identity));
+    const fresh = { incarnation: "8".repeat(32), logIncarnation: "8".repeat(32) };
+    const other = optionsOf(new MemoryDisk(), { ...identity, ...fresh });
+    expect(createStore(other)).toEqual({ ok: true });
+    const newcomer = opened(other);
+    for (let next = 1; next <= log.lastIndex; next = newcomer.lastIndex + 1) {
+      const page = found(log, next, 1_000);
+      expect(page?.prevChain).toBe(newcomer.lastChain);
+      newcomer.append(page?.bytes ?? new Uint8Array(0));
+      newcomer.committed(newcomer.lastIndex);
+      await flushed(newcomer);
+    }
+    newcomer.close();
+    const again = opened(other);
+    expect(texts(again)).toEqual(texts(log));
+    expect([again.lastIndex, again.firstEntry]).toEqual([GAP_END, 1]);
+    again.close();
+  });
+});
+
+describe("a log that is restored", () => {
+  it("is not begun where damage hides how the parent's ended", () => {
+    const damage = new StorageDamage("the file is incomplete", "0000000002.log", 7);
+    const disk = new MemoryDisk();
+    const held = { damage } as unknown as OfflineLog;
+    expect(() => finish(restore(held, disk, CHILD))).toThrow(damage);
+    expect(disk.list()).toEqual([]);
+  });
+
+  it("needs an entry: a founded node that never got one has no log to go on with", () => {
+    const disk = new MemoryDisk();
+    create(disk);
+    writeIdentity(disk, MEMBER);
+    expect(OfflineLog.open(disk)).toBeNull();
+  });
+
+  it("knows the readers and clients of entries that were let go", async () => {
+    const { disk } = await parent();
+    const { log } = open(disk);
+    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
+    const wish = { name: "list", holder, periodMs: 5_000, position: 20, after: 31 };
+    const claim = encode(nameChange, { type: "claim", kind: "reader", ...wish });
+    log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.claim }));
+    await written(log, 3, ["another client's"], { clientId: "5".repeat(32) });
+    await written(log, 3, ["stays"], { clientId: "6".repeat(32) });
+    log.committed(34);
+    log.letGo(34);
+    await written(log, 3, ["stays too"]);
+    const target = new MemoryDisk();
+    const child = opened(optionsOf(target, finish(restore(offline(disk), target, CHILD))));
+    expect([child.firstEntry, child.names.get("list")?.position]).toEqual([34, 20]);
+    expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
+  });
+
+  it("of a backup that was cut short has no reader and no token beyond its end", async () => {
+    const source = offline((await parent()).disk);
+    const [copied, target] = [new MemoryDisk(), new MemoryDisk()];
+    const copy = BackupWriter.open(copied, FOUNDING) as BackupWriter;
+    const reader = { name: "list", kind: "reader", periodMs: 5_000, sinceMs: 0 } as const;
+    const far = { token: GAP_END + 5, position: GAP_END + 500 };
+    copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
+    copy.close();
+    const child = opened(optionsOf(target, finish(restore(offline(copied), target, CHILD))));
+    expect(child.names.get("list")).toMatchObject({ token: 19, position: copy.lastIndex });
+  });
+
+  it("is none of a node that had more before damage was found, as a recovered one is", async () => {
+    const { disk } = await parent();
+    DamageNote.begin(disk, true, 40);
+    const missing = "the log lost entries to corruption and has not been repaired yet";
+    expect(() => finish(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
+    expect(() => recovered(disk, MEMBER)).toThrow(missing);
+  });
+
+  it("and was cut off anywhere leaves a new node", async () => {
+    const { held } = await backup();
+    const disk = new MemoryDisk();
+    const steps = restore(held, disk, CHILD);
+    steps.next();
+    disk.crash();
+    expect(openIdentity(disk, { ...START, id: 7 })).toMatchObject({ ok: true, fresh: true });
+    expect(disk.list()).toEqual(["identity"]);
+  });
+});
+
+describe("a log that is recovered", () => {
+  it("is the parent's as before until one file has another content", async () => {
+    const { disk, entries } = await parent();
+    recovered(disk, MEMBER);
+    const { log } = open(disk);
+    expect([log.lastIndex, texts(log)]).toEqual([31, entries]);
+    log.close();
+  });
+
+  it("is on the disk before it is a new cluster's, also where it was copied just now", async () => {
+    const { disk } = await parent();
+    for (const path of disk.list()) {
+      const copy = disk.copy();
+      copy.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
+      expect(() => recovered(copy, MEMBER)).toThrow("EIO");
+      expect(readIdentity(copy)).toMatchObject({ identity: { founding: FOUNDING } });
+    }
+  });
+
+  it("cannot extend the backup of its predecessor", async () => {
+    const { copied } = await backup();
+    const identity = recovered((await parent()).disk, MEMBER);
+    expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR);
+    expect(BackupWriter.open(copied, FOUNDING)).toBeInstanceOf(BackupWriter);
+  });
+
+  it("continues its own backup that was interrupted within the inherited entries", async () => {
+    const { disk } = await parent();
+    const identity = recovered(disk, MEMBER);
+    const log = opened(optionsOf(disk, identity));
+    const copied = new MemoryDisk();
+    for (let next = 1; next <= log.lastIndex;) {
+      const copy = BackupWriter.open(copied, foundingOf(identity)) as BackupWriter;
+      expect(copy.add(found(log, next, 0)!)).toBeNull();
+      copy.close();
+      next = copy.lastIndex + 1;
+    }
+    log.close();
+  });
+
+  it("is none where entries are missing that were durable", async () => {
+    const { disk } = await parent();
+    const identity = recovered(disk, MEMBER);
+    const founding = foundingOf(identity);
+    const longer = { ...founding, parent: { ...founding.parent!, index: 32, chain: 1 } };
+    expect(openStore({ ...optionsOf(disk, identity), founding: longer })).toMatchObject({
+      problem: "damaged",
+      reason: "the log ends at index 31, but entries up to 32 had been synced to disk",
+    });
+  });
+
+  it("can be recovered again, also when nothing was added, and its entries are counted", async () => {
+    const { disk, entries } = await parent();
+    const first = recovered(disk, MEMBER);
+    const second = recovered(disk, first, "8");
+    expect(foundingOf(second).parent).toMatchObject({ index: 31, earlier: [] });
+    const log = opened(optionsOf(disk, second));
+    await written(log, 2_000, ["one more"]);
+    log.close();
+    const third = recovered(disk, second, "9");
+    expect(foundingOf(third).parent).toMatchObject({ index: GAP_END + 1, earlier: [31] });
+    const again = opened(optionsOf(disk, third));
+    expect(again.lastIndex).toBe(2 * GAP_END);
+    expect(texts(again).filter((text) => text.startsWith("entry "))).toEqual(entries.slice(1, 29));
+    await flushed(again);
+    again.close();
+    expect(inspectDisk(disk)?.entries).toBe(32);
+    const copied = finish(restore(offline(disk), new MemoryDisk(), CHILD));
+    expect(foundingOf(copied).parent?.earlier).toEqual([31, GAP_END + 1]);
+
+    const [one, two, three] = [first, second, third].map(foundingOf);
+    expect([one, two, three].map((record) => isChildOf(record!, FOUNDING))).toEqual([
+      true,
+      true,
+      true,
+    ]);
+    expect([isChildOf(three!, two!), isChildOf(two!, three!), isChildOf(one!, two!)]).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    expect([newerOf(three!, two!), newerOf(two!, three!), newerOf(one!, two!)]).toEqual([
+      0,
+      1,
+      null,
+    ]);
+  });
+
+  it.each([
+    [0, 31, 31],
+    [20, GAP_END + 1, 12],
+    [31, GAP_END, 0],
+    [GAP_END, GAP_END + 5, 1],
+    [0, 2 * GAP_END + 3, 31 + 1 + 3],
+    [GAP_END + 1, 2 * GAP_END + 3, 3],
+  ])("has none in its gaps: behind %i up to %i there are %i", (after, to, entries) => {
+    const at = { clusterId: "", term: 0, chain: 0 };
+    const twice = { ...at, index: GAP_END + 1, earlier: [31] };
+    expect(entriesBetween(twice, after, to)).toBe(entries);
+  });
+});

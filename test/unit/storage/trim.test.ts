@@ -1,0 +1,360 @@
+/** The first entry: committed records let older ones go, a segment at a time, and no start brings
+ *  them back to a reader. */
+
+import { describe, expect, it } from "vitest";
+import { encodeMembers, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import type { LogStore } from "../../../src/storage/log/store.ts";
+import {
+  begun,
+  appendText,
+  CLIENT,
+  flipInside,
+  flush,
+  flushed,
+  found,
+  INCARNATION,
+  leftOpen,
+  nextRecord,
+  open,
+  settled,
+  SMALL,
+  texts,
+  written,
+} from "../../support/storage/log-fixture.ts";
+import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+const BIG = "x".repeat(6_000);
+
+/** Entries that are alike in every log, so many in a batch. */
+async function fill(log: LogStore, from: number, to: number, batch = 1): Promise<void> {
+  for (let at = from; at <= to; at++) {
+    const timeMs = at === 5 ? 9_000 : 1_000 + at;
+    appendText(log, 1, [`${at} ${BIG}`], { timeMs, sequence: at });
+    if (at % batch === 0) await flushed(log);
+  }
+}
+
+/** Ten of them, two in each segment. */
+async function tenEntries(batch = 1): Promise<{ disk: MemoryDisk; log: LogStore }> {
+  const { disk, log } = begun();
+  await fill(log, 1, 10, batch);
+  log.committed(10);
+  return { disk, log };
+}
+
+/** Appends a record that lets entries before `firstEntry` go. Nobody writes behind it. */
+async function trim(log: LogStore, firstEntry: number): Promise<void> {
+  const kind = RECORD_KIND.trim;
+  log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
+  await flushed(log);
+}
+
+async function commit(log: LogStore): Promise<void> {
+  log.committed(log.lastIndex);
+  await durable(log);
+}
+
+/** Lets a segment be begun, and another be prepared behind it. */
+async function durable(log: LogStore): Promise<void> {
+  for (let turn = 0; turn < 20; turn++) {
+    await settled();
+    log.tick(turn);
+  }
+}
+
+describe("a trim", () => {
+  it("takes effect once it is committed, and deletes whole segments though nobody writes", async () => {
+    const { disk, log } = await tenEntries();
+    const before = segmentNames(disk).length;
+    await trim(log, 6);
+    await durable(log);
+    expect([log.firstEntry, log.baseIndex, segmentNames(disk).length]).toEqual([1, 0, before]);
+    await commit(log);
+    // Entries 5 and 6 share a segment.
+    expect([log.firstEntry, log.baseIndex]).toEqual([6, 4]);
+    expect(segmentNames(disk).length).toBeLessThan(before);
+    expect([log.read(4, 1), log.isSought(4)]).toEqual([null, false]);
+    expect(log.read(5, 1)?.firstIndex).toBe(5);
+    log.close();
+  });
+
+  it("after which the node dies at once leaves a segment that later starts go on in", async () => {
+    const { disk, log } = await tenEntries();
+    await trim(log, 6);
+    log.committed(11);
+    await settled();
+    const begun: string[] = [];
+    for (let start = 0; start < 3; start++) {
+      disk.crash();
+      const again = open(disk).log;
+      begun.push(again.currentFile);
+      again.tick(200);
+      await settled();
+    }
+    expect(begun[2]).toBe(begun[1]);
+  });
+
+  it("that was not known to be committed takes effect after a start, when it is", async () => {
+    const { disk, log } = await tenEntries();
+    await trim(log, 6);
+    for (let at = 0; at < 3; at++) appendText(log, 1, [BIG]);
+    await flushed(log);
+    disk.crash();
+    const again = open(disk).log;
+    again.committed(10);
+    await durable(again);
+    expect(again.firstEntry).toBe(1);
+    await commit(again);
+    expect(again.firstEntry).toBe(6);
+    again.close();
+  });
+
+  it("never takes more than what stands before itself", async () => {
+    const { log } = await tenEntries();
+    await trim(log, 1_000);
+    await commit(log);
+    expect(log.firstEntry).toBe(11);
+    expect(log.read(11, 1)?.firstIndex).toBe(11);
+    log.close();
+  });
+
+  it("leaves of terms and members what a start finds", async () => {
+    const { disk, log } = begun();
+    for (let term = 1; term <= 6; term++) {
+      const members = encodeMembers([{ id: term, incarnation: INCARNATION, role: "voter" }]);
+      log.append(nextRecord(log, term, [members], { kind: RECORD_KIND.configuration }));
+      appendText(log, term, ["x"]);
+      await trim(log, log.lastIndex);
+      await commit(log);
+      const { baseIndex, runs, configurations } = open(disk.copy()).log;
+      expect([log.baseIndex, log.runs, log.configurations]).toEqual([
+        baseIndex,
+        runs,
+        configurations,
+      ]);
+    }
+    expect(log.baseIndex).toBeGreaterThan(10);
+    log.close();
+  });
+
+  it("that only others have works here as far as the log is committed and durable", async () => {
+    const { log } = await tenEntries();
+    appendText(log, 1, ["eleven"]);
+    log.committed(11);
+    log.letGo(100);
+    await durable(log);
+    expect(log.firstEntry).toBe(10);
+    await written(log, 1, ["twelve"]);
+    log.letGo(100);
+    await durable(log);
+    expect(log.firstEntry).toBe(11);
+    log.close();
+  });
+
+  it("takes of the room that entries leave for it", async () => {
+    const { disk, log: filled } = await tenEntries();
+    filled.close();
+    const { log } = open(disk, SMALL, { mayTake: (_, need) => need !== "entries" });
+    log.committed(10);
+    for (const firstEntry of [5, 7, 9]) {
+      await trim(log, firstEntry);
+      await commit(log);
+      log.tick(firstEntry * 1_000);
+      await durable(log);
+      expect(log.firstEntry).toBe(firstEntry);
+    }
+    log.close();
+  });
+
+  it("on a full disk uses the segment that is ready, and makes room", async () => {
+    const { disk, log } = await tenEntries();
+    await durable(log);
+    disk.capacityBytes = disk.usedBytes();
+    await trim(log, 9);
+    await commit(log);
+    expect(log.firstEntry).toBe(9);
+    expect(disk.usedBytes()).toBeLessThan(disk.capacityBytes);
+    log.close();
+  });
+});
+
+describe("damage that others cannot repair, having let those entries go,", () => {
+  /** The same entries in segments of five, of which the oldest are gone. */
+  async function donor(count: number, firstEntry: number): Promise<LogStore> {
+    const limits = { ...SMALL, segmentBytesMin: 32_768 };
+    const { log } = begun(limits);
+    await fill(log, 1, count);
+    await trim(log, firstEntry);
+    await commit(log);
+    return log;
+  }
+
+  /** Gives a log what another one answers to its questions, until its damage is gone. */
+  async function ask(log: LogStore, other: LogStore): Promise<void> {
+    for (let turn = 1; turn < 50 && log.damage.length > 0; turn++) {
+      const from = log.damage[0]?.from ?? 0;
+      const answer = from <= other.baseIndex ? null : found(other, from);
+      log.fillGap((answer?.bytes ?? other.snapshotHead()!).slice(), () => {});
+      await durable(log);
+      log.endTurn();
+    }
+    expect(log.damage).toEqual([]);
+  }
+
+  /** A log in which one of these ten entries rotted. */
+  async function rottenAt(index: number, batch = 1): Promise<MemoryDisk> {
+    const { disk, log } = await tenEntries(batch);
+    const record = log.read(index, 1)?.bytes.slice() ?? new Uint8Array();
+    log.close();
+    flipInside(disk, record);
+    return disk;
+  }
+
+  it.each([
+    { where: "in front of where their log begins", rotten: 3, to: 3, batch: 1 },
+    { where: "up to there", rotten: 5, to: 5, batch: 1 },
+    { where: "from in front of it to behind it", rotten: 5, to: 6, batch: 2 },
+  ])("$where, ends as this log begins there, too", async ({ rotten, to, batch }) => {
+    const disk = await rottenAt(rotten, batch);
+    const { log } = open(disk);
+    found(log, rotten);
+    expect(log.damage).toMatchObject([{ from: rotten, to }]);
+    const other = await donor(10, 7);
+    expect(other.baseIndex).toBe(5);
+    // Nothing goes that is not known to be committed.
+    log.fillGap(other.snapshotHead()!, () => {});
+    await durable(log);
+    expect([log.baseIndex, log.damage.length]).toEqual([0, 1]);
+    log.committed(10);
+    await ask(log, other);
+    const whole = texts(other).slice(0, 5);
+    expect([log.baseIndex, log.firstEntry, texts(log)]).toEqual([5, 6, whole]);
+    log.close();
+    expect(leftOpen(disk)).toEqual([]);
+    disk.crash();
+    const again = open(disk).log;
+    expect([again.baseIndex, again.firstEntry, texts(again)]).toEqual([5, 6, whole]);
+    again.close();
+  });
+
+  it("leaves the newest members in force after a start, though the next head tells of older ones", async () => {
+    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const [{ disk, log }, other] = [begun(large), begun().log];
+    const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
+    for (const each of [log, other]) {
+      each.append(
+        nextRecord(each, 1, [encodeMembers(members)], { kind: RECORD_KIND.configuration }),
+      );
+      await fill(each, 2, 16);
+      each.committed(16);
+    }
+    other.letGo(6);
+    await durable(other);
+    flipInside(disk, found(log, 3)!.bytes.slice());
+    expect(found(log, 3)).toBeNull();
+    await ask(log, other);
+    log.close();
+    expect(open(disk, large).log.configurations).toEqual([{ index: 1, members }]);
+  });
+
+  it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
+    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const { disk, log: first } = begun(large);
+    await fill(first, 1, 8);
+    flipInside(disk, found(first, 3)!.bytes.slice());
+    first.close();
+    const { log } = open(disk, large);
+    await durable(log);
+    log.committed(5);
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    // The segment is on its way to the disk.
+    for (let turn = 0; turn < 20; turn++) log.tick(0);
+    log.truncate(6);
+    await settled();
+    disk.crash();
+    expect(open(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
+  });
+
+  it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
+    const { log } = open(await rottenAt(3));
+    found(log, 3);
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    await ask(log, (await tenEntries()).log);
+  });
+
+  it("is gone, though a truncation comes while the new segment is read again", async () => {
+    const large = { ...SMALL, segmentBytesMin: 262_144 };
+    const [{ disk, log }, whole] = [begun(large), begun().log];
+    for (const each of [log, whole]) await fill(each, 1, 50);
+    log.committed(49);
+    flipInside(disk, found(log, 3)!.bytes.slice());
+    expect(found(log, 3)).toBeNull();
+    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    for (let turn = 0; turn < 60; turn++) log.tick(0);
+    await settled();
+    log.truncate(50);
+    await written(log, 2, ["fifty"]);
+    await ask(log, whole);
+  });
+
+  it("hides neither clients nor members any more: the head of the others tells of them", async () => {
+    const disk = await rottenAt(9);
+    const { log } = open(disk);
+    expect([log.derivedKnown, log.damage.length]).toEqual([false, 1]);
+    await fill(log, 11, 14);
+    log.committed(14);
+    const other = await donor(14, 12);
+    expect(other.baseIndex).toBe(10);
+    await ask(log, other);
+    expect([log.derivedKnown, log.baseIndex]).toEqual([true, 10]);
+    expect(log.session(CLIENT)).toEqual({ lastSequence: 14, lastIndex: 14 });
+    expect(log.runs).toEqual([{ firstIndex: 11, term: 1 }]);
+    log.close();
+    expect(open(disk).log.derivedKnown).toBe(true);
+  });
+});
+
+describe("closed segments", () => {
+  it("are told with the bytes of their records and the largest time up to there, after a start too", async () => {
+    const { disk, log } = await tenEntries();
+    const told = log.closedSegments;
+    expect(told.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
+      [1, 2],
+      [3, 4],
+      [5, 6],
+      [7, 8],
+    ]);
+    const times = told.map(({ newestTimeMs }) => newestTimeMs);
+    expect(times).toEqual([1_002, 1_004, 9_000, 9_000]);
+    const bytes = log.read(1, 1)?.bytes.length ?? 0;
+    expect(told.map(({ recordBytes }) => recordBytes)).toEqual([1, 2, 3, 4].map(() => 2 * bytes));
+    disk.crash();
+    expect(open(disk).log.closedSegments.slice(0, 4)).toEqual(told);
+  });
+});
+
+describe("a log that follows from a snapshot", () => {
+  it("tells of the second of two, too, when both waited for one segment", async () => {
+    const { log: donor } = await tenEntries();
+    const heads: Uint8Array[] = [];
+    for (const firstEntry of [5, 9]) {
+      await trim(donor, firstEntry);
+      await commit(donor);
+      heads.push(donor.snapshotHead()!.slice());
+    }
+    donor.close();
+    const { log } = begun();
+    const done: number[] = [];
+    const begin = (id: number): boolean => flush(log, (ended) => done.push(ended), id);
+    log.install(heads[0]!);
+    expect(begin(1)).toBe(true);
+    log.install(heads[1]!);
+    await durable(log);
+    expect(done).toEqual([1]);
+    expect(begin(2)).toBe(true);
+    await durable(log);
+    expect([done, begin(3), log.baseIndex]).toEqual([[1, 2], false, 8]);
+    log.close();
+  });
+});

@@ -1,0 +1,171 @@
+/** The datagrams: the bytes that WIRE.md promises, the cheap checks, and the replay window. */
+
+import { readFileSync } from "node:fs";
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeRequest, encodeResponse } from "../../../src/protocol/requests.ts";
+import { hexOf } from "../../../src/transport/bytes.ts";
+import { connectionKeys, pairOf, sharedSecret } from "../../../src/transport/crypto.ts";
+import {
+  WIRE_VERSION,
+  kinds,
+  readHeader,
+  sealDatagram,
+  writeOpening,
+  writeShort,
+} from "../../../src/transport/datagram.ts";
+import { parseKeyFile } from "../../../src/transport/key-file.ts";
+import { REPLAY_WINDOW, ReplayWindow } from "../../../src/transport/replay-window.ts";
+
+const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
+const body = new TextEncoder().encode("hello");
+const parsed = parseKeyFile(`raft key 1\ncluster test\nsecret ${"01".repeat(32)}\n`);
+if (!parsed.ok || parsed.key.node === null) throw new Error("no key");
+const { client, nodes, node } = parsed.key;
+const [opener, asked] = [pairOf(filled(2)), pairOf(filled(3))];
+const cookie = filled(4, 16);
+const connection = 0x0a0b0c0d;
+const said = writeOpening(connection, opener.publicKey);
+const shared = [sharedSecret(opener, asked.publicKey)!, sharedSecret(opener, nodes)!];
+const [fromOpener, fromAsked] = connectionKeys(client, shared, [asked.publicKey, cookie, said]);
+const header = { kind: kinds.data, connection: 0x04040404, counter: 2 };
+const sealed = sealDatagram(fromOpener, header, body);
+
+describe("the test vectors", () => {
+  const promised = (name: string, file = "WIRE.md"): string => {
+    const page = readFileSync(new URL(`../../../src/transport/${file}`, import.meta.url), "utf8");
+    const vectors = page.slice(page.indexOf("## Test vectors"));
+    const line = vectors.split("\n").find((one) => one.trim().startsWith(`${name}  `)) ?? "";
+    return line
+      .slice(line.indexOf(name) + name.length)
+      .replace("(48 zeros)", "0".repeat(96))
+      .replaceAll(" ", "");
+  };
+
+  it.each([
+    ["client key", client],
+    ["node key", node.key],
+    ["nodes' public", nodes],
+    ["opener's public", opener.publicKey],
+    ["asked's public", asked.publicKey],
+    ["ASK", writeShort(client, kinds.ask, connection, [])],
+    ["COOKIE", writeShort(client, kinds.cookie, connection, [asked.publicKey, cookie])],
+    ["client K->", fromOpener.export()],
+    ["client K<-", fromAsked.export()],
+    [
+      "OPEN",
+      sealDatagram(fromOpener, { ...header, kind: kinds.open, counter: 1 }, body, {
+        said,
+        cookie,
+        roleKey: client,
+      }),
+    ],
+    ["ACCEPT", sealDatagram(fromAsked, { kind: kinds.accept, connection, counter: 7 }, body)],
+    ["DATA", sealed],
+  ])("of WIRE.md: %s", (name, bytes) => {
+    expect(hexOf(bytes)).toBe(promised(name));
+  });
+
+  const client16 = "05".repeat(16);
+  const payloads = encodePayloads([body]);
+  const timeMs = 1_700_000_000_000;
+  const record = { firstIndex: 2, term: 1, kind: RECORD_KIND.user, timeMs } as const;
+  const entry = { clientId: client16, firstSequence: 1 };
+  it.each([
+    [
+      "append",
+      encodeRequest({ type: "append", ...entry, count: 1, bornAt: 0, ifLast: null, payloads }),
+    ],
+    [
+      "appended",
+      encodeResponse({
+        type: "appended",
+        index: 2,
+        count: 1,
+        term: 1,
+        timeMs,
+        duplicate: false,
+        holders: [1, 2],
+        commitIndex: 2,
+      }),
+    ],
+    [
+      "read",
+      encodeRequest({
+        type: "read",
+        from: 2,
+        bytesMax: 1_000,
+        consistency: "linearizable",
+        waitMs: 0,
+      }),
+    ],
+    [
+      "records",
+      encodeResponse({
+        type: "records",
+        bytes: encodeRecord({ ...record, ...entry }, payloads, 0),
+        firstIndex: 2,
+        lastIndex: 2,
+        prevChain: 0,
+        commitIndex: 2,
+        staleMs: 0,
+      }),
+    ],
+  ])("of CLIENT.md: %s", (name, bytes) => {
+    expect(hexOf(bytes)).toBe(promised(name, "CLIENT.md"));
+  });
+});
+
+describe("a sealed datagram", () => {
+  it.each([
+    ["short", (d: Uint8Array) => d.slice(0, 31)],
+    ["not raft", (d: Uint8Array) => d.with(0, 0)],
+    ["version", (d: Uint8Array) => d.with(2, WIRE_VERSION + 1)],
+    ["kind", (d: Uint8Array) => d.with(3, 9)],
+    ["counter", (d: Uint8Array) => d.with(8, 255)],
+    ["length", (d: Uint8Array) => d.with(3, kinds.ask)],
+    ["short", (d: Uint8Array) => Buffer.concat([d.with(3, kinds.open), Buffer.alloc(46)])],
+  ])("is dropped before any crypto: %s", (reason, change) => {
+    expect(readHeader(change(sealed))).toBe(reason);
+  });
+});
+
+describe("the replay window", () => {
+  it("lets each counter through once, as a set of all counters would, unless it is older than the window", () => {
+    // Each counter lies at a distance from the highest so far, mostly at the edge of a 32-bit word
+    // of the bitmap or of the window itself.
+    const edge = fc.constantFrom(0, 32, REPLAY_WINDOW - 32, REPLAY_WINDOW, REPLAY_WINDOW + 32);
+    const distance = fc.oneof(
+      fc.tuple(edge, fc.integer({ min: -2, max: 2 })).map(([at, offset]) => at + offset),
+      fc.nat(40),
+      fc.nat(3 * REPLAY_WINDOW),
+    );
+    const steps = fc.array(fc.tuple(fc.constantFrom(1, -1, -1), distance), {
+      maxLength: 400,
+      size: "max",
+    });
+    const starts = fc.constantFrom(0, 2 ** 31 - 9_000, 2 ** 32 - 9_000, 2 ** 48);
+    fc.assert(
+      fc.property(starts, steps, (start, moves) => {
+        const window = new ReplayWindow();
+        const seen = new Set<number>();
+        let highest = 0;
+        for (const [direction, by] of moves) {
+          const counter = Math.max(1, (highest || start) + direction * by);
+          const fresh = !seen.has(counter) && counter + REPLAY_WINDOW > highest;
+          expect(window.isFresh(counter)).toBe(fresh);
+          if (!fresh) continue;
+          window.record(counter);
+          seen.add(counter);
+          highest = Math.max(highest, counter);
+        }
+      }),
+      { numRuns: 100 },
+    );
+  });
+
+  it("never lets counter 0 through", () => {
+    expect(new ReplayWindow().isFresh(0)).toBe(false);
+  });
+});

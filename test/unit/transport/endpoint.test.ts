@@ -1,0 +1,318 @@
+/** Sending, batching, large frames, clients and bounds, over the in-memory network. */
+
+import { seededRandom } from "../../../src/base/random.ts";
+import { createHash } from "node:crypto";
+import { describe, expect, it } from "vitest";
+import { kinds } from "../../../src/transport/datagram.ts";
+import { IDLE_MS } from "../../../src/transport/endpoint.ts";
+import { CLIENTS_MAX } from "../../../src/transport/connection-table.ts";
+import { hexOf } from "../../../src/transport/bytes.ts";
+import { pack, type Wire } from "../../../src/base/schema.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+import type { Frame } from "../../../src/protocol/frames.ts";
+import type { Network } from "../../support/transport/transport-fixture.ts";
+import {
+  append,
+  CLUSTER_ID,
+  heartbeat,
+  helloOf,
+  hex16,
+  metPair,
+  oneNode,
+  type Party,
+} from "../../support/transport/transport-fixture.ts";
+
+function pattern(length: number, seed: number): Uint8Array {
+  return Uint8Array.from({ length }, (_, i) => (i * 31 + (i >> 8) + seed) & 255);
+}
+
+/** The same but for large bytes, whose comparison by `toEqual` is slow. */
+function outlineOf(frame: Frame): unknown {
+  if (frame.type !== "raft" || frame.bytes === undefined) return frame;
+  return { ...frame, bytes: hexOf(createHash("sha256").update(frame.bytes).digest()) };
+}
+
+describe("frames between met nodes", () => {
+  it("leave at the flush, in order, in as few datagrams as possible, and measure the round trip", () => {
+    const { network, a, b, toB } = metPair({ delayMs: [0.2, 0.2] });
+    const before = a.endpoint.counters.datagramsOut;
+    for (let round = 0; round < 20; round++) a.endpoint.send(toB, heartbeat(round));
+    expect(a.endpoint.counters.datagramsOut).toBe(before);
+    network.run(50);
+    expect(a.endpoint.counters.datagramsOut - before).toBe(1);
+    expect(b.frames.map(({ frame }) => frame)).toEqual(
+      Array.from({ length: 20 }, (_, round) => heartbeat(round)),
+    );
+    expect(toB.rttMs).toBeGreaterThan(0);
+    expect(toB.rttMs).toBeLessThan(1);
+  });
+
+  it("never make a datagram larger than the address allows", () => {
+    const random = seededRandom(5);
+    for (const datagramBytesMax of [600, 1_200, 8_000, 60_000]) {
+      const { network, a, b, toB } = metPair({ datagramBytesMax, delayMs: [0.2, 0.2] });
+      // Beside header, tag, clocks, and the fields of an append.
+      const most = datagramBytesMax - 119;
+      const sent = Array.from({ length: 151 }, (_, round) =>
+        append(round, pattern(round === 150 ? most : Math.floor(random() * most), round)),
+      );
+      for (const [round, frame] of sent.entries()) {
+        a.endpoint.send(toB, frame);
+        if (round % 50 === 49) network.run(1);
+      }
+      network.runUntil("all of them", () => b.frames.length === 151);
+      expect(
+        Math.max(...network.seen.slice(10).map(({ datagram }) => datagram.length)),
+      ).toBeLessThanOrEqual(datagramBytesMax);
+      expect(b.frames.map(({ frame }) => outlineOf(frame))).toEqual(sent.map(outlineOf));
+    }
+  });
+
+  it("do not wait for the flush when they are many bytes", () => {
+    const { a, toB } = metPair({ datagramBytesMax: 60_000 });
+    const before = a.endpoint.counters.datagramsOut;
+    for (let round = 0; round < 100; round++)
+      a.endpoint.send(toB, append(round, pattern(1_000, 1)));
+    expect(a.endpoint.counters.datagramsOut - before).toBe(5);
+  });
+
+  it("the round trip follows the network", () => {
+    const { network, a, b, toB, toA } = metPair({ delayMs: [10, 11] });
+    for (let i = 0; i < 60; i++) {
+      a.endpoint.send(toB, heartbeat(i));
+      b.endpoint.send(toA, heartbeat(i));
+      network.run(30);
+    }
+    expect(toB.rttMs).toBeGreaterThan(19);
+    expect(toB.rttMs).toBeLessThan(24);
+    expect(network.nowMs - toB.lastHeardMs).toBeLessThan(60);
+  });
+});
+
+describe("a frame larger than a datagram", () => {
+  it("of 2 MiB arrives whole and once, and small ones beside it, at 30% loss", () => {
+    const { network, a, b, toB } = metPair({ seed: 7, duplication: 0.1, delayMs: [0.3, 3] });
+    network.loss = 0.3;
+    const bytes = pattern(2 * 1_048_576, 7);
+    a.endpoint.send(toB, append(1, bytes));
+    const large = (): Uint8Array[] =>
+      b.frames.flatMap(({ frame }) =>
+        frame.type === "raft" && frame.message.type === "append" ? [frame.bytes!] : [],
+      );
+    let small = 0;
+    for (; large().length === 0 && small < 400; small++) {
+      a.endpoint.send(toB, heartbeat(small));
+      network.run(5);
+    }
+    expect(b.frames.length).toBeGreaterThan(0.5 * small);
+    network.run(3_000);
+    expect(large().map((arrived) => Buffer.compare(arrived, bytes))).toEqual([0]);
+  });
+
+  it("said again while it is under way is not sent twice", () => {
+    const { network, a, b, toB } = metPair({ delayMs: [5, 6] });
+    const before = a.endpoint.counters.bytesOut;
+    network.repeat(5, 2, () => a.endpoint.send(toB, append(1, pattern(500_000, 1))));
+    network.runUntil("the append", () => b.frames.length === 1);
+    network.run(200);
+    expect(b.frames.length).toBe(1);
+    expect(a.endpoint.counters.bytesOut - before).toBeLessThan(700_000);
+  });
+
+  it("keeps within the window that the receiver's kernel gave", () => {
+    const { network, a, toB } = metPair({ delayMs: [20, 20], receiveWindowBytes: 212_992 });
+    const before = a.endpoint.counters.bytesOut;
+    a.endpoint.send(toB, append(1, pattern(1_000_000, 1)));
+    network.run(15);
+    expect(a.endpoint.counters.bytesOut - before).toBeGreaterThan(40_000);
+    expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
+  });
+
+  it("to a peer that is gone costs little, is given up, and no more wait than a few", () => {
+    const { network, a, b, toB } = metPair();
+    network.stop(b);
+    const before = a.endpoint.counters.bytesOut;
+    a.endpoint.send(toB, append(1, pattern(1_000_000, 1)));
+    network.run(15_000);
+    expect(a.endpoint.counters.bytesOut - before).toBeLessThan(3_000_000);
+    expect(a.endpoint.counters.dropped["chunk stream given up"]).toBe(1);
+    for (let round = 0; round < 100; round++)
+      a.endpoint.send(toB, append(round, new Uint8Array(1_000_000)));
+    expect(a.endpoint.counters.dropped["chunk streams full"]).toBe(92);
+  });
+
+  it("larger than the largest frame is not sent", () => {
+    const { a, toB } = metPair();
+    a.endpoint.send(toB, append(1, new Uint8Array(4_300_000)));
+    expect(a.endpoint.counters.dropped["frame too large to send"]).toBe(1);
+  });
+});
+
+describe("clients", () => {
+  /** A node, and a client that meets it, asks something, and returns as whom the node knows it. */
+  function nodeAndClient(delayMs?: readonly [number, number]) {
+    const { network, node } = oneNode(delayMs && { delayMs });
+    const client = network.client({ boot: 9 });
+    const ask = (): Connection => {
+      network.meet(client, node);
+      const { connection } = client.hellos.at(-1)!;
+      const body = Uint8Array.of(1, 2);
+      client.endpoint.send(connection, { type: "request", requestId: 1, hops: 0, body });
+      const before = node.frames.length;
+      network.runUntil("request", () => node.frames.length > before);
+      return node.frames.at(-1)!.connection;
+    };
+    return { network, node, client, ask };
+  }
+
+  it("dial a node, ask and are answered within four round trips", () => {
+    const { network, node, client, ask } = nodeAndClient([1, 1]);
+    const startMs = network.nowMs;
+    const connection = ask();
+    expect(connection.remote.kind).toBe("client");
+    node.endpoint.send(connection, { type: "response", requestId: 1, body: pattern(5_000, 1) });
+    network.runUntil("response", () => client.frames.length === 1);
+    expect(network.nowMs - startMs).toBeLessThan(8.5);
+    expect(node.hellos).toEqual([]);
+    expect(node.endpoint.nodeConnection(1)).toBeUndefined();
+  });
+
+  it("may only ask: their raft frames are dropped (the keys of members are apart)", () => {
+    const { network, node, client, ask } = nodeAndClient();
+    ask();
+    const { connection } = client.hellos[0]!;
+    client.endpoint.send(connection, heartbeat(1));
+    client.endpoint.send(connection, { type: "response", requestId: 1, body: new Uint8Array(1) });
+    network.run(10);
+    expect(node.frames.length).toBe(1);
+    expect(client.endpoint.counters.dropped["not sent: other cluster id"]).toBe(1);
+    expect(node.endpoint.counters.dropped["not a client's frame"]).toBe(1);
+  });
+
+  it("that are gone are sent nothing more, forgotten after a minute, and come back by dialing", () => {
+    const { network, node, client, ask } = nodeAndClient();
+    ask();
+    network.stop(client);
+    // The last thing that it said is answered.
+    network.run(100);
+    const before = node.endpoint.counters.datagramsOut;
+    network.run(IDLE_MS + 2_000);
+    expect(node.endpoint.counters.datagramsOut).toBe(before);
+    expect(node.endpoint.connections()).toEqual([]);
+    network.move(client, client.address);
+    ask();
+    expect(node.endpoint.connections().length).toBe(1);
+  });
+
+  it("are at most 4,096 at a node: the longest silent of the machine with the most leaves", () => {
+    const { network, node } = oneNode();
+    for (let i = 0; i < CLIENTS_MAX + 5; i++) {
+      const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
+      const client = network.client({ boot: 9, address, seed: i });
+      client.endpoint.dial(node.address, network.nowMs);
+      node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
+      client.endpoint.receive(network.seen.at(-1)!.datagram, node.address, network.nowMs);
+      node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
+      network.stop(client);
+    }
+    expect(node.endpoint.connections().length).toBe(CLIENTS_MAX);
+    expect(node.endpoint.counters.dropped["too many clients"]).toBe(5);
+    const hosts = node.endpoint.connections().map(({ remote }) => remote.address.host);
+    expect(hosts.filter((host) => host === "10.0.1.2").length).toBe(1);
+  });
+
+  it("have five connections each at most, whatever they say on them", () => {
+    const { network, node } = oneNode();
+    const strangers = Array.from({ length: 20 }, () => network.stranger(node.address, null));
+    const sayOnEach = (): void => {
+      for (const { sessions } of strangers) {
+        const body = pack([0, null]);
+        node.endpoint.receive(sessions[0]!.seal(kinds.data, body), node.address, network.nowMs);
+      }
+    };
+    sayOnEach();
+    expect(node.endpoint.counters.dropped).toEqual({});
+    network.run(2_000);
+    sayOnEach();
+    expect(node.endpoint.connections().length).toBe(1);
+    expect(node.endpoint.counters.dropped).toEqual({ "no such connection": 15 });
+  });
+});
+
+describe("datagrams sealed with the right keys", () => {
+  /** Meets that node as node 3, and says any body to it. */
+  function speakerTo(
+    network: Network,
+    to: Party,
+    clusterId: string | null = CLUSTER_ID,
+  ): (body: Uint8Array) => void {
+    const identity = { id: 3, incarnation: hex16(3), bootId: hex16(clusterId === null ? 4 : 3) };
+    const { sessions } = network.stranger(to.address, helloOf(identity, { clusterId }));
+    return (body) =>
+      to.endpoint.receive(sessions[0]!.seal(kinds.data, body), to.address, network.nowMs);
+  }
+
+  it("but raft frames from outside the cluster are dropped", () => {
+    const { network, b } = metPair();
+    const say = speakerTo(network, b);
+    const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
+    speakerTo(network, b, null)(body);
+    expect(b.frames).toEqual([]);
+    expect(b.endpoint.counters.dropped).toEqual({ "raft frame without a common cluster id": 1 });
+    say(body);
+    expect(b.frames.map(({ frame }) => frame)).toEqual([
+      { type: "raft", message: { type: "timeoutNow", term: 1, round: 1 } },
+    ]);
+  });
+
+  it("but with false chunks take no unbounded memory and build no frame", () => {
+    const { network, b } = metPair();
+    const say = speakerTo(network, b);
+    const chunk = (...fields: Wire[]) => {
+      say(Uint8Array.from(pack([1, null, [11, ...fields]])));
+    };
+    const part = new Uint8Array(1_000);
+    for (let stream = 1; stream <= 100; stream++) chunk(stream, 2_621_440, 1_000, 0, part);
+    expect(b.endpoint.counters.dropped["chunk: too much unfinished"]).toBe(97);
+    chunk(1, 2_621_440, 1_000, 2_622, part);
+    chunk(1, 2_621_439, 1_000, 1, part);
+    chunk(1, 2_621_440, 999, 1, part.slice(1));
+    chunk(1, 2_621_440, 1_000, 1, part.slice(1));
+    expect(b.endpoint.counters.dropped["chunk: does not fit its stream"]).toBe(4);
+    chunk(200, 2_621_440, 1, 0, part.slice(0, 1));
+    expect(b.endpoint.counters.dropped["chunk: parts too small"]).toBe(1);
+    network.run(12_000);
+    expect(b.endpoint.counters.dropped["chunk stream stalled"]).toBe(3);
+    chunk(300, 1_000, 1_000, 0, part);
+    chunk(301, 10, 10, 0, Uint8Array.from(pack([12, 1, 2, 0, new Uint8Array(3)])).slice(0, 10));
+    expect(b.frames).toEqual([]);
+    expect(b.endpoint.counters.dropped["unexpected trailing bytes"]).toBe(1);
+    expect(b.endpoint.counters.dropped["unknown type"]).toBe(1);
+  });
+
+  it("but with an introduction of another node, or no body at all, change nothing", () => {
+    const { network, b } = metPair();
+    const say = speakerTo(network, b);
+    say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
+    say(Uint8Array.of(0x91, 1));
+    const dropped = { "introduction: names another": 1, "not a body": 1 };
+    expect(b.endpoint.counters.dropped).toEqual(dropped);
+    expect(b.hellos.length).toBe(2);
+  });
+});
+
+describe("a dropped connection", () => {
+  it("is forgotten on this side, and frames for it are counted", () => {
+    const { network, a, b, toB, toA } = metPair();
+    a.endpoint.drop(toB);
+    expect(a.endpoint.nodeConnection(2)).toBeUndefined();
+    a.endpoint.send(toB, heartbeat(1));
+    b.endpoint.send(toA, heartbeat(1));
+    network.run(10);
+    expect(a.frames).toEqual([]);
+    expect(a.endpoint.counters.dropped).toEqual({
+      "sent to a connection that ended": 1,
+      "no such connection": 1,
+    });
+  });
+});

@@ -1,0 +1,281 @@
+/** The bytes of everything that leaves a process, and of all that lies in a data directory:
+ *  `golden.txt` holds them, a line each. Round trips alone would pass two fields that are swapped
+ *  in writer and reader. `-u` writes it anew, which is right only together with another version of
+ *  the wire. What is on disks is read for ever: of that lines are added, and none is changed. */
+
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { encode, pack } from "../../../src/base/schema.ts";
+import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
+import type { Disk } from "../../../src/os/disk.ts";
+import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
+import type { WireFrame } from "../../../src/protocol/frames.ts";
+import { type NameChange, nameChange } from "../../../src/protocol/leases.ts";
+import {
+  decisionOf,
+  encodeFormat,
+  encodeKeep,
+  encodeMembers,
+  encodePayloads,
+  encodeRecord,
+  encodeTrim,
+  NO_CLIENT,
+  payloadsOf,
+  verifyRecords,
+  RECORD_KIND,
+} from "../../../src/protocol/record.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+} from "../../../src/protocol/requests.ts";
+import {
+  createHardState,
+  DAMAGE_FILE,
+  DamageNote,
+  HARD_STATE_FILE,
+  readSlots,
+} from "../../../src/storage/directory/hard-state.ts";
+import {
+  IDENTITY_FILE,
+  readIdentity,
+  writeIdentity,
+  type Identity,
+} from "../../../src/storage/directory/identity.ts";
+import { encodeBatchHead, readBatchHead } from "../../../src/storage/log/batch-header.ts";
+import {
+  decodeSegmentHead,
+  encodeSegmentHead,
+  type SegmentHead,
+} from "../../../src/storage/log/segment-header.ts";
+import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
+import {
+  beacon,
+  beacons,
+  bytes,
+  configuration,
+  founding,
+  frames,
+  holder,
+  index,
+  query,
+  REPORT,
+  requests,
+  responses,
+} from "../../support/fuzz/sample-frames.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { hex16 } from "../../support/transport/transport-fixture.ts";
+
+const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
+/** Where the text of a report begins in its answer. */
+const REPORT_AT = 5;
+
+const identity: Identity = {
+  cluster: "g4",
+  id: 2,
+  incarnation: hex16(0x22),
+  logIncarnation: hex16(0x23),
+  bootCount: 4,
+  founding,
+  foundedMs: 1_700_000_000_000,
+  member: true,
+  children: [{ clusterId: hex16(0xdd), outlived: false }],
+  successors: undefined,
+  addresses: { 1: "10.0.0.7:7401" },
+  port: 7_402,
+  lastUsedMs: 1_700_000_000_001,
+};
+
+const lock = { name: "vip", kind: "lock", holder, periodMs: 10_000 } as const;
+const changes: readonly NameChange[] = [
+  { type: "claim", ...lock, position: 7, after: 8 },
+  { type: "release", name: "vip", token: 9, forgets: true },
+  { type: "done", name: "backup", token: 9, exit: 3, tookMs: 41_000 },
+  { type: "position", name: "mail", token: 9, position: 7 },
+];
+
+/** What each kind of record has for payloads, and what that decides. */
+const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array[], unknown])[] = [
+  ["user", [bytes, new Uint8Array(300)], null],
+  ["noop", [new Uint8Array(0)], null],
+  ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
+  ["trim", [encodeTrim(index)], { firstEntry: index }],
+  ["keep", [encodeKeep({ bytes: 30e9, ageMs: null })], { keep: { bytes: 30e9, ageMs: null } }],
+  ...changes.map((change) => [change.type, [encode(nameChange, change)], { change }] as const),
+  ["format", [encodeFormat(10_203)], { format: 10_203 }],
+];
+
+const segmentHead: Omit<SegmentHead, "headBytes"> = {
+  segmentBytes: 4_194_304,
+  creation: 9,
+  clusterId: hex16(0xcc),
+  firstIndex: index,
+  termBefore: 4,
+  chainBefore: 0xfedc_ba98,
+  firstBatch: 17,
+  logStart: 300,
+  firstEntry: 400,
+  previous: 8,
+  derived: {
+    summary: {
+      lastUserIndex: 69_999,
+      forgottenAt: 500,
+      trim: { index: 600, firstEntry: 400 },
+      keep: { index: 550, rule: { bytes: 30e9, ageMs: null } },
+      recordBytes: 5_000_000_000,
+      newestTimeMs: 1_700_000_000_000,
+      format: FIRST_FORMAT,
+    },
+    runs: [{ firstIndex: 650, term: 3 }],
+    configurations: [configuration],
+    sessions: new Uint8Array(32).fill(0xc1),
+    names: {
+      rows: [{ ...lock, token: 9, position: null, sinceMs: 5, done: null, live: null }],
+      freed: 8,
+    },
+  },
+};
+const batch = { first: true, length: 700, number: 17, firstIndex: index, chainBefore: 5 };
+const vote = { id: 3, incarnation: hex16(0x33), bootId: hex16(0xb3) };
+const hardState = { term: 2 ** 33, votedFor: vote };
+
+interface Sample {
+  readonly name: string;
+  readonly value: unknown;
+  readonly written: Uint8Array;
+  readonly read: (bytes: Uint8Array) => unknown;
+  /** These bytes are text. */
+  readonly isText?: true;
+}
+
+function frameSample(frame: WireFrame): Sample {
+  const name = frame.type === "raft" ? `raft ${frame.message.type}` : frame.type;
+  const value = { timeUs: 1, echoUs: null, frames: [frame] };
+  return { name, value, written: pack([1, null, encodeFrame(frame)]), read: decodeBody };
+}
+
+function recordSample([name, payloads, decides]: (typeof records)[number]): Sample {
+  const kind = RECORD_KIND[name];
+  const clientId = kind === RECORD_KIND.user ? hex16(0xc1) : NO_CLIENT;
+  const head = { firstIndex: index, term: 4, kind, timeMs: 1_700_000_000_000, clientId };
+  const fields = { ...head, firstSequence: kind === RECORD_KIND.user ? 5 : 0 };
+  const written = encodeRecord(fields, encodePayloads(payloads), 0xfedc_ba98);
+  const read = (given: Uint8Array): unknown => {
+    const verified = verifyRecords(given, 0xfedc_ba98, index);
+    const held = payloadsOf(given, 0) ?? [];
+    const decided = decides === null ? null : decisionOf(kind, held[0]!);
+    return { verified, held: held.map((payload) => new Uint8Array(payload)), decided };
+  };
+  const lastIndex = index + payloads.length - 1;
+  const chain = new DataView(written.buffer).getUint32(0);
+  const whole = { ...fields, lastIndex, count: payloads.length, chain, bytes: written.length };
+  const value = {
+    verified: { heads: [whole], lastChain: chain },
+    held: payloads,
+    decided: decides,
+  };
+  return { name: `record ${name}`, value, written, read };
+}
+
+const none = (count: number): Uint8Array => new Uint8Array(count);
+const samples: readonly Sample[] = [
+  ...frames.map(frameSample),
+  ...requests.map((request) => ({
+    name: `request ${request.type}`,
+    value: request,
+    written: encodeRequest(request),
+    read: decodeRequest,
+  })),
+  ...responses.map((response) => ({
+    name: `response ${response.type}`,
+    value: response,
+    written: encodeResponse(response),
+    read: decodeResponse,
+  })),
+  ...beacons.map((one) => ({
+    name: `beacon ${one.state.type}`,
+    value: { type: "beacon", beacon: one },
+    written: encodeBeacon(one, none),
+    read: decodeDiscovery,
+  })),
+  ...[query, { ...query, way: "unicast" as const, beacon }].map((one) => ({
+    name: "question",
+    value: { type: "query", query: one },
+    written: encodeQuery(one, none),
+    read: decodeDiscovery,
+  })),
+  {
+    name: "report",
+    value: { type: "status", report: REPORT },
+    written: encodeResponse({ type: "status", report: REPORT }).subarray(REPORT_AT),
+    read: (text) => decodeResponse(pack([3, text])),
+    isText: true,
+  },
+  {
+    name: "identity file",
+    value: { ok: true, identity, isCopy: false },
+    written: writtenTo(IDENTITY_FILE, (disk) => writeIdentity(disk, identity)),
+    read: (text) => readIdentity(diskWith(IDENTITY_FILE, text)),
+    isText: true,
+  },
+  ...records.map(recordSample),
+  ...[segmentHead, { ...segmentHead, derived: null }].map((head) => {
+    const written = encodeSegmentHead(head);
+    const value = { ...head, headBytes: written.length };
+    return { name: "head of a segment", value, written, read: decodeSegmentHead };
+  }),
+  ...[batch, { ...batch, first: false }].map((head) => ({
+    name: "head of a batch",
+    value: head,
+    written: encodeBatchHead(head, 7),
+    read: (given: Uint8Array) => readBatchHead(given, 0, 7),
+  })),
+  {
+    name: "term and vote",
+    value: [{ offset: 0, counter: 1, hardState }],
+    // One slot of the two.
+    written: writtenTo(HARD_STATE_FILE, (disk) => createHardState(disk, hardState)).slice(0, 60),
+    read: readSlots,
+  },
+  {
+    name: "file damaged",
+    value: index,
+    written: writtenTo(DAMAGE_FILE, (disk) => void DamageNote.begin(disk, true, index)),
+    read: (text) => DamageNote.begin(diskWith(DAMAGE_FILE, text), false, 0).index,
+  },
+];
+
+function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
+  const disk = new MemoryDisk();
+  write(disk);
+  const file = disk.open(path, false);
+  return file.readSync(0, file.size());
+}
+
+/** The same file on another disk, as its first one, so that it is no copy. */
+function diskWith(path: string, bytes: Uint8Array): MemoryDisk {
+  const disk = new MemoryDisk();
+  disk.open(path, true).writeSync(0, bytes);
+  return disk;
+}
+
+function shown({ name, written, isText }: Sample): string {
+  return `${name}\n${Buffer.from(written)
+    .toString(isText ? "utf8" : "hex")
+    .trimEnd()}\n`;
+}
+
+it("what leaves a process is written as ever", async () => {
+  await expect(samples.map(shown).join("\n")).toMatchFileSnapshot(GOLDEN);
+});
+
+it("what was written ever is read as it was meant", () => {
+  const blocks = readFileSync(GOLDEN, "utf8").split("\n\n");
+  expect(blocks).toHaveLength(samples.length);
+  for (const [i, { name, value, read, isText }] of samples.entries()) {
+    const bytes = blocks[i]!.slice(name.length + 1);
+    const written = new Uint8Array(Buffer.from(bytes, isText ? "utf8" : "hex"));
+    expect(read(written), name).toEqual(value);
+  }
+});

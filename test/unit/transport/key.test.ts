@@ -1,0 +1,106 @@
+/** The key file and the keys that are derived from it. */
+
+import { describe, expect, it } from "vitest";
+import { hexOf } from "../../../src/transport/bytes.ts";
+import { connectionKeys, pairOf, sharedSecret } from "../../../src/transport/crypto.ts";
+import { parseKeyFile, renderKeyFile } from "../../../src/transport/key-file.ts";
+import {
+  clientKey,
+  clusterNameProblem,
+  hasKeyTag,
+  keyTagOf,
+  newKey,
+  openKey,
+  withFormer,
+} from "../../../src/transport/key.ts";
+import { seededEntropy } from "../../support/transport/transport-fixture.ts";
+
+const key = newKey("lab", seededEntropy(1));
+const text = renderKeyFile(key);
+
+describe("a key file", () => {
+  it("is three readable lines that read back as the same key", () => {
+    expect(text).toMatch(/^raft key 1\ncluster lab\nsecret [0-9a-f]{64}\n$/);
+    expect(parseKeyFile(text)).toEqual({ ok: true, key });
+  });
+
+  it("for those who only send and read holds nothing that makes a node", () => {
+    const clients = renderKeyFile(clientKey(key));
+    expect(clients).toMatch(/^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/);
+    expect(parseKeyFile(clients)).toEqual({ ok: true, key: clientKey(key) });
+    for (const secret of [key.node!.secret, key.node!.key])
+      expect(clients).not.toContain(hexOf(secret));
+  });
+
+  it("may hold the key before it, or say that there was none, while a cluster changes", () => {
+    const other = newKey("lab", seededEntropy(2));
+    for (const former of [other, openKey("lab")]) {
+      const both = withFormer(key, former);
+      expect(parseKeyFile(renderKeyFile(both))).toEqual({ ok: true, key: both });
+      expect(both.auth).toBe(former.auth);
+      // Whoever has either key, or both, knows the beacons of those who have both; a client's file
+      // has nothing of the former one.
+      expect([former, both].map((one) => hasKeyTag(one, keyTagOf(both)))).toEqual([true, true]);
+      expect(hasKeyTag(both, keyTagOf(key))).toBe(true);
+      expect(renderKeyFile(clientKey(both))).toBe(renderKeyFile(clientKey(key)));
+    }
+  });
+
+  it("may have comments, blank lines and the line ends of Windows", () => {
+    const edited = `# made by ana\n\n${text}`.replaceAll("\n", "\r\n");
+    expect(parseKeyFile(edited)).toEqual({ ok: true, key });
+  });
+
+  it.each([
+    ["", "the file is empty"],
+    ["hello\n", 'the first line is not "raft key 1", so this is not a key file'],
+    [
+      "raft key 2\ncluster lab\n",
+      'the file has the format "raft key 2", but this version of raft supports only "raft key 1"',
+    ],
+    ["raft key 1\nsecret 00\n", 'the second line must be "cluster NAME"'],
+    [
+      text.replace("lab", "a b"),
+      '"a b" is not a valid cluster name; use 1 to 32 letters, digits, ".", "_" or "-", and start with a letter or digit',
+    ],
+    [text.slice(0, -2), 'the third line must be "secret" followed by 64 hexadecimal digits'],
+    [
+      `${text}more\n`,
+      'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
+    ],
+    ["x".repeat(5_000), "the file is longer than 4096 characters, so it is not a key file"],
+  ])("that is wrong says why: %j", (wrong, reason) => {
+    expect(parseKeyFile(wrong)).toEqual({ ok: false, reason });
+  });
+});
+
+describe("keys that are made of others", () => {
+  it("of an open cluster depend on its name alone: it says so, and never passes for a secret", () => {
+    expect(renderKeyFile(openKey("raft"))).toBe(renderKeyFile(openKey("raft")));
+    expect(openKey("raft").auth).toBe("open");
+    for (const other of ["g4", "Raft", "raft."])
+      expect(hexOf(openKey("raft").client)).not.toBe(hexOf(openKey(other).client));
+  });
+
+  it("of a connection differ with everything that they mix", () => {
+    const parts = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
+    const keysOf = ([role, one, other, offered, opening]: readonly Uint8Array[]) =>
+      connectionKeys(role!, [one!, other!], [offered!, opening!]);
+    const changed = parts.map((_, i) => parts.with(i, new Uint8Array(32).fill(9)));
+    const all = [parts, ...changed].flatMap(keysOf).map((one) => hexOf(one.export()));
+    expect(new Set(all).size).toBe(12);
+  });
+
+  it("leave no secret with a public key of zeros, or of another point of small order", () => {
+    const one = new Uint8Array(32).with(0, 1);
+    for (const point of [new Uint8Array(32), one])
+      expect(sharedSecret(pairOf(new Uint8Array(32).fill(7)), point)).toBeNull();
+  });
+
+  it("of a name are checked before use", () => {
+    for (const good of ["raft-1.a_B", "x", "x".repeat(32)])
+      expect(clusterNameProblem(good)).toBeNull();
+    for (const bad of ["", "-x", "a b", "x".repeat(33), "é", "raft\n"])
+      expect(clusterNameProblem(bad)).toContain("is not a valid cluster name");
+  });
+});

@@ -1,0 +1,118 @@
+/** Somebody without a key who hands on what two nodes say: rules 7 and 9 of WIRE.md. */
+
+import { describe, expect, it } from "vitest";
+import { type Address, addressText } from "../../../src/base/hosts.ts";
+import type { Frame } from "../../../src/protocol/frames.ts";
+import { kinds } from "../../../src/transport/datagram.ts";
+import {
+  metPair,
+  type Network,
+  type Party,
+  sendTo,
+  twoNodes,
+} from "../../support/transport/transport-fixture.ts";
+
+const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
+
+/** Hands on at once, at his address, what two nodes send there, but larger data. */
+function relay(network: Network, a: Party, b: Party, at: Address, bytesMax = Infinity): void {
+  network.ears.set(addressText(at), (datagram, from) => {
+    if (datagram[3] === kinds.data && datagram.length > bytesMax) return;
+    (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
+  });
+}
+
+describe("a relay without a key", () => {
+  const large: Frame = { type: "response", requestId: 1, body: new Uint8Array(500) };
+
+  it("of ever new addresses keeps nothing back: all arrives", () => {
+    const { network, a, b } = twoNodes({ delayMs: [5, 5] });
+    // Each may come to use the connection that it opened.
+    b.endpoint.dial(a.address, network.nowMs);
+    network.meet(a, b);
+    let sent = 0;
+    for (let port = 1; port <= 60; port++) {
+      relay(network, a, b, { host: ELSEWHERE.host, port });
+      a.endpoint.dial({ host: ELSEWHERE.host, port }, network.nowMs, 1);
+      for (let round = 0; round < 20; round++, sent++) {
+        sendTo(a, 2);
+        sendTo(b, 1);
+        network.run(8);
+      }
+    }
+    network.run(20);
+    expect([a.frames.length, b.frames.length]).toEqual([sent, sent]);
+  });
+
+  it("who answers first when a connection is renewed does not get it", () => {
+    const { network, a, b } = metPair();
+    relay(network, a, b, ELSEWHERE);
+    // He is asked at the same moment, and the direct question is lost.
+    network.filter = (datagram, from, to) => {
+      if (datagram[3] !== kinds.ask || to === ELSEWHERE) return true;
+      (from === a.address ? a : b).endpoint.dial(ELSEWHERE, network.nowMs, 1);
+      return false;
+    };
+    for (let round = 0; round < 500; round++) {
+      sendTo(a, 2);
+      sendTo(b, 1);
+      network.run(250);
+      expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
+    }
+  });
+
+  it("gets one more question for the copies of a COOKIE, and none for those of the next", () => {
+    const { network, a, b } = twoNodes();
+    relay(network, a, b, ELSEWHERE);
+    let port = 0;
+    network.filter = (datagram, from) => {
+      if (datagram[3] !== kinds.cookie || from !== b.address || port > 20) return true;
+      for (const at of [1, 2].map(() => ({ ...ELSEWHERE, port: ++port }))) {
+        relay(network, a, b, at);
+        network.inject(datagram, at, a.address);
+      }
+      return false;
+    };
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    network.run(20);
+    expect(port).toBe(4);
+  });
+
+  it("of small datagrams only: who met through him is past him within half a minute", () => {
+    const { network, a, b } = twoNodes();
+    relay(network, a, b, ELSEWHERE, 200);
+    a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+    network.runUntil("met through him", () => a.hellos.length > 0 && b.hellos.length > 0);
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
+    for (let second = 0; second < 36; second++) {
+      a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
+      sendTo(b, 1);
+      network.run(1_000);
+    }
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
+    expect(b.frames.length).toBeGreaterThan(3);
+  });
+
+  it("of small datagrams only: so is who asked him while a cable was out, half a minute after that", () => {
+    const { network, a, b } = metPair();
+    relay(network, a, b, ELSEWHERE, 200);
+    network.filter = (_, from, to) => from === ELSEWHERE || to === ELSEWHERE;
+    const talk = (seconds: number): void => {
+      for (let round = 0; round < seconds * 10; round++) {
+        a.endpoint.send(a.endpoint.nodeConnection(2)!, large);
+        sendTo(b, 1);
+        network.run(100);
+        if (round === 3) a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
+      }
+    };
+    talk(1);
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(ELSEWHERE);
+    network.filter = () => true;
+    talk(31);
+    expect(a.endpoint.nodeConnection(2)!.remote.address).toEqual(b.address);
+    expect(b.endpoint.nodeConnection(1)!.remote.address).toEqual(a.address);
+    const before = b.frames.length;
+    talk(1);
+    expect(b.frames.length).toBe(before + 10);
+  });
+});

@@ -1,0 +1,77 @@
+/** Requests and responses on the wire: hostile bytes, reports. */
+
+import { describe, expect, it } from "vitest";
+import { pack } from "../../../src/base/schema.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  packedPage,
+} from "../../../src/protocol/requests.ts";
+import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
+import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts";
+
+/** What is read of an answer to `status` with that in the place of its report. */
+function readReport(report: object): ReturnType<typeof decodeResponse> {
+  const json = new TextEncoder().encode(JSON.stringify(report));
+  return decodeResponse(Uint8Array.from(pack([3, json])));
+}
+
+describe("requests and responses as bytes", () => {
+  const hostile: readonly (readonly [string, Parameters<typeof pack>[0]])[] = [
+    ["a sequence of 0", [0, new Uint8Array(16), 0, 1, 0, null, new Uint8Array(7)]],
+    ["a count of 0", [0, new Uint8Array(16), 1, 0, 0, null, new Uint8Array(7)]],
+    ["too many entries", [0, new Uint8Array(16), 1, 16_385, 0, null, new Uint8Array(7)]],
+    ["an incarnation of 5 bytes", [7, 1, [0, 1, new Uint8Array(5)]]],
+    ["a promotion with an incarnation", [7, 1, [1, 1, new Uint8Array(16)]]],
+  ];
+  it.each(hostile)("a request with %s is refused with a reason", (_, fields) => {
+    expect(typeof decodeRequest(Uint8Array.from(pack(fields)))).toBe("string");
+  });
+
+  it("byte strings alias the input", () => {
+    const encoded = encodeRequest(requests[0]!);
+    const decoded = decodeRequest(encoded);
+    if (typeof decoded === "string" || decoded.type !== "append") throw new Error("not an append");
+    expect(decoded.payloads.buffer).toBe(encoded.buffer);
+  });
+
+  it("a report with any field missing or of another type is refused", () => {
+    for (const name of Object.keys(REPORT)) {
+      // Older nodes have no word for it.
+      const isLater =
+        /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor)$/.test(
+          name,
+        );
+      const missing = isLater ? [] : [undefined];
+      for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
+        const read = readReport({ ...REPORT, [name]: wrong });
+        expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
+      }
+    }
+  });
+
+  it("a page of the log is packed into its frame as it would be by itself", () => {
+    const page = responses.find((response) => response.type === "records")!;
+    const frame = { type: "response", requestId: 7, body: encodeResponse(page) } as const;
+    const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
+    expect(decodeLargeFrame(packed)).toEqual(frame);
+  });
+
+  it("what troubles a node keeps its lines, and each is harmless", () => {
+    const said = { ...REPORT, troubles: ["two clusters:\n  one\u001b[2J\n  other"] };
+    const heard = { ...REPORT, troubles: ["two clusters:\n  one\\x1b[2J\n  other"] };
+    const response = { type: "status", report: said } as const;
+    expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: heard });
+  });
+
+  it("a report of an older node names no troubles", () => {
+    const read = { type: "status", report: { ...REPORT, troubles: [] } };
+    expect(readReport({ ...REPORT, troubles: undefined })).toEqual(read);
+  });
+
+  it("fields that this version does not know are left out of a report", () => {
+    expect(readReport({ ...REPORT, invented: 1 })).toEqual({ type: "status", report: REPORT });
+  });
+});

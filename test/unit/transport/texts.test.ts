@@ -1,0 +1,105 @@
+/** Whatever text others send reaches people harmless: each one that a wire carries is spoilt
+ *  here. */
+
+import { unpack } from "msgpackr/unpack";
+import { expect, it } from "vitest";
+import { decode, pack, type Wire } from "../../../src/base/schema.ts";
+import { type Beacon, decodeDiscovery, encodeBeacon } from "../../../src/discovery/beacon.ts";
+import { introduction } from "../../../src/protocol/hello.ts";
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+} from "../../../src/protocol/requests.ts";
+import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
+import { Rolls } from "../../support/fuzz/bytes.ts";
+import {
+  beacons,
+  REPORT,
+  requests,
+  responses,
+  strangersHello,
+} from "../../support/fuzz/sample-frames.ts";
+import { introductionOf } from "../../support/transport/transport-fixture.ts";
+
+/** Writes into the clipboard, begins a line, does the first in one character, turns the text
+ *  round. */
+const EVIL = "\u001b]52;c;\u0007\n\u009b\u202e";
+const HARMLESS = "\\x1b]52;c;\\x07\\n\\u009b\\u202e";
+
+/** A copy for each text in `value`, with that one replaced. */
+function spoilt(value: unknown): unknown[] {
+  if (typeof value === "string") return [EVIL];
+  if (value instanceof Uint8Array || typeof value !== "object" || value === null) return [];
+  const copies = Object.entries(value).map(([name, part]) =>
+    spoilt(part).map((bad) =>
+      Array.isArray(value) ? value.with(Number(name), bad) : { ...value, [name]: bad },
+    ),
+  );
+  return copies.flat();
+}
+
+/** The names of the fields that hold a text, with what it is. */
+function textsIn(value: unknown, name = ""): [string, string][] {
+  if (typeof value === "string") return [[name, value]];
+  if (value instanceof Uint8Array || typeof value !== "object" || value === null) return [];
+  return Object.entries(value).flatMap(([key, part]) => textsIn(part, key));
+}
+
+const wireOf = (bytes: Uint8Array): Wire => unpack(bytes);
+const introduced = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
+const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as Wire));
+
+it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
+  [
+    "a request",
+    requests.map((request) => wireOf(encodeRequest(request))),
+    (spoil) => decodeRequest(packed(spoil)),
+    ["by", "userHost"],
+  ],
+  [
+    "a response",
+    responses.map((response) => wireOf(encodeResponse(response))),
+    (spoil) => decodeResponse(packed(spoil)),
+    ["text"],
+  ],
+  [
+    "a report",
+    [REPORT],
+    (spoil) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(spoil))])),
+    ["0", "cluster", "dataDir", "executable", "userHost", "version"],
+  ],
+  [
+    "a hello",
+    [introduction.write(introduced)],
+    (spoil) => decode(introduction, packed(spoil)),
+    ["userHost", "version"],
+  ],
+  [
+    "a goodbye",
+    [encodeFrame({ type: "bye", reason: "stopped" })],
+    (spoil) => decodeBody(packed([1, null, spoil])),
+    ["reason"],
+  ],
+  [
+    "a beacon",
+    beacons.map(({ state: _state, ...rest }) => rest),
+    (spoil) => decodeDiscovery(encodeBeacon({ ...(spoil as Beacon), state: { type: "outside" } })),
+    ["userHost"],
+  ],
+])("every text of %s is harmless, or all of it is refused", (_, samples, decode, expected) => {
+  const shown = new Set<string>();
+  const spoils = samples.flatMap(spoilt);
+  for (const spoil of spoils) {
+    const decoded = decode(spoil);
+    if (typeof decoded === "string") continue;
+    for (const [name, said] of textsIn(decoded)) {
+      // What troubles a node is a list of sentences, and each may have several lines.
+      const text = name === "0" ? said.replaceAll("\n", "\\n") : said;
+      expect(text).not.toMatch(/[\p{Cc}\u202e]/u);
+      if (text === HARMLESS) shown.add(name);
+    }
+  }
+  expect([...shown].toSorted()).toEqual(expected);
+});
