@@ -1,13 +1,24 @@
-/** How often a value was how large: so much of it that a monitor can tell quantiles over any time,
- *  in a few numbers. */
+/** Counts values in buckets, to summarize a distribution in a fixed amount of memory. */
 
+/** The weight of a new value in {@link Histogram.recent}. */
+const RECENT_WEIGHT = 0.1;
+
+/**
+ * A histogram with fixed bucket bounds. The metrics use a few wide buckets, and `raft bench` uses
+ * many narrow ones.
+ */
 export class Histogram {
-  /** The upper bound of each class but the last, which has none. */
+  /** The inclusive upper bound of each bucket, in ascending order. A final bucket has no bound. */
   readonly bounds: readonly number[];
-  /** How many values each class has. */
+  /** The number of values in each bucket. Has one more element than `bounds`. */
   readonly counts: number[];
+  /** The total number of values. */
+  count = 0;
+  /** The sum of all values. */
   sum = 0;
-  /** What the last ones were like; null: there was none. */
+  /** The largest value, or 0 if the histogram is empty. */
+  max = 0;
+  /** An exponential moving average of the values. Null if the histogram is empty. */
   recent: number | null = null;
 
   constructor(bounds: readonly number[]) {
@@ -15,16 +26,46 @@ export class Histogram {
     this.counts = Array.from({ length: bounds.length + 1 }, () => 0);
   }
 
+  /** Counts one value in the first bucket whose bound is at least `value`. */
   add(value: number): void {
-    let at = 0;
-    while (at < this.bounds.length && value > this.bounds[at]!) at += 1;
-    this.counts[at]! += 1;
+    let low = 0;
+    let high = this.bounds.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (value > this.bounds[middle]!) low = middle + 1;
+      else high = middle;
+    }
+    this.counts[low]! += 1;
+    this.count += 1;
     this.sum += value;
-    this.recent = this.recent === null ? value : this.recent * 0.9 + value * 0.1;
+    this.max = Math.max(this.max, value);
+    this.recent =
+      this.recent === null ? value : this.recent * (1 - RECENT_WEIGHT) + value * RECENT_WEIGHT;
+  }
+
+  /**
+   * Estimates a quantile as the upper bound of the bucket that contains it, but at most `max`.
+   *
+   * @param fraction - The quantile, above 0 and at most 1. For example, 0.5 is the median.
+   * @returns The estimate, or 0 if the histogram is empty.
+   */
+  quantile(fraction: number): number {
+    let remaining = Math.ceil(fraction * this.count);
+    for (const [bucket, bound] of this.bounds.entries()) {
+      remaining -= this.counts[bucket]!;
+      if (remaining <= 0) return Math.min(bound, this.max);
+    }
+    return this.max;
   }
 }
 
-/** From the fastest disk and network to a second that somebody notices, ms. */
+/** Returns bucket bounds that start at `first` and grow by `factor` until they reach `last`. */
+export function exponentialBounds(first: number, last: number, factor: number): readonly number[] {
+  const length = Math.ceil(Math.log(last / first) / Math.log(factor)) + 1;
+  return Array.from({ length }, (_, bucket) => first * factor ** bucket);
+}
+
+/** The bucket bounds of the latency metrics, from 0.1 ms to 2.5 s. */
 export const LATENCY_BOUNDS_MS: readonly number[] = [
   ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500],
 ];

@@ -7,7 +7,7 @@
  *
  *  It shares the machine with what it measures: an entry costs a number written into a buffer that
  *  is used again once its receipt is there, and two readings of the clock. */
-import { createHistogram } from "node:perf_hooks";
+import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import type { LogIndex, MonotonicMs, Term } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { type EntryForm, Written } from "./entries.ts";
@@ -148,8 +148,8 @@ interface Slot {
 abstract class Loop {
   #entries = 0;
   protected readonly options: LoadOptions;
-  protected readonly latencies = new LatencyHistogram();
-  protected readonly lateness = new LatencyHistogram();
+  protected readonly latencies = createLatencyHistogram();
+  protected readonly lateness = createLatencyHistogram();
   protected fromMs: MonotonicMs = 0;
   protected untilMs: MonotonicMs = 0;
   protected underWay = 0;
@@ -240,7 +240,7 @@ abstract class Loop {
     const seconds = Math.round(this.untilMs - this.fromMs) / 1_000;
     const entriesPerSecond = seconds > 0 ? this.#entries / seconds : 0;
     return {
-      ...this.latencies.percentiles(),
+      ...percentilesOf(this.latencies),
       ...this.#pauses.figures(this.fromMs, this.untilMs),
       seconds,
       entries: this.#entries,
@@ -248,7 +248,7 @@ abstract class Loop {
       bytesPerSecond: entriesPerSecond * this.options.form.size,
       timed: this.latencies.count,
       unsent: this.unsent,
-      lateP50Us: this.lateness.percentiles().p50Us,
+      lateP50Us: percentilesOf(this.lateness).p50Us,
       failure: this.#failure,
     };
   }
@@ -277,8 +277,7 @@ class ClosedLoop extends Loop {
   /** Whatever was under way within the measured time: what a pause holds up at its end counts too,
    *  however late its receipt comes. */
   protected goOn(slot: Slot, nowMs: MonotonicMs): void {
-    if (nowMs >= this.fromMs && slot.fromMs < this.untilMs)
-      this.latencies.record(nowMs - slot.fromMs);
+    if (nowMs >= this.fromMs && slot.fromMs < this.untilMs) this.latencies.add(nowMs - slot.fromMs);
     this.stopped ||= nowMs >= this.untilMs;
     if (!this.stopped) this.send(slot, nowMs);
   }
@@ -318,7 +317,7 @@ class OpenLoop extends Loop {
 
   protected goOn(slot: Slot, nowMs: MonotonicMs): void {
     if (slot.fromMs >= this.fromMs && slot.fromMs < this.untilMs)
-      this.latencies.record(nowMs - slot.fromMs);
+      this.latencies.add(nowMs - slot.fromMs);
     this.#free.push(slot);
     // The only one who sends while so many are under way that the timer rests.
     if (this.underWay === this.#underWayMax - 1) this.#tick();
@@ -331,7 +330,7 @@ class OpenLoop extends Loop {
     this.#cancelTick();
     for (; this.#dueMs(this.#sent + this.unsent) < this.untilMs; this.unsent++) {
       const dueMs = this.#dueMs(this.#sent + this.unsent);
-      if (dueMs >= this.fromMs) this.latencies.record(nowMs - dueMs);
+      if (dueMs >= this.fromMs) this.latencies.add(nowMs - dueMs);
     }
   }
 
@@ -350,7 +349,7 @@ class OpenLoop extends Loop {
         this.#cancelTick = clock.after(dueMs - nowMs, () => this.#tick());
         return;
       }
-      this.lateness.record(nowMs - dueMs);
+      this.lateness.add(nowMs - dueMs);
       this.send(this.#slot(), dueMs);
       this.#sent++;
     }
@@ -422,11 +421,9 @@ class Pauses {
 }
 
 // ---------------------------------------------------------------------------------------------
-// Latencies by an HDR histogram (hdrhistogram.org): three digits of every value from a nanosecond
-// to an hour, in a quarter of a megabyte, 50 ns a value. Runtimes bring its C implementation with
-// them, so no package is needed.
+// Latency percentiles.
 
-/** In microseconds, as they are reported. */
+/** Latency percentiles and the maximum, in microseconds with one decimal place. */
 interface Percentiles {
   readonly p50Us: number;
   readonly p90Us: number;
@@ -435,34 +432,20 @@ interface Percentiles {
   readonly maxUs: number;
 }
 
-const NS_PER_MS = 1_000_000;
-const NS_PER_US = 1_000;
-const LONGEST_NS = 3_600_000_000_000;
+/** Creates a histogram of milliseconds that is accurate to 0.1% from one microsecond to one hour. */
+export function createLatencyHistogram(): Histogram {
+  return new Histogram(exponentialBounds(0.001, 3_600_000, 1.001));
+}
 
-export class LatencyHistogram {
-  readonly #histogram = createHistogram({ lowest: 1, highest: LONGEST_NS, figures: 3 });
-
-  /** Anything below a nanosecond counts as one, anything above an hour as that. */
-  record(ms: number): void {
-    this.#histogram.record(Math.min(LONGEST_NS, Math.max(1, Math.round(ms * NS_PER_MS))));
-  }
-
-  get count(): number {
-    return this.#histogram.count;
-  }
-
-  /** All 0 while nothing was recorded. */
-  percentiles(): Percentiles {
-    const us = (ns: number) => (this.count === 0 ? 0 : Math.round(ns / 100) / (NS_PER_US / 100));
-    // A percentile is the upper end of its step, which may be above the largest value.
-    const { max } = this.#histogram;
-    const at = (percent: number) => us(Math.min(max, this.#histogram.percentile(percent)));
-    return {
-      p50Us: at(50),
-      p90Us: at(90),
-      p99Us: at(99),
-      p999Us: at(99.9),
-      maxUs: us(max),
-    };
-  }
+/** Returns the percentiles of a histogram of milliseconds. All are 0 if the histogram is empty. */
+export function percentilesOf(latenciesMs: Histogram): Percentiles {
+  const quantileUs = (fraction: number): number =>
+    Math.round(latenciesMs.quantile(fraction) * 10_000) / 10;
+  return {
+    p50Us: quantileUs(0.5),
+    p90Us: quantileUs(0.9),
+    p99Us: quantileUs(0.99),
+    p999Us: quantileUs(0.999),
+    maxUs: quantileUs(1),
+  };
 }

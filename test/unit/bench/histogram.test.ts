@@ -1,12 +1,12 @@
 /** The latencies of a load, to three digits, and parts of measured values. */
 import { expect, it } from "vitest";
-import { LatencyHistogram } from "../../../src/bench/load.ts";
+import { createLatencyHistogram, percentilesOf } from "../../../src/bench/load.ts";
 import { median, quantile } from "../../support/quantile.ts";
 
 it("percentiles are right to three digits, the largest value is kept", () => {
-  const histogram = new LatencyHistogram();
-  for (let value = 1; value <= 100_000; value++) histogram.record(value / 1_000);
-  const { p50Us, p90Us, p99Us, p999Us, maxUs } = histogram.percentiles();
+  const histogram = createLatencyHistogram();
+  for (let value = 1; value <= 100_000; value++) histogram.add(value / 1_000);
+  const { p50Us, p90Us, p99Us, p999Us, maxUs } = percentilesOf(histogram);
   for (const [found, right] of [
     [p50Us, 50_000],
     [p90Us, 90_000],
@@ -19,18 +19,18 @@ it("percentiles are right to three digits, the largest value is kept", () => {
 });
 
 it("no percentile is above the largest value", () => {
-  const histogram = new LatencyHistogram();
-  histogram.record(40.8228);
-  const { maxUs, ...others } = histogram.percentiles();
+  const histogram = createLatencyHistogram();
+  histogram.add(40.8228);
+  const { maxUs, ...others } = percentilesOf(histogram);
   for (const value of Object.values(others)) expect(value).toBe(maxUs);
 });
 
-it("what is below a nanosecond or above an hour is recorded all the same", () => {
-  const histogram = new LatencyHistogram();
-  histogram.record(-1);
-  histogram.record(1e9);
+it("what is below a microsecond or above an hour is recorded all the same", () => {
+  const histogram = createLatencyHistogram();
+  histogram.add(-1);
+  histogram.add(1e9);
   expect(histogram.count).toBe(2);
-  expect(histogram.percentiles().maxUs).toBeGreaterThan(3.59e9);
+  expect(percentilesOf(histogram).maxUs).toBeGreaterThan(3.59e9);
 });
 
 it("the median is the middle value, or the mean of the two in the middle", () => {

@@ -1,0 +1,37 @@
+/** Tests the histogram that the metrics and the benchmark share. */
+
+import { describe, expect, it } from "vitest";
+import { exponentialBounds, Histogram } from "../../../src/base/histogram.ts";
+
+function histogramOf(values: readonly number[]): Histogram {
+  const histogram = new Histogram([1, 10, 100]);
+  for (const value of values) histogram.add(value);
+  return histogram;
+}
+
+describe("Histogram", () => {
+  it("counts a value that equals a bound in the bucket below that bound", () => {
+    const histogram = histogramOf([0, 1, 2, 10, 100, 101]);
+    expect(histogram).toMatchObject({ counts: [2, 2, 1, 1], count: 6, sum: 214, max: 101 });
+  });
+
+  it("estimates a quantile as the upper bound of its bucket", () => {
+    const histogram = histogramOf([0.5, 5, 5, 500]);
+    expect([0.25, 0.5, 0.75].map((fraction) => histogram.quantile(fraction))).toEqual([1, 10, 10]);
+  });
+
+  it("never estimates a quantile above the largest value", () => {
+    expect(histogramOf([5, 20]).quantile(1)).toBe(20);
+    expect(histogramOf([5, 500]).quantile(1)).toBe(500);
+  });
+
+  it("reports 0 for every quantile when it is empty", () => {
+    expect(histogramOf([]).quantile(0.5)).toBe(0);
+  });
+});
+
+describe("exponentialBounds", () => {
+  it("ends with the first bound that reaches the requested range", () => {
+    expect(exponentialBounds(1, 10, 2)).toEqual([1, 2, 4, 8, 16]);
+  });
+});
