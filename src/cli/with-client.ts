@@ -19,6 +19,7 @@ import {
   shellQuote,
 } from "../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
+import { sleep } from "../os/clock.ts";
 import { userAtHost } from "../os/host.ts";
 import type { SettingsReader } from "./args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, DEFAULT_CLUSTER, flagsOf, LOCAL_CLUSTER } from "./args/options.ts";
@@ -37,7 +38,6 @@ import {
   suspendedHere,
 } from "./host/local-nodes.ts";
 import { factLines, togetherHints } from "./output/status-table.ts";
-import { pause } from "./output/terminal.ts";
 
 /** What may be amiss besides is told by `raft status`. */
 const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([
@@ -150,7 +150,7 @@ function tellLongWait(
   const startedMs = clock.monotonicMs();
   const over = new AbortController();
   const tell = async (): Promise<void> => {
-    await pause(LONG_MS, over.signal, clock);
+    await sleep(clock, LONG_MS, over.signal);
     if (over.signal.aborted) return;
     const whom = await client.waitsFor(wanted, clock.monotonicMs() - startedMs);
     if (whom === null) return tell();

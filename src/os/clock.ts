@@ -27,8 +27,18 @@ export function afterArrivals(clock: Clock, delayMs: number, run: () => void): (
   return clock.after(delayMs, () => clock.soon(run));
 }
 
-export function sleep(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => void clock.after(ms, resolve));
+/** Resolves after `delayMs`, or as soon as `signal` is aborted. Never rejects. */
+export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+  if (signal?.aborted === true) return Promise.resolve();
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      cancelTimer();
+      signal?.removeEventListener("abort", finish);
+      resolve();
+    };
+    const cancelTimer = clock.after(delayMs, finish);
+    signal?.addEventListener("abort", finish);
+  });
 }
 
 export const systemClock: Clock = {

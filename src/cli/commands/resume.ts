@@ -6,6 +6,7 @@ import type { ClusterId } from "../../base/types.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { RaftError } from "../../client/types.ts";
 import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
+import { sleep, systemClock } from "../../os/clock.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/requests.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
@@ -14,7 +15,6 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { askPerson } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { identityOf, nodesNear } from "../host/local-nodes.ts";
-import { pause } from "../output/terminal.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 /** How often a node is asked while it reports recent contact with the successor. It does so for 10
@@ -163,7 +163,7 @@ async function sendResume(
       signal.throwIfAborted();
       response = await survey.request(node.connection, { type: "resume", successors });
       if (response?.type !== "refused" || response.code !== "busy") break;
-      await pause(RETRY_INTERVAL_MS, signal);
+      await sleep(systemClock, RETRY_INTERVAL_MS, signal);
     }
     if (response?.type === "done") return;
     const { id } = node.hello;

@@ -2,13 +2,13 @@
 
 import { type ClusterStatus, RaftError } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
+import { sleep, systemClock } from "../../os/clock.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
 import { statusText } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
-import { pause } from "../output/terminal.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 const WATCH_EVERY_MS = 1_000;
@@ -103,7 +103,7 @@ async function watch(
       ? HOME + text.replaceAll("\n", ERASE_LINE_END + "\n") + ERASE_LINE_END + "\n" + ERASE_BELOW
       : `${text}\n${showJson ? "" : "\n"}`;
     await terminal.out(picture);
-    await pause(WATCH_EVERY_MS, signal);
+    await sleep(systemClock, WATCH_EVERY_MS, signal);
   }
   return 0;
 }

@@ -10,6 +10,7 @@ import { advice } from "../../diagnostics/format.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { startNode } from "../../node/start.ts";
 import { type NodeOptions, type RunningNode, StartError } from "../../node/types.ts";
+import { sleep, systemClock } from "../../os/clock.ts";
 import {
   checkAccess,
   checkRoom,
@@ -42,7 +43,6 @@ import {
   readLogSettings,
   shortenPlainLine,
 } from "../output/logger.ts";
-import { pause } from "../output/terminal.ts";
 import { GatewayProcess } from "../up/gateway-process.ts";
 import { runLocal, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
@@ -299,8 +299,10 @@ async function detach(
   const takesPart = new Promise((resolve) => child.stdout?.once("data", resolve));
   const early = await Promise.race([
     exited,
-    takesPart.then(() => pause(CLASH_MS, context.signal)).then(() => "running" as const),
-    pause(START_MS, new AbortController().signal).then(() => "running" as const),
+    takesPart
+      .then(() => sleep(systemClock, CLASH_MS, context.signal))
+      .then(() => "running" as const),
+    sleep(systemClock, START_MS).then(() => "running" as const),
   ]);
   for (const line of lastWords(readEnd(logFile, before, LAST_WORDS_BYTES)))
     terminal.writeLine(terminal.talkIsTerminal ? shortenPlainLine(line) : line);

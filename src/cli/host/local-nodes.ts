@@ -11,7 +11,7 @@ import {
   suspendedText,
 } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { type Clock, hourAndMinute } from "../../os/clock.ts";
+import { type Clock, hourAndMinute, sleep, systemClock } from "../../os/clock.ts";
 import { orNull, toDiskError } from "../../os/disk.ts";
 import {
   checkAccess,
@@ -37,7 +37,6 @@ import {
 import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import { CommandError } from "../exit-codes.ts";
-import { pause } from "../output/terminal.ts";
 import {
   maybeStateDirectory,
   pathRules,
@@ -215,7 +214,7 @@ export async function hasEnded(
     const now = heldBy(directory);
     // Whoever keeps nodes running may have started the next one.
     if (now === null || (now.holder !== null && now.holder.sinceMs !== sinceMs)) return true;
-    await pause(ENDED_POLL_MS, signal);
+    await sleep(systemClock, ENDED_POLL_MS, signal);
   }
   return false;
 }

@@ -141,20 +141,6 @@ export class Results {
   }
 }
 
-/** Resolves after `delayMs`, or at once when the signal is aborted. */
-export function pause(delayMs: number, signal: AbortSignal, clock = systemClock): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const done = (): void => {
-      cancel();
-      signal.removeEventListener("abort", done);
-      resolve();
-    };
-    const cancel = clock.after(delayMs, done);
-    signal.addEventListener("abort", done);
-  });
-}
-
 // ---------------------------------------------------------------------------------------------
 // Output that never holds a node up. A terminal stopped by Ctrl-S, a pipe whose reader sleeps, a
 // slow serial line and a hanging disk block whoever writes to them, signal handlers included: so

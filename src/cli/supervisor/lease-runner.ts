@@ -12,7 +12,6 @@ import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../..
 import { userAtHost } from "../../os/host.ts";
 import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../protocol/leases.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { pause } from "../output/terminal.ts";
 import type { ReceivedSignal, Run, Running } from "./command-runner.ts";
 import { ASK, KILL, POSITION_EVERY_MS, Progress, TERMINATE } from "./lease-deadlines.ts";
 import type { Ended } from "./watchdog.ts";
@@ -159,7 +158,7 @@ export class Holder {
         if (!this.ending.aborted) {
           if (!isSilent || (!mayBeDone && clock.monotonicMs() >= untilMs)) throw error;
           onSilence(error);
-          await pause(SILENCE_MS, this.ending, clock);
+          await sleep(clock, SILENCE_MS, this.ending);
         }
       }
       if (this.ending.aborted && mayBeDone) await undo?.();
@@ -254,7 +253,7 @@ class Hold {
           this.#lose();
         }
       }
-      await pause(askedMs + periodMs * ASK - sinceBootMs(), this.over, clock);
+      await sleep(clock, askedMs + periodMs * ASK - sinceBootMs(), this.over);
     }
   }
 
@@ -511,7 +510,7 @@ class Reader {
     const environment = { ...lockVariables(this.#row), RAFT_INDEX: String(index) };
     for (let againMs = AGAIN_MS; ; againMs = Math.min(2 * againMs, AGAIN_MS_MAX)) {
       while (!this.#progress.mayBegin(clock.monotonicMs()) && !this.#over.aborted)
-        await pause(POSITION_EVERY_MS / 10, this.#over, clock);
+        await sleep(clock, POSITION_EVERY_MS / 10, this.#over);
       if (this.#over.aborted || (await this.#followMove(index))) return false;
       if (this.#over.aborted) return false;
       const ended = await this.#hold.run({ input: bytes, environment });
@@ -527,7 +526,7 @@ class Reader {
       const failure = `the command "${file}" failed on entry ${index} (exit code ${exit}); retrying in ${waitedText(againMs)}`;
       say(labeled("warning", `${failure}\n${advice("To skip this entry:", leaveOut)}`));
       for (let leftMs = againMs; leftMs > 0; leftMs -= MOVE_CHECK_INTERVAL_MS) {
-        await pause(MOVE_CHECK_INTERVAL_MS, this.#over, clock);
+        await sleep(clock, MOVE_CHECK_INTERVAL_MS, this.#over);
         if (this.#over.aborted || (await this.#followMove(index))) return false;
       }
     }
@@ -550,7 +549,7 @@ class Reader {
 
   async #keepSaving(): Promise<void> {
     while (!this.#over.aborted) {
-      await pause(POSITION_EVERY_MS, this.#over, this.#holder.env.clock);
+      await sleep(this.#holder.env.clock, POSITION_EVERY_MS, this.#over);
       await this.save();
     }
   }

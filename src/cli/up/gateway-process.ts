@@ -15,11 +15,11 @@ import { createInterface } from "node:readline";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
 import type { RunningNode } from "../../node/types.ts";
+import { sleep } from "../../os/clock.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
-import { pause } from "../output/terminal.ts";
 import { dieWithParent } from "../supervisor/posix.ts";
 
 /** Holds the `ParentInfo` as JSON in the child's environment. */
@@ -73,7 +73,7 @@ export class GatewayProcess {
     this.#node = node;
     this.#context = context;
     this.#log = log;
-    const timeout = pause(START_TIMEOUT_MS, this.#stopping.signal, context.clock);
+    const timeout = sleep(context.clock, START_TIMEOUT_MS, this.#stopping.signal);
     this.started = Promise.race([this.#firstAttempt.promise, timeout]);
     this.#supervising = this.#supervise();
   }
@@ -100,7 +100,7 @@ export class GatewayProcess {
       this.#firstAttempt.resolve();
       const wasStable = clock.monotonicMs() - startedMs > RESTART_DELAY_MS_MAX;
       delayMs = wasStable ? RESTART_DELAY_MS_MIN : Math.min(delayMs, RESTART_DELAY_MS_MAX);
-      await pause(delayMs, signal, clock);
+      await sleep(clock, delayMs, signal);
     }
   }
 
