@@ -22,7 +22,8 @@ import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.
 import { RaftError, type Receipt, type SendOptions } from "./types.ts";
 import { appendRequest, UnknownCalls } from "./unknown-calls.ts";
 
-const SEND_TIMEOUT_MS = 5_000;
+/** The default timeout of an append, in the library, the command line and the HTTP gateway. */
+export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
 const UTF8 = new TextEncoder();
 const NO_OPTIONS: SendOptions = {};
 
@@ -447,7 +448,7 @@ export class Sessions {
   #entries = 0;
   #bytes = 0;
 
-  constructor(calls: Calls, entropy: Entropy, timeoutMs = SEND_TIMEOUT_MS) {
+  constructor(calls: Calls, entropy: Entropy, timeoutMs = DEFAULT_SEND_TIMEOUT_MS) {
     this.calls = calls;
     this.entropy = entropy;
     this.unknownCalls = new UnknownCalls(calls);

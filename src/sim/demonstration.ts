@@ -63,7 +63,7 @@ export interface Demonstration {
 const FIRST_ENTRY_MS = 1_500;
 const BETWEEN_ENTRIES_MS = 100;
 const DOWN_MS = 2_000;
-const SEND_TIMEOUT_MS = 10_000;
+const CLIENT_TIMEOUT_MS = 10_000;
 /** After the last fault: a cluster that has not agreed by then never will. */
 const AGREE_MS = 60_000;
 const SLICE_MS = 20;
@@ -187,7 +187,7 @@ interface Sending {
 
 /** Sends "entry 1", "entry 2", ..., each at its moment, whether or not the last is acknowledged. */
 function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
-  const simClient = cluster.addClient({ timeoutMs: SEND_TIMEOUT_MS });
+  const simClient = cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS });
   let settled = 0;
   const acknowledged = new Map<number, string>();
   const sending: Sending = { acknowledged, unknown: 0, settled: () => settled === entries };

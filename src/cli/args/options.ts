@@ -7,6 +7,7 @@ import { DISCOVERY_PORT, usualPort } from "../../base/hosts.ts";
 import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
 import { durationArgument } from "../../base/text.ts";
 import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
 import { PERIOD_MS, PERIOD_MS_MAX } from "../../protocol/leases.ts";
@@ -47,8 +48,6 @@ export const DEFAULT_CLUSTER = "raft";
 export const LOCAL_CLUSTER = "local";
 /** The number of initial voters if neither --size nor --voters is given. */
 export const DEFAULT_SIZE = 3;
-/** The default timeout of `send`, and of requests through the HTTP gateway. */
-export const SEND_TIMEOUT_MS = 5_000;
 /** The default timeout of most other client commands. */
 export const CLIENT_TIMEOUT_MS = 2_000;
 
@@ -299,7 +298,7 @@ export function flagsOf(
 export const SEND_TIMEOUT_FLAG = value(
   "TIME",
   "Time to wait for the cluster to respond to each request",
-  durationArgument(SEND_TIMEOUT_MS),
+  durationArgument(DEFAULT_SEND_TIMEOUT_MS),
 );
 
 /** Returns an option with a description that fits one command, and optionally another default. */

@@ -3,6 +3,7 @@
 
 import { once } from "node:events";
 import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   type Gateway,
@@ -11,7 +12,7 @@ import {
   openGateway,
 } from "../../http/gateway.ts";
 import { ownHosts } from "../../os/host.ts";
-import { CLIENT_TIMEOUT_MS, flagsOf, SEND_TIMEOUT_FLAG, SEND_TIMEOUT_MS } from "../args/options.ts";
+import { CLIENT_TIMEOUT_MS, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttp } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -91,7 +92,7 @@ export const httpCommand: RaftCommand = {
       );
     };
     return withClient(args, context, serve, {
-      usualTimeoutMs: SEND_TIMEOUT_MS,
+      usualTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
       saysWait: false,
       clusterId: parent?.clusterId ?? undefined,
     });

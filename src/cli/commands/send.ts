@@ -3,10 +3,11 @@
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
 import { parseWhole } from "../../base/text.ts";
 import { LOCK_LOST_ADVICE } from "../../client/errors.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
-import { flagFor, flagsOf, SEND_TIMEOUT_FLAG, SEND_TIMEOUT_MS } from "../args/options.ts";
+import { flagFor, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
 import { type InputSession, InputSending } from "../cluster/stdin-sender.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -90,7 +91,7 @@ export const sendCommand: RaftCommand = {
         : sendEntries(bound, entries, { ifLast, requestId }, args, context);
     };
     return withClient(args, context, add, {
-      usualTimeoutMs: SEND_TIMEOUT_MS,
+      usualTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
       saysWait: !isInput,
     });
   },

@@ -4,20 +4,14 @@ import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { shellQuote, parseDuration } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { DATAGRAM_BYTES_MAX } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
-import {
-  DEFAULT_CLUSTER,
-  DEFAULT_SIZE,
-  flagFor,
-  flagsOf,
-  LOCAL_CLUSTER,
-  SEND_TIMEOUT_MS,
-} from "../args/options.ts";
+import { DEFAULT_CLUSTER, DEFAULT_SIZE, flagFor, flagsOf, LOCAL_CLUSTER } from "../args/options.ts";
 import { parseHttp, parseNodeId, parsePeers, parseVoters } from "../args/values.ts";
 import { readTarget, type Target } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
@@ -193,7 +187,7 @@ function readGatewayArgs(
     addressText(address),
     `--cluster=${cluster}`,
     // Overrides RAFT_TIMEOUT, which `raft up` does not use.
-    `--timeout=${SEND_TIMEOUT_MS}ms`,
+    `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
     ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
   ];
