@@ -4,8 +4,9 @@
 import { nodesText } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { commandVoice, type Fact, sentenceOf, silenceText } from "../diagnostics/diagnostics.ts";
+import { formatLatency } from "../diagnostics/durations.ts";
 import { networkFacts } from "../diagnostics/findings.ts";
-import { asParagraph, countText, MAY_HAVE_LEADER, waitedText } from "../diagnostics/format.ts";
+import { asParagraph, countText, MAY_HAVE_LEADER } from "../diagnostics/format.ts";
 import type { RefusalCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { isSilent } from "./binding.ts";
@@ -79,7 +80,7 @@ export function nobodyAnswers(
     facts: networkFacts(report, key),
   };
   const details = { nobody, requestId: name };
-  const what = `cannot reach cluster "${key.cluster}": no node responded within ${waitedText(waitedMs)}`;
+  const what = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}`;
   return new RaftError(what, 3, { ...details, advice: name === null ? advice : SAFE_WITH_SAME_ID });
 }
 
@@ -273,7 +274,7 @@ function whySilent(id: NodeId, around: Circumstances): string {
     return `node ${id} is not a member of the cluster (member IDs: ${members.join(", ")})`;
   const row = statusOf(around).rows.find((each) => each.id === id);
   if ((row?.lastHeardWallMs ?? null) === null || row === undefined)
-    return `node ${id} did not respond within ${waitedText(around.waitedMs)}`;
+    return `node ${id} did not respond within ${formatLatency(around.waitedMs)}`;
   const { lastHeardWallMs: sinceMs, lastContactMs, stopped } = row;
   const text = silenceText({ peer: nameOf(row), sinceMs, silentMs: lastContactMs ?? 0, stopped });
   return stopped ? `${text}, so it cannot respond` : text;
@@ -311,7 +312,7 @@ function unknown(
     return new RaftError(text, 5, { ...details, advice, isClusterReplaced: true });
   }
   const told = (how: string): RaftError => new RaftError(`${sent} ${how}`, 5, details);
-  const time = waitedText(Math.max(1, waitedMs));
+  const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < HASTY_MS) return told(`did not respond within ${time}`);
   const holder = finder.connection(call.node ?? 0);
   if (holder === undefined || isSilent(holder, nowMs))
@@ -352,7 +353,7 @@ function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
     why: `${why} (${reachable})`,
     details,
   });
-  const waited = waitedText(around.waitedMs);
+  const waited = formatLatency(around.waitedMs);
   const members = status.reports.filter(({ state }) => state === "member");
   const isDenied = members.some(({ leader }) => leader === null);
   const leader = members[0]?.leader ?? finder.leader?.id ?? null;

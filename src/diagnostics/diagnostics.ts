@@ -7,18 +7,16 @@ import type { RelativeVersion } from "../discovery/beacon.ts";
 import { hourAndMinute } from "../os/clock.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { foundersFlag, Hints } from "./command-suggestions.ts";
+import { DAY_MS, formatDuration, HOUR_MS } from "./durations.ts";
 import {
   advice,
   asParagraph,
   capitalized,
   countText,
-  DAY_MS,
   dayAndTime,
   dayOf,
-  durationText,
   entriesText,
   hostText,
-  HOUR_MS,
   lines,
   momentOf,
   numberWord,
@@ -349,7 +347,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   unheard: ({ ids, ownHost }, { hints, self }, seconds) => {
-    const heading = `no response from ${nodesText(ids)} for ${durationText(seconds * 1_000)}`;
+    const heading = `no response from ${nodesText(ids)} for ${formatDuration(seconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (hints.local !== null) return lines(heading, `${firewall} on the loopback interface.`);
     const theirs = ids.map((id) => `HOST-OF-${id}`).join(",");
@@ -488,13 +486,13 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
 
   "disk fills": ({ peer, logBytes, leftMs, keepBytes }, { hints }) =>
     lines(
-      `the disk of node ${peer.id} will be full in about ${durationText(leftMs)} if the log keeps growing at its current rate`,
+      `the disk of node ${peer.id} will be full in about ${formatDuration(leftMs)} if the log keeps growing at its current rate`,
       `The log uses ${sizeText(logBytes)}. Free some disk space ${onHost(peer)}.`,
       keepBytes !== null && retentionAdvice(keepBytes, hints),
     ),
 
   stalled: ({ peer, stalledMs, cause }, { hints }) => {
-    const heading = `node ${peer.id} has stored no new entries for ${durationText(stalledMs)}`;
+    const heading = `node ${peer.id} has stored no new entries for ${formatDuration(stalledMs)}`;
     if (cause === "disk")
       return lines(
         `${heading} because a write to its disk has not finished`,

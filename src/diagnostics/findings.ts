@@ -9,7 +9,8 @@ import type { DiscoveryReport } from "../discovery/discovery.ts";
 import type { ClosedSegment } from "../storage/types.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Fact, FoundersSaid } from "./diagnostics.ts";
-import { DAY_MS, HOUR_MS, type PeerName } from "./format.ts";
+import { DAY_MS, HOUR_MS } from "./durations.ts";
+import type { PeerName } from "./format.ts";
 
 // ---------------------------------------------------------------------------------------------
 // Disks that are full or will be, and whether it helps to keep less of the log.

@@ -5,6 +5,7 @@ import { type Address, userAndHost } from "../base/hosts.ts";
 import { shellQuote as quoteFor } from "../base/text.ts";
 import type { KeepRule, NodeId, WallMs } from "../base/types.ts";
 import { hourAndMinute, timeOfDay } from "../os/clock.ts";
+import { DAY_MS, HOUR_MS } from "./durations.ts";
 
 /** Another node as a person knows it: "node 2 (ana@lab-08, 10.0.0.8)". */
 export interface PeerName {
@@ -23,15 +24,6 @@ const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "
 const NUMBERS = ["none", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
 
 const FEW = 3;
-
-const SECOND_MS = 1_000;
-const MINUTE_MS = 60_000;
-export const HOUR_MS = 3_600_000;
-export const DAY_MS = 86_400_000;
-
-function twoDigits(value: number): string {
-  return String(Math.floor(value)).padStart(2, "0");
-}
 
 /** Returns the first 8 hex digits of a cluster ID, as messages show it. */
 export function shortId(clusterId: string): string {
@@ -54,49 +46,10 @@ export function momentOf(wallMs: WallMs, nowMs: WallMs): string {
   return nowMs - wallMs < DAY_MS ? timeOfDay(wallMs) : `${dayOf(wallMs)} ${timeOfDay(wallMs)}`;
 }
 
-/** A span in two units: "12ms", "41s", "2m10s", "3h05m", "2d07h". */
-export function spanText(spanMs: number): string {
-  if (spanMs < SECOND_MS) return `${Math.max(0, Math.round(spanMs))}ms`;
-  if (spanMs < MINUTE_MS) return `${Math.floor(spanMs / SECOND_MS)}s`;
-  if (spanMs < HOUR_MS) {
-    return `${Math.floor(spanMs / MINUTE_MS)}m${twoDigits((spanMs % MINUTE_MS) / SECOND_MS)}s`;
-  }
-  if (spanMs < DAY_MS) {
-    return `${Math.floor(spanMs / HOUR_MS)}h${twoDigits((spanMs % HOUR_MS) / MINUTE_MS)}m`;
-  }
-  return `${Math.floor(spanMs / DAY_MS)}d${twoDigits((spanMs % DAY_MS) / HOUR_MS)}h`;
-}
-
-/** The same in its larger unit: "41s", "7m", "3h", "2d". */
-export function roughSpanText(spanMs: number): string {
-  return spanText(spanMs).replace(/(?<=[a-z])\d.*/, "");
-}
-
-/** Formats a duration for a sentence, rounded down: "41 s", "7 min", "3 h", "2 days". */
-export function durationText(spanMs: number): string {
-  if (spanMs < SECOND_MS) return `${Math.max(0, Math.round(spanMs))} ms`;
-  if (spanMs < MINUTE_MS) return `${Math.floor(spanMs / SECOND_MS)} s`;
-  if (spanMs < HOUR_MS) return `${Math.floor(spanMs / MINUTE_MS)} min`;
-  if (spanMs < DAY_MS) return `${Math.floor(spanMs / HOUR_MS)} h`;
-  return countText(Math.floor(spanMs / DAY_MS), "day");
-}
-
 /** Formats a retention age in whole days if possible, and otherwise in hours: "30 days". */
 export function ageText(ageMs: number): string {
   const [count, unit] = ageMs % DAY_MS === 0 ? [ageMs / DAY_MS, "day"] : [ageMs / HOUR_MS, "hour"];
   return countText(Number(count.toFixed(1)), unit);
-}
-
-/** How long a call took: "0.3ms", "12ms", "1.9s". */
-export function tookText(spanMs: number): string {
-  if (spanMs < 9.95) return `${spanMs.toFixed(1)}ms`;
-  if (spanMs < SECOND_MS) return `${Math.round(spanMs)}ms`;
-  return `${(spanMs / SECOND_MS).toFixed(1)}s`;
-}
-
-/** The same in a sentence: "20 ms", "5.0 s". */
-export function waitedText(spanMs: number): string {
-  return spanMs < SECOND_MS ? `${Math.round(spanMs)} ms` : `${(spanMs / SECOND_MS).toFixed(1)} s`;
 }
 
 /** A word to be typed on this machine. */

@@ -5,7 +5,8 @@ import type { RaftClient } from "../../client/client.ts";
 import type { Records } from "../../client/reader.ts";
 import { type ClusterStatus, RaftError } from "../../client/types.ts";
 import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
-import { advice, shellQuote, shortId, sizeText, spanText } from "../../diagnostics/format.ts";
+import { formatDuration } from "../../diagnostics/durations.ts";
+import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
 import { DiskFailure, isFull, StorageDamage } from "../../os/disk.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../../os/file-system.ts";
@@ -104,7 +105,7 @@ function formatResult(result: BackupResult): string {
   const contents = formatRange(first, last);
   if (addedBytes === 0) return `There are no new entries. The backup contains ${contents}.`;
   const from = source === undefined ? "the leader" : `node ${source}`;
-  const added = `Backed up ${formatRange(firstAdded, last)} (${sizeText(addedBytes)} from ${from} in ${spanText(tookMs)}).`;
+  const added = `Backed up ${formatRange(firstAdded, last)} (${sizeText(addedBytes)} from ${from} in ${formatDuration(tookMs, "compact")}).`;
   return firstAdded === first ? added : `${added} The backup now contains ${contents}.`;
 }
 

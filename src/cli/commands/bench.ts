@@ -4,13 +4,8 @@
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
 import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
 import { Load, type LoadFigures } from "../../bench/load.ts";
-import {
-  capitalized,
-  countText,
-  entriesText,
-  sizeText,
-  waitedText,
-} from "../../diagnostics/format.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { capitalized, countText, entriesText, sizeText } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/clock.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
@@ -351,7 +346,7 @@ function pauseLines(figures: LoadFigures): readonly string[] {
   const moved = leaderMoves === 0 ? "" : `The leader changed ${times}. `;
   const at = (longestPauseAtMs / 1_000).toFixed(1);
   return [
-    `${moved}The longest time without an acknowledgment was ${waitedText(longestPauseMs)}, starting ${at} s into the measurement.`,
+    `${moved}The longest time without an acknowledgment was ${formatLatency(longestPauseMs)}, starting ${at} s into the measurement.`,
   ];
 }
 

@@ -4,15 +4,8 @@
 import { parseDuration } from "../../base/text.ts";
 import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
-import {
-  advice,
-  dayAndTime,
-  labeled,
-  momentOf,
-  roughSpanText,
-  shellQuote,
-  spanText,
-} from "../../diagnostics/format.ts";
+import { formatDuration } from "../../diagnostics/durations.ts";
+import { advice, dayAndTime, labeled, momentOf, shellQuote } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import {
   formatName,
@@ -323,14 +316,14 @@ interface Shown {
 const NAME = left<Shown>("NAME", ({ row }) => row.name);
 const HOLDER = left<Shown>("HOLDER", ({ row }) => row.holder?.userHost ?? "-");
 const HEARD = right<Shown>("LAST CONTACT", ({ row: { live } }) =>
-  live ? spanText(live.heardMs) : "-",
+  live ? formatDuration(live.heardMs, "compact") : "-",
 );
 
 const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
   lock: [
     NAME,
     HOLDER,
-    right("HELD FOR", ({ row, nowMs }) => roughSpanText(nowMs - row.sinceMs)),
+    right("HELD FOR", ({ row, nowMs }) => formatDuration(nowMs - row.sinceMs, "short")),
     right("TOKEN", ({ row }) => String(row.token)),
     HEARD,
     right("WAITING", ({ row }) => String(row.live?.waiting ?? 0)),
@@ -369,7 +362,7 @@ function isSilent({ done, live, periodMs }: NameRow): boolean {
 function jobTook({ row, nowMs }: Shown): string {
   return isSilent(row) || hasUnknownOutcome(row)
     ? "-"
-    : spanText(row.done?.tookMs ?? nowMs - row.sinceMs);
+    : formatDuration(row.done?.tookMs ?? nowMs - row.sinceMs, "compact");
 }
 
 function jobEnd({ row, nowMs }: Shown): string {

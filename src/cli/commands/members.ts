@@ -6,7 +6,8 @@ import { STANDSTILL_MS } from "../../client/admin.ts";
 import { publicRole } from "../../client/json.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
-import { advice, entriesText, spanText } from "../../diagnostics/format.ts";
+import { formatDuration } from "../../diagnostics/durations.ts";
+import { advice, entriesText } from "../../diagnostics/format.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
@@ -134,7 +135,7 @@ export function joiningLine(
   spentMs: number,
 ): string {
   const perMs = copied / Math.max(1, spentMs);
-  const left = `, ${Math.round(1_000 * perMs)}/s, ${spanText((of - entries) / perMs)} left`;
+  const left = `, ${Math.round(1_000 * perMs)}/s, ${formatDuration((of - entries) / perMs, "compact")} left`;
   return `Node ${id} is joining: copied ${entries} of ${entriesText(of)}${copied > 0 ? left : ""} (Ctrl-C only stops waiting)`;
 }
 

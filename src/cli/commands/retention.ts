@@ -2,7 +2,8 @@
 
 import { wrong, type Parsed } from "../../base/text.ts";
 import type { KeepRule } from "../../base/types.ts";
-import { ageText, DAY_MS, HOUR_MS, labeled, sizeText } from "../../diagnostics/format.ts";
+import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
+import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, entryFrom, formatAfterChange } from "../cluster/trimming.ts";

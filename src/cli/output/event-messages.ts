@@ -12,6 +12,7 @@ import {
   sentenceOf,
   type Voice,
 } from "../../diagnostics/diagnostics.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
 import {
   advice,
   dayAndTime,
@@ -22,7 +23,6 @@ import {
   remoteName,
   retentionText,
   shortId,
-  waitedText,
 } from "../../diagnostics/format.ts";
 import type { Caller, NodeEvent, NoteTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
@@ -191,7 +191,7 @@ function describeLeadership(
       const lastContactMs = Math.round(event.seconds * 1_000);
       return record(
         "leader.unreachable",
-        `the leader, node ${event.leader}, has not responded for ${waitedText(lastContactMs)}; trying to elect a new leader`,
+        `the leader, node ${event.leader}, has not responded for ${formatLatency(lastContactMs)}; trying to elect a new leader`,
         { term, leader: event.leader, lastContactMs },
       );
     }
@@ -215,7 +215,7 @@ function describeLeadership(
     case "quorum restored":
       return record(
         "quorum.restored",
-        `this node is part of a quorum again; it had no leader for ${waitedText(event.outageMs)}`,
+        `this node is part of a quorum again; it had no leader for ${formatLatency(event.outageMs)}`,
         { term, leader: event.leader, durationMs: Math.round(event.outageMs) },
       );
   }

@@ -4,13 +4,8 @@ import { nodesText } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import { textOf } from "../../client/json.ts";
 import type { LogEntry, Receipt } from "../../client/types.ts";
-import {
-  cutText,
-  entriesText,
-  retentionText,
-  tookText,
-  waitedText,
-} from "../../diagnostics/format.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts";
 import { releaseText } from "../../protocol/format.ts";
 import { type NameChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
@@ -28,7 +23,7 @@ export function receiptText(
   const { index, count, term, timeMs, duplicate } = receipt;
   const what = duplicate
     ? "already committed by an earlier attempt"
-    : `committed in ${tookText(receipt.tookMs)}, stored on ${holdersText(receipt)}`;
+    : `committed in ${formatLatency(receipt.tookMs, "compact")}, stored on ${holdersText(receipt)}`;
   const lineOf = (at: number): string => {
     if (asJson) return JSON.stringify({ index: index + at, term, timeMs, duplicate });
     const entry = entries.length > 1 ? entries[at] : undefined;
@@ -56,7 +51,7 @@ export function summaryLine(
   if (entries === 0) return "Appended nothing, because the input was empty.";
   const span = entries === 1 ? `index ${firstIndex}` : `indexes ${firstIndex} to ${lastIndex}`;
   const between = lastIndex - firstIndex + 1 > entries ? " Other entries lie between them." : "";
-  return `Appended ${entriesText(entries)} at ${span} in ${waitedText(tookMs)}.${between}`;
+  return `Appended ${entriesText(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
 }
 
 /** One line of `raft log`: the index and the entry, harmless for a terminal. */

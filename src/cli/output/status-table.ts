@@ -8,15 +8,8 @@ import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts"
 import type { ClusterStatus, StatusRow } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
-import {
-  advice,
-  asParagraph,
-  countText,
-  durationText,
-  MAY_HAVE_LEADER,
-  spanText,
-  tookText,
-} from "../../diagnostics/format.ts";
+import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
+import { advice, asParagraph, countText, MAY_HAVE_LEADER } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -108,9 +101,11 @@ const COLUMNS: readonly Column<StatusRow>[] = [
   right("LAST", (row) => dash(row.lastIndex)),
   right("COMMIT", (row) => dash(row.commitIndex), { givesWay: 6 }),
   right("LAG", (row) => dash(row.lag)),
-  right("CONTACT", (row) => dash(row.lastContactMs, spanText), { givesWay: 3 }),
-  right("RTT", (row) => dash(row.rttMs, tookText), { givesWay: 2 }),
-  right("FSYNC", (row) => dash(row.fsyncMs, tookText), { givesWay: 1 }),
+  right("CONTACT", (row) => dash(row.lastContactMs, (ms) => formatDuration(ms, "compact")), {
+    givesWay: 3,
+  }),
+  right("RTT", (row) => dash(row.rttMs, (ms) => formatLatency(ms, "compact")), { givesWay: 2 }),
+  right("FSYNC", (row) => dash(row.fsyncMs, (ms) => formatLatency(ms, "compact")), { givesWay: 1 }),
   left("VERSION", (row) => row.version ?? "-", { givesWay: 4 }),
   left("ADDRESS", ({ address }) => (address ? addressText(address) : "-"), { givesWay: 7 }),
   left("HOST", (row) => row.host ?? "-"),
@@ -193,7 +188,7 @@ function summaryLines(status: ClusterStatus): readonly string[] {
   const joining = status.rows.filter(({ member }) => member === "joining").length;
   const voters = `${status.reachableVoters} of ${status.voters + joining} voters available`;
   const { leader, leaderSinceMs } = status;
-  const elected = leaderSinceMs === null ? "" : `, elected ${durationText(leaderSinceMs)} ago`;
+  const elected = leaderSinceMs === null ? "" : `, elected ${formatDuration(leaderSinceMs)} ago`;
   return [
     `${label} ${cluster} has ${voters} ${toleranceText(status)}`,
     `Leader: node ${leader}${elected}. ${auth}`,

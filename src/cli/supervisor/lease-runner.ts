@@ -7,7 +7,8 @@ import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import type { Claimed, ClaimOptions } from "../../client/leases.ts";
 import { type LogEntry, RaftError } from "../../client/types.ts";
-import { advice, labeled, shellQuote, waitedText } from "../../diagnostics/format.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../protocol/leases.ts";
@@ -274,8 +275,8 @@ class Hold {
       // What got its SIGTERM ends, whatever is answered: others need not wait for longer.
       void running.givenUp.then(() => {
         this.#over.abort();
-        const waited = waitedText(periodMs * TERMINATE);
-        const left = waitedText(periodMs * (KILL - TERMINATE));
+        const waited = formatLatency(periodMs * TERMINATE);
+        const left = formatLatency(periodMs * (KILL - TERMINATE));
         const message = `stopping the command "${file}", because ${formatLock(this.#row)} could not be renewed for ${waited} and may expire\nThe command has been sent SIGTERM, and will be sent SIGKILL if it is still running in ${left}.`;
         say(labeled("warning", message));
       });
@@ -523,7 +524,7 @@ class Reader {
         return true;
       }
       const leaveOut = this.#holder.env.command(`consume ${shellQuote(name)} --from ${index + 1}`);
-      const failure = `the command "${file}" failed on entry ${index} (exit code ${exit}); retrying in ${waitedText(againMs)}`;
+      const failure = `the command "${file}" failed on entry ${index} (exit code ${exit}); retrying in ${formatLatency(againMs)}`;
       say(labeled("warning", `${failure}\n${advice("To skip this entry:", leaveOut)}`));
       for (let leftMs = againMs; leftMs > 0; leftMs -= MOVE_CHECK_INTERVAL_MS) {
         await sleep(clock, MOVE_CHECK_INTERVAL_MS, this.#over);
