@@ -1,0 +1,229 @@
+/**
+ * Pins the exact text of the formats that use JSON, with every optional field present. Other
+ * releases read and write the same text, so never change an expected string in this file.
+ */
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { pack } from "../../../src/base/schema.ts";
+import { decodeResponse, encodeResponse, type NodeReport } from "../../../src/protocol/requests.ts";
+import {
+  CLUSTER_NAME_FILE,
+  maybeWriteClusterName,
+  readClusterName,
+} from "../../../src/storage/backup-name.ts";
+import {
+  type Identity,
+  readIdentity,
+  writeIdentity,
+} from "../../../src/storage/directory/identity.ts";
+import { acquireLock, lockHolder } from "../../../src/storage/directory/lock.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+
+const id = (digit: string): string => digit.repeat(32);
+const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+function readText(disk: MemoryDisk, name: string): string {
+  const file = disk.open(name, false);
+  return new TextDecoder().decode(file.readSync(0, file.size()));
+}
+
+function diskWith(name: string, text: string): MemoryDisk {
+  const disk = new MemoryDisk();
+  disk.open(name, true).writeSync(0, utf8(text));
+  return disk;
+}
+
+const IDENTITY: Identity = {
+  cluster: "test",
+  id: 2,
+  incarnation: id("2"),
+  logIncarnation: id("3"),
+  bootCount: 4,
+  founding: {
+    cluster: "test",
+    founders: [{ id: 2, incarnation: id("2") }],
+    parent: { clusterId: id("a"), index: 12, term: 3, chain: 4_275_878_552, earlier: [5] },
+  },
+  foundedMs: 1_700_000_000_000,
+  member: true,
+  children: [{ clusterId: id("d"), outlived: true }],
+  successors: [
+    { id: 1, incarnation: id("1"), clusterId: id("d"), userHost: "ana@lab-07", dataDir: "/data/1" },
+  ],
+  addresses: { "1": "10.0.0.7:7401" },
+  port: 7402,
+  lastUsedMs: 1_700_000_000_001,
+};
+
+const IDENTITY_TEXT = [
+  '{"format":10000,"file":"1:1","identity":{"cluster":"test","id":2,',
+  '"incarnation":"22222222222222222222222222222222",',
+  '"logIncarnation":"33333333333333333333333333333333","bootCount":4,',
+  '"founding":{"cluster":"test","founders":[{"id":2,',
+  '"incarnation":"22222222222222222222222222222222"}],',
+  '"parent":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","index":12,"term":3,',
+  '"chain":4275878552,"earlier":[5]}},"foundedMs":1700000000000,"member":true,',
+  '"children":[{"clusterId":"dddddddddddddddddddddddddddddddd","outlived":true}],',
+  '"successors":[{"id":1,"incarnation":"11111111111111111111111111111111",',
+  '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
+  '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
+  '"lastUsedMs":1700000000001}}\n38d81aae\n',
+].join("");
+
+describe("the identity file", () => {
+  it("is written with the frozen keys", () => {
+    const disk = new MemoryDisk();
+    writeIdentity(disk, IDENTITY);
+    expect(readText(disk, "identity")).toBe(IDENTITY_TEXT);
+  });
+
+  it("is read from the frozen keys", () => {
+    const disk = diskWith("identity", IDENTITY_TEXT);
+    expect(readIdentity(disk)).toEqual({ ok: true, identity: IDENTITY, isCopy: false });
+  });
+});
+
+const REPORT: NodeReport = {
+  cluster: "test",
+  auth: "open",
+  clusterId: id("c"),
+  foundedMs: 1_700_000_000_000,
+  parent: { clusterId: id("a"), index: 12, term: 3, chain: 4_275_878_552, earlier: [5] },
+  parentVoters: 3,
+  id: 1,
+  incarnation: id("1"),
+  bootId: id("b"),
+  version: "1.0.0",
+  state: "outside",
+  role: "pre-candidate",
+  term: 7,
+  votedFor: 1,
+  leader: 2,
+  leaderSinceMs: 12,
+  firstIndex: 4,
+  lastIndex: 42,
+  lastTerm: 6,
+  commitIndex: 41,
+  keep: { index: 9, rule: { bytes: 30_000, ageMs: 60_000 } },
+  configuration: { index: 3, members: [{ id: 2, incarnation: id("2"), role: "joining" }] },
+  founders: [1, 2, 3],
+  syncMs: 0.4,
+  longestPauseMs: 13,
+  address: { host: "10.0.0.1", port: 7401 },
+  userHost: "ana@lab-07",
+  uptimeMs: 12_000,
+  executable: "./raft",
+  mute: "the log is corrupt",
+  lostData: true,
+  networkDisk: false,
+  acceptsEntries: true,
+  disk: { freeBytes: 200, diskBytes: 250, logBytes: 47, fullInMs: 90_000, scrubbedMs: 5 },
+  dataDir: "data/1",
+  dataPath: "/home/ana/data/1",
+  awaitedSuccessor: id("d"),
+  troubles: ["the disk is slow"],
+  peers: [
+    {
+      id: 2,
+      incarnation: id("2"),
+      userHost: "bia@lab-08",
+      address: { host: "10.0.0.2", port: 7402 },
+      rttMs: 0.2,
+      lastContactMs: 14,
+      lastHeardWallMs: 1_700_000_000_002,
+      stopped: true,
+      dataDir: "/data/2",
+      matchIndex: 40,
+      term: 7,
+      member: true,
+      successor: { clusterId: id("d"), userHost: "bia@lab-08", dataDir: "/data/3" },
+    },
+  ],
+  health: {
+    writePendingMs: 15,
+    diverged: false,
+    superseded: true,
+    corrupt: true,
+    corruptHeader: false,
+    intactFrom: 30,
+    stalledPeers: [{ id: 2, stalledMs: 16 }],
+  },
+};
+
+const REPORT_TEXT = [
+  '{"cluster":"test","auth":"open","clusterId":"cccccccccccccccccccccccccccccccc",',
+  '"foundedMs":1700000000000,"parent":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",',
+  '"index":12,"term":3,"chain":4275878552,"earlier":[5]},"parentVoters":3,"id":1,',
+  '"incarnation":"11111111111111111111111111111111",',
+  '"bootId":"bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb","version":"1.0.0","state":"outside",',
+  '"role":"pre-candidate","term":7,"votedFor":1,"leader":2,"leaderSinceMs":12,"firstIndex":4,',
+  '"lastIndex":42,"lastTerm":6,"commitIndex":41,"keep":{"index":9,"rule":{"bytes":30000,',
+  '"ageMs":60000}},"configuration":{"index":3,"members":[{"id":2,',
+  '"incarnation":"22222222222222222222222222222222","role":"joining"}]},"founders":[1,2,3],',
+  '"syncMs":0.4,"longestPauseMs":13,"address":{"host":"10.0.0.1","port":7401},',
+  '"userHost":"ana@lab-07","uptimeMs":12000,"executable":"./raft","mute":"the log is corrupt",',
+  '"lostData":true,"networkDisk":false,"acceptsEntries":true,"disk":{"freeBytes":200,',
+  '"diskBytes":250,"logBytes":47,"fullInMs":90000,"scrubbedMs":5},"dataDir":"data/1",',
+  '"dataPath":"/home/ana/data/1","awaitedSuccessor":"dddddddddddddddddddddddddddddddd",',
+  '"troubles":["the disk is slow"],"peers":[{"id":2,',
+  '"incarnation":"22222222222222222222222222222222","userHost":"bia@lab-08",',
+  '"address":{"host":"10.0.0.2","port":7402},"rttMs":0.2,"lastContactMs":14,',
+  '"lastHeardWallMs":1700000000002,"stopped":true,"dataDir":"/data/2","matchIndex":40,"term":7,',
+  '"member":true,"successor":{"clusterId":"dddddddddddddddddddddddddddddddd",',
+  '"userHost":"bia@lab-08","dataDir":"/data/3"}}],"health":{"writePendingMs":15,',
+  '"diverged":false,"superseded":true,"corrupt":true,"corruptHeader":false,"intactFrom":30,',
+  '"stalledPeers":[{"id":2,"stalledMs":16}]}}',
+].join("");
+
+describe("the status report", () => {
+  const STATUS_CODE = 3;
+  const encoded = pack([STATUS_CODE, utf8(REPORT_TEXT)]);
+
+  it("is written with the frozen keys and values", () => {
+    expect(encodeResponse({ type: "status", report: REPORT })).toEqual(encoded);
+  });
+
+  it("is read from the frozen keys and values", () => {
+    expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
+  });
+});
+
+describe("the file lock.holder", () => {
+  const holder = {
+    user: "ana",
+    host: "lab-07",
+    pid: 4711,
+    address: "10.0.0.7:7401",
+    machineBootId: "other-boot",
+    sinceMs: 1_700_000_000_000,
+  };
+  const text = [
+    '{"user":"ana","host":"lab-07","pid":4711,"address":"10.0.0.7:7401",',
+    '"machineBootId":"other-boot","sinceMs":1700000000000}\n',
+  ].join("");
+
+  it("is written and read with the frozen keys", () => {
+    const directory = temporaryFolder("json-formats");
+    const path = join(directory, "lock.holder");
+    const acquired = acquireLock(directory, holder);
+    if (!acquired.ok) throw new Error("the directory is already locked");
+    expect(readFileSync(path, "utf8")).toBe(text);
+
+    writeFileSync(path, text.replace("ana", "bia"));
+    // The PID is null because the holder's boot ID belongs to another machine.
+    expect(lockHolder(directory)).toEqual({ holder: { ...holder, user: "bia", pid: null } });
+    acquired.lock.release();
+  });
+});
+
+describe("the metadata of a backup", () => {
+  it("is the cluster name and a newline in the file cluster-name", () => {
+    const disk = new MemoryDisk();
+    maybeWriteClusterName(disk, "test");
+    expect(readText(disk, CLUSTER_NAME_FILE)).toBe("test\n");
+    expect(readClusterName(diskWith("cluster-name", "test\n"))).toBe("test");
+  });
+});
