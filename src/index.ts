@@ -33,7 +33,7 @@ export { parseKeyFile, renderKeyFile } from "./transport/key-file.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { Address } from "./base/hosts.ts";
 export type { HeldLock, NameChange, NameKind, NameRow } from "./protocol/leases.ts";
-export type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
+export type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
 export type { NodeReport, PeerReport } from "./protocol/requests.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";

@@ -2,7 +2,7 @@
  *  seldom to be tested: one record to a batch, a new segment before its time, "busy". Only a
  *  simulation says yes; everywhere else `buggify` is one comparison with null, and false. */
 
-export type BuggifyPlace =
+export type BuggifySite =
   /** The next batch holds one record only. */
   | "small batch"
   /** The next batch begins a new segment. */
@@ -26,12 +26,12 @@ export type BuggifyPlace =
   /** Memory of the wire is gone as soon as its time is over, however small it is. */
   | "free small";
 
-type Decide = (place: BuggifyPlace) => boolean;
+type Decide = (place: BuggifySite) => boolean;
 
 let decide: Decide | null = null;
 
 /** Whether to do the unusual thing here, this time. */
-export function buggify(place: BuggifyPlace): boolean {
+export function buggify(place: BuggifySite): boolean {
   return decide !== null && decide(place);
 }
 

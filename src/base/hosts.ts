@@ -1,6 +1,6 @@
 /** What a node is called and where it is, as text that several folders read. */
 
-import { NODE_ID_MAX } from "./limits.ts";
+import { MAX_NODE_ID } from "./limits.ts";
 import type { NodeId } from "./types.ts";
 
 /** The UDP port that all nodes of a network share for finding each other. */
@@ -12,7 +12,7 @@ const NODE_PORTS = 99;
 const COMMON_PORTS = 9;
 
 /** Returns a node's default port: 7400 + ID, starting again at 7401 after 7499. */
-export function usualPort(id: NodeId): number {
+export function defaultPort(id: NodeId): number {
   return DISCOVERY_PORT + 1 + ((id - 1) % NODE_PORTS);
 }
 
@@ -36,12 +36,12 @@ export interface Address {
   readonly port: number;
 }
 
-export function sameAddress(a: Address, b: Address): boolean {
+export function isSameAddress(a: Address, b: Address): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
 /** "10.0.0.8:7402", for people, for files and as a key. */
-export function addressText({ host, port }: Address): string {
+export function formatAddress({ host, port }: Address): string {
   return `${host}:${port}`;
 }
 
@@ -65,14 +65,14 @@ export function isLoopback(host: string): boolean {
 /** Where others than this machine find a node that was met at `met`: two nodes of one machine meet
  *  over loopback, over one of its bridges or not, as it comes. `own`: what the node says, the most
  *  useful first; what stands from loopback on reaches nobody else. */
-export function outerAddress(met: Address, own: readonly Address[]): Address {
+export function externalAddress(met: Address, own: readonly Address[]): Address {
   const outer = own.findIndex(({ host }) => isLoopback(host));
   const isInner = outer > 0 && own.slice(outer).some(({ host }) => host === met.host);
   return isLoopback(met.host) || isInner ? (own[0] ?? met) : met;
 }
 
 /** The parts of "ana@lab-07". A user's name may hold an @ itself, a machine's may not. */
-export function userAndHost(userHost: string): { readonly user: string; readonly host: string } {
+export function splitUserHost(userHost: string): { readonly user: string; readonly host: string } {
   const at = userHost.lastIndexOf("@");
   return { user: userHost.slice(0, Math.max(0, at)), host: userHost.slice(at + 1) };
 }
@@ -89,7 +89,7 @@ export interface PeerSpec {
 }
 
 /** What one may be. */
-export const PEER_FORMS =
+export const PEER_SYNTAX =
   "HOST, HOST:PORT or ID=HOST:PORT (where HOST is an IPv4 address or a host name)";
 const PEER = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
 
@@ -99,8 +99,8 @@ export function parsePeer(text: string): PeerSpec | null {
   const id = idText === undefined ? null : Number(idText);
   const port = portText === undefined ? null : Number(portText);
   const isHost = /^[\d.]*$/.test(host) ? isIpv4(host) : true;
-  if (!isHost || !isUpTo(id, NODE_ID_MAX) || !isUpTo(port, 65_535)) return null;
-  return { id, host, port: port ?? (id === null ? null : usualPort(id)) };
+  if (!isHost || !isUpTo(id, MAX_NODE_ID) || !isUpTo(port, 65_535)) return null;
+  return { id, host, port: port ?? (id === null ? null : defaultPort(id)) };
 }
 
 function isUpTo(value: number | null, most: number): boolean {

@@ -15,7 +15,7 @@ const texts: (string | undefined)[] = Array.from({ length: KEPT }, () => undefin
 const digits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
 /** 32 lower-case hex digits of the 16 bytes at `at`, which are there. */
-export function idAt(bytes: Uint8Array, at: number): string {
+export function readId(bytes: Uint8Array, at: number): string {
   const first = wordAt(bytes, at);
   const second = wordAt(bytes, at + 4);
   const third = wordAt(bytes, at + 8);
@@ -44,7 +44,7 @@ export function idAt(bytes: Uint8Array, at: number): string {
 }
 
 /** The bytes of such a text; of an empty one none. */
-export function idBytes(text: string): Uint8Array {
+export function idToBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length / 2);
   writeId(bytes, 0, text);
   return bytes;

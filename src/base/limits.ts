@@ -1,22 +1,22 @@
 /** Limits that several folders keep to: what one of them lets in, the others must let through. */
 
 /** The largest node id; the smallest is 1. */
-export const NODE_ID_MAX = 999;
+export const MAX_NODE_ID = 999;
 
 /** Members of a cluster, learners included, and so its founders too. */
-export const MEMBERS_MAX = 16;
+export const MAX_MEMBERS = 16;
 
 /** The largest entry, bytes. */
-export const ENTRY_BYTES_MAX = 1_048_576;
+export const MAX_ENTRY_BYTES = 1_048_576;
 
 /** Entries in one append request, and so in one record. */
-export const ENTRIES_PER_RECORD_MAX = 16_384;
+export const MAX_ENTRIES_PER_RECORD = 16_384;
 
 /** The array of payloads of one record, bytes: one entry of the largest size, or many small. */
-export const PAYLOADS_BYTES_MAX = ENTRY_BYTES_MAX + 65_536;
+export const MAX_PAYLOADS_BYTES = MAX_ENTRY_BYTES + 65_536;
 
 /** A disk of that size is never filled: so much of it stays free. */
-export function reserveOf(diskBytes: number): number {
+export function diskReserveBytes(diskBytes: number): number {
   return Math.min(diskBytes / 20, 512e6);
 }
 

@@ -3,14 +3,17 @@
 import type { NodeId } from "./types.ts";
 
 /** "1", "1 and 3", "1, 2 and 3"; `word` is "and" or "or". */
-export function listOf(items: readonly (string | number)[], word: "and" | "or" = "and"): string {
+export function formatList(
+  items: readonly (string | number)[],
+  word: "and" | "or" = "and",
+): string {
   if (items.length <= 1) return items.join("");
   return `${items.slice(0, -1).join(", ")} ${word} ${items.at(-1) ?? ""}`;
 }
 
 /** "node 3", "nodes 2 and 3" */
-export function nodesText(ids: readonly NodeId[], word: "and" | "or" = "and"): string {
-  return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${listOf(ids, word)}`;
+export function formatNodes(ids: readonly NodeId[], word: "and" | "or" = "and"): string {
+  return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${formatList(ids, word)}`;
 }
 
 /** Groups items by key, preserving their order. Replaces `Map.groupBy`, which Node 20 lacks. */
@@ -26,7 +29,7 @@ export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K,
 }
 
 /** How many items `isBefore` is true of: they are in front of all others. By halving. */
-export function placeIn<T>(list: readonly T[], isBefore: (item: T) => boolean): number {
+export function partitionPoint<T>(list: readonly T[], isBefore: (item: T) => boolean): number {
   let low = 0;
   let high = list.length;
   while (low < high) {

@@ -6,50 +6,50 @@
 
 import { Unpackr } from "msgpackr/unpack";
 import { isIpv4 } from "./hosts.ts";
-import { ID_BYTES, idAt, idBytes } from "./ids.ts";
-import { isClusterName, MEMBERS_MAX, NODE_ID_MAX } from "./limits.ts";
+import { ID_BYTES, readId, idToBytes } from "./ids.ts";
+import { isClusterName, MAX_MEMBERS, MAX_NODE_ID } from "./limits.ts";
 import { printable } from "./text.ts";
 
-export interface Kind<T> {
-  write(value: T): Wire;
+export interface Schema<T> {
+  write(value: T): MsgpackValue;
   /** Takes the form of MessagePack and that of JSON wherever the value comes from. */
-  read(given: unknown): T | Refusal;
+  read(given: unknown): T | DecodeError;
 }
 
 /** Why a value is not taken. */
-export class Refusal {
-  readonly why: string;
+export class DecodeError {
+  readonly reason: string;
 
   constructor(why: string) {
-    this.why = why;
+    this.reason = why;
   }
 }
 
-export type ValueOf<K> = K extends Kind<infer T> ? T : never;
+export type ValueOf<K> = K extends Schema<infer T> ? T : never;
 
 /** Fields in the order of the wire. */
-type Fields = Readonly<Record<string, Kind<unknown>>>;
+type Fields = Readonly<Record<string, Schema<unknown>>>;
 type Values<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
 
 /** The bytes of a value, owned by the caller. */
-export function encode<T>(kind: Kind<T>, value: T): Uint8Array {
+export function encode<T>(kind: Schema<T>, value: T): Uint8Array {
   return pack(kind.write(value));
 }
 
 /** The value, or the reason to drop these bytes. Byte strings in it alias them. */
-export function decode<T>(kind: Kind<T>, bytes: Uint8Array): T | string {
+export function decode<T>(kind: Schema<T>, bytes: Uint8Array): T | string {
   const given = unpack(bytes);
   if (typeof given === "string") return given;
   const value = kind.read(given);
-  return value instanceof Refusal ? value.why : value;
+  return value instanceof DecodeError ? value.reason : value;
 }
 
 /** The value in these bytes of JSON text; undefined: there is none. */
-export function fromJson<T>(kind: Kind<T>, text: Uint8Array): T | undefined {
+export function fromJson<T>(kind: Schema<T>, text: Uint8Array): T | undefined {
   try {
     const given: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(text));
     const value = kind.read(given);
-    return value instanceof Refusal ? undefined : value;
+    return value instanceof DecodeError ? undefined : value;
   } catch {
     return undefined;
   }
@@ -59,13 +59,16 @@ export function fromJson<T>(kind: Kind<T>, text: Uint8Array): T | undefined {
 // Single values.
 
 /** Looks the same in MessagePack and in JSON. */
-function plain<T extends Wire>(why: string, isOne: (given: unknown) => given is T): Kind<T> {
-  const refusal = new Refusal(why);
+function plain<T extends MsgpackValue>(
+  why: string,
+  isOne: (given: unknown) => given is T,
+): Schema<T> {
+  const refusal = new DecodeError(why);
   return { write: (value) => value, read: (given) => (isOne(given) ? given : refusal) };
 }
 
 /** Both bounds are included. */
-export function integer(min: number, max: number): Kind<number> {
+export function integer(min: number, max: number): Schema<number> {
   return plain(
     "integer out of range",
     (given): given is number =>
@@ -74,13 +77,15 @@ export function integer(min: number, max: number): Kind<number> {
 }
 
 /** A term, an index, a round, an id of a request. */
-export const count = integer(0, Number.MAX_SAFE_INTEGER);
+export const uint = integer(0, Number.MAX_SAFE_INTEGER);
 export const u32 = integer(0, 0xffff_ffff);
-export const nodeId = integer(1, NODE_ID_MAX);
+export const nodeId = integer(1, MAX_NODE_ID);
 const port = integer(1, 65_535);
 
-export const finite = plain("not a number", (given): given is number => Number.isFinite(given));
-export const flag = plain("not a boolean", (given): given is boolean => typeof given === "boolean");
+export const finiteNumber = plain("not a number", (given): given is number =>
+  Number.isFinite(given),
+);
+export const bool = plain("not a boolean", (given): given is boolean => typeof given === "boolean");
 export const clusterName = plain("not a valid cluster name", isClusterName);
 export const ipv4 = plain(
   "not an IPv4 address",
@@ -88,19 +93,19 @@ export const ipv4 = plain(
 );
 
 /** As it was sent. */
-export function rawText(charactersMax: number): Kind<string> {
+export function rawText(charactersMax: number): Schema<string> {
   const isOne = (given: unknown): given is string =>
     typeof given === "string" && given.length <= charactersMax;
   return plain("not a string of the allowed length", isOne);
 }
 
 /** Harmless for a terminal, whoever wrote it. What is too long is cut by the writer. */
-export function text(charactersMax: number): Kind<string> {
-  return converted(rawText(charactersMax), printable, (value) => value.slice(0, charactersMax));
+export function text(charactersMax: number): Schema<string> {
+  return transform(rawText(charactersMax), printable, (value) => value.slice(0, charactersMax));
 }
 
 /** Not in JSON. */
-export function bytes(bytesMax: number): Kind<Uint8Array> {
+export function bytes(bytesMax: number): Schema<Uint8Array> {
   return plain(
     "not a byte string of the allowed length",
     (given): given is Uint8Array => given instanceof Uint8Array && given.length <= bytesMax,
@@ -108,22 +113,22 @@ export function bytes(bytesMax: number): Kind<Uint8Array> {
 }
 
 /** 16 bytes, known to the program and to JSON as 32 hex digits. */
-export const id16: Kind<string> = {
-  write: idBytes,
+export const id16: Schema<string> = {
+  write: idToBytes,
   read(given) {
-    if (given instanceof Uint8Array && given.length === ID_BYTES) return idAt(given, 0);
+    if (given instanceof Uint8Array && given.length === ID_BYTES) return readId(given, 0);
     const isText = typeof given === "string" && /^[0-9a-f]{32}$/.test(given);
-    return isText ? given : new Refusal("not 16 bytes");
+    return isText ? given : new DecodeError("not 16 bytes");
   },
 };
 
 /** One of a fixed list of words, in MessagePack its place there: new ones go to the end. */
-export function choice<const W extends readonly string[]>(...words: W): Kind<W[number]> {
+export function choice<const W extends readonly string[]>(...words: W): Schema<W[number]> {
   return {
     write: (value) => words.indexOf(value),
     read(given) {
       const word = typeof given === "number" ? words[given] : words.find((one) => one === given);
-      return word ?? new Refusal("not one of the allowed values");
+      return word ?? new DecodeError("not one of the allowed values");
     },
   };
 }
@@ -131,7 +136,7 @@ export function choice<const W extends readonly string[]>(...words: W): Kind<W[n
 // ---------------------------------------------------------------------------------------------
 // Made of others.
 
-export function maybe<T>(kind: Kind<T>): Kind<T | null> {
+export function nullable<T>(kind: Schema<T>): Schema<T | null> {
   return {
     write: (value) => (value === null ? null : kind.write(value)),
     read: (given) => (given === null ? null : kind.read(given)),
@@ -140,33 +145,33 @@ export function maybe<T>(kind: Kind<T>): Kind<T | null> {
 
 /** Bytes and JSON are those of `kind`; here the value looks different. `read` may give undefined to
  *  refuse it. */
-export function converted<A, B>(
-  kind: Kind<A>,
+export function transform<A, B>(
+  kind: Schema<A>,
   read: (value: A) => B | undefined,
   write: (value: B) => A,
-): Kind<B> {
+): Schema<B> {
   return {
     write: (value) => kind.write(write(value)),
     read(given) {
       const value = kind.read(given);
-      if (value instanceof Refusal) return value;
+      if (value instanceof DecodeError) return value;
       const made = read(value);
-      return made === undefined ? new Refusal("invalid value") : made;
+      return made === undefined ? new DecodeError("invalid value") : made;
     },
   };
 }
 
 /** Of a longer one the writer leaves out the end. */
-export function list<T>(kind: Kind<T>, itemsMax: number): Kind<readonly T[]> {
+export function list<T>(kind: Schema<T>, itemsMax: number): Schema<readonly T[]> {
   return {
     write: (values) => values.slice(0, itemsMax).map((value) => kind.write(value)),
     read(given) {
       if (!Array.isArray(given) || given.length > itemsMax)
-        return new Refusal("not a list of the allowed length");
+        return new DecodeError("not a list of the allowed length");
       const values: T[] = [];
       for (const item of given) {
         const value = kind.read(item);
-        if (value instanceof Refusal) return value;
+        if (value instanceof DecodeError) return value;
         values.push(value);
       }
       return values;
@@ -175,33 +180,33 @@ export function list<T>(kind: Kind<T>, itemsMax: number): Kind<readonly T[]> {
 }
 
 /** In JSON, where older versions do not say it. */
-export function since<T>(kind: Kind<T>, otherwise: T): Kind<T> {
+export function withDefault<T>(kind: Schema<T>, otherwise: T): Schema<T> {
   return { ...kind, read: (given) => (given === undefined ? otherwise : kind.read(given)) };
 }
 
 /** A kind whose values are arrays in MessagePack. */
-interface Row<T> extends Kind<T> {
-  write(value: T): readonly Wire[];
+interface Row<T> extends Schema<T> {
+  write(value: T): readonly MsgpackValue[];
 }
 
 /** An array by place, in JSON an object by name, whose unknown names are left out. `isOpen`: later
  *  versions say more behind these fields, which is passed over. */
-export function record<F extends Fields>(fields: F, isOpen = false): Row<Values<F>> {
+export function struct<F extends Fields>(fields: F, isOpen = false): Row<Values<F>> {
   const names = Object.keys(fields);
   const kinds = Object.values(fields);
   return {
     write: (value) => kinds.map((kind, i) => kind.write(value[names[i]!])),
     read(given) {
-      if (typeof given !== "object" || given === null) return new Refusal("not an array");
+      if (typeof given !== "object" || given === null) return new DecodeError("not an array");
       const row: readonly unknown[] = Array.isArray(given)
         ? given
         : names.map((name) => (given as Readonly<Record<string, unknown>>)[name]);
       if (row.length < names.length || (row.length > names.length && !isOpen))
-        return new Refusal("wrong length");
+        return new DecodeError("wrong length");
       const values: Record<string, unknown> = {};
       for (let i = 0; i < names.length; i++) {
         const value = kinds[i]!.read(row[i]);
-        if (value instanceof Refusal) return new Refusal(`${names[i]}: ${value.why}`);
+        if (value instanceof DecodeError) return new DecodeError(`${names[i]}: ${value.reason}`);
         values[names[i]!] = value;
       }
       return values as Values<F>;
@@ -221,23 +226,23 @@ export function variants<T extends Table>(table: T): Row<Variant<T>> {
   const byType = new Map<unknown, Row<unknown>>();
   const byCode = new Map<unknown, Row<unknown>>();
   for (const [name, [code, fields]] of Object.entries(table)) {
-    const row = record({ type: { write: () => code, read: () => name }, ...fields });
+    const row = struct({ type: { write: () => code, read: () => name }, ...fields });
     byType.set(name, row);
     byCode.set(code, row);
   }
   return {
     write: (value) => byType.get(value.type)!.write(value),
     read(given) {
-      if (!Array.isArray(given)) return new Refusal("not an array");
+      if (!Array.isArray(given)) return new DecodeError("not an array");
       const row = byCode.get(given[0]);
-      return row === undefined ? new Refusal("unknown type") : (row.read(given) as Variant<T>);
+      return row === undefined ? new DecodeError("unknown type") : (row.read(given) as Variant<T>);
     },
   };
 }
 
 /** JSON text in a byte string. */
-export function json<T>(kind: Kind<T>, bytesMax: number): Kind<T> {
-  return converted(
+export function json<T>(kind: Schema<T>, bytesMax: number): Schema<T> {
+  return transform(
     bytes(bytesMax),
     (text) => fromJson(kind, text),
     (value) => new TextEncoder().encode(JSON.stringify(value)),
@@ -247,41 +252,41 @@ export function json<T>(kind: Kind<T>, bytesMax: number): Kind<T> {
 // ---------------------------------------------------------------------------------------------
 // What several schemas hold.
 
-export const address = record({ host: ipv4, port });
+export const address = struct({ host: ipv4, port });
 
 /** One running directory, by its id and by what was born with it. */
-export const member = { id: nodeId, incarnation: id16 };
+export const memberFields = { id: nodeId, incarnation: id16 };
 
 export const members = list(
-  record({ ...member, role: choice("voter", "learner", "joining") }),
-  MEMBERS_MAX,
+  struct({ ...memberFields, role: choice("voter", "learner", "joining") }),
+  MAX_MEMBERS,
 );
 
-export const configuration = record({ index: count, members });
+export const configuration = struct({ index: uint, members });
 
 /** A KeepRule. */
-export const keepRule = record({ bytes: maybe(count), ageMs: maybe(count) });
+export const retentionPolicy = struct({ bytes: nullable(uint), ageMs: nullable(uint) });
 
 /** A cluster that was restored or recovered from this one's log. `outlived` is set if this cluster
  *  has had a leader since, or the user has run `raft resume`. */
-export const child = record({ clusterId: id16, outlived: flag });
-export const CHILDREN_MAX = 8;
+export const successorCluster = struct({ clusterId: id16, outlived: bool });
+export const MAX_SUCCESSOR_CLUSTERS = 8;
 
 /** How many foundings on one log are remembered, for counting its entries. */
-export const FOUNDINGS_MAX = 64;
+export const MAX_EARLIER_INDEXES = 64;
 
-export const parent = record({
+export const predecessor = struct({
   clusterId: id16,
-  index: count,
-  term: count,
+  index: uint,
+  term: uint,
   chain: u32,
-  earlier: list(count, FOUNDINGS_MAX),
+  earlier: list(uint, MAX_EARLIER_INDEXES),
 });
 
-export const founding = record({
+export const bootstrapRecord = struct({
   cluster: clusterName,
-  founders: list(record(member), MEMBERS_MAX),
-  parent: maybe(parent),
+  founders: list(struct(memberFields), MAX_MEMBERS),
+  parent: nullable(predecessor),
 });
 
 // ---------------------------------------------------------------------------------------------
@@ -292,23 +297,30 @@ export const founding = record({
 
 /** What a positional array holds. Integers from 2^32 travel as float64 and stay exact up to
  *  2^53. */
-export type Wire = number | string | boolean | null | Uint8Array | Packed | readonly Wire[];
+export type MsgpackValue =
+  | number
+  | string
+  | boolean
+  | null
+  | Uint8Array
+  | Packed
+  | readonly MsgpackValue[];
 
 /** A byte string that holds a value, which is packed where the string is to lie: a page of the log
  *  is not copied once more. */
 export class Packed {
-  readonly value: Wire;
+  readonly value: MsgpackValue;
   readonly length: number;
 
-  constructor(value: Wire) {
+  constructor(value: MsgpackValue) {
     this.value = value;
     this.length = packedBytes(value);
   }
 }
 
-export const NULL = 0xc0;
-export const FALSE = 0xc2;
-export const TRUE = 0xc3;
+export const NULL_BYTE = 0xc0;
+export const FALSE_BYTE = 0xc2;
+export const TRUE_BYTE = 0xc3;
 
 /** An introduction with the founders of its cluster needs 7. */
 const DEPTH_MAX = 16;
@@ -326,7 +338,7 @@ const float = new DataView(new ArrayBuffer(8));
 
 /** The packed bytes, in memory of their own unless some is given: packedBytes(value) bytes. */
 export function pack(
-  value: Wire,
+  value: MsgpackValue,
   into: Uint8Array = new Uint8Array(packedBytes(value)),
 ): Uint8Array {
   write(into, 0, value);
@@ -335,7 +347,7 @@ export function pack(
 
 /** Packs up to 65,535 values as one array of at most 65,507 bytes. The bytes stand until the next
  *  call. */
-export function packBody(values: readonly Wire[]): Uint8Array {
+export function packBody(values: readonly MsgpackValue[]): Uint8Array {
   scratch[0] = 0xdc;
   scratch[1] = values.length >>> 8;
   scratch[2] = values.length;
@@ -345,7 +357,7 @@ export function packBody(values: readonly Wire[]): Uint8Array {
 }
 
 /** Each value in its shortest form, where it is to lie; returns where it ends. */
-export function write(target: Uint8Array, at: number, value: Wire): number {
+export function write(target: Uint8Array, at: number, value: MsgpackValue): number {
   if (typeof value === "number") return writeNumber(target, at, value);
   if (value instanceof Uint8Array) {
     const from = writeHead(target, at, 0xc4, value.length);
@@ -355,7 +367,7 @@ export function write(target: Uint8Array, at: number, value: Wire): number {
   if (value instanceof Packed)
     return write(target, writeHead(target, at, 0xc4, value.length), value.value);
   if (value === null || typeof value === "boolean") {
-    target[at] = value === null ? NULL : value ? TRUE : FALSE;
+    target[at] = value === null ? NULL_BYTE : value ? TRUE_BYTE : FALSE_BYTE;
     return at + 1;
   }
   if (typeof value === "string") return writeText(target, at, UTF8.encode(value));
@@ -412,7 +424,7 @@ function writeBig(target: Uint8Array, at: number, value: number, width: number):
 }
 
 /** pack(value).length, without packing. */
-export function packedBytes(value: Wire): number {
+export function packedBytes(value: MsgpackValue): number {
   if (typeof value === "number") return numberBytes(value);
   if (value instanceof Uint8Array || value instanceof Packed)
     return headBytes(value.length) + value.length;
@@ -468,7 +480,7 @@ function scan(bytes: Uint8Array): string | null {
 /** Where the scalar ends that begins at `at`, by its own word; NaN: this wire has no such type. */
 function scalarEnd(bytes: Uint8Array, at: number): number {
   const head = bytes[at]!;
-  if (head < 0x80 || head === NULL || head === FALSE || head === TRUE) return at + 1;
+  if (head < 0x80 || head === NULL_BYTE || head === FALSE_BYTE || head === TRUE_BYTE) return at + 1;
   if (head >= 0xa0 && head <= 0xbf) return at + 1 + (head & 0x1f);
   if (head >= 0xcc && head <= 0xce) return at + 1 + (1 << (head - 0xcc));
   if (head === 0xcb) return at + 9;
@@ -486,8 +498,8 @@ function bigAt(bytes: Uint8Array, at: number, width: number): number {
 }
 
 /** Reads in place what is too frequent for unpack(): counts, byte strings, and arrays of them. What
- *  it gave is to be believed once `isDone` holds, for beyond the end there is anything. */
-export class Reader {
+ *  it gave is to be believed once `isAtEnd` holds, for beyond the end there is anything. */
+export class MsgpackReader {
   readonly #bytes: Uint8Array;
   #at: number;
 
@@ -497,7 +509,7 @@ export class Reader {
   }
 
   /** All was read, and nothing beyond it. */
-  get isDone(): boolean {
+  get isAtEnd(): boolean {
     return this.#at === this.#bytes.length;
   }
 
@@ -509,7 +521,7 @@ export class Reader {
   }
 
   /** A safe integer of at least 0; -1: something else is there. */
-  count(): number {
+  uint(): number {
     const head = this.#bytes[this.#at++]!;
     if (head < 0x80) return head;
     if (head >= 0xcc && head <= 0xce) return this.#big(1 << (head - 0xcc));
@@ -530,7 +542,7 @@ export class Reader {
   }
 
   /** True, and passes over it, where this byte is the next value. */
-  skips(byte: number): boolean {
+  skipByte(byte: number): boolean {
     if (this.#bytes[this.#at] !== byte) return false;
     this.#at++;
     return true;

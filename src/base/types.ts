@@ -33,7 +33,7 @@ export interface NodeIdentity {
 
 /** The sorted (id, incarnation) pairs that founded the cluster, once and for good. Every founder
  *  makes the same one by itself, so nothing local (no time) is in it. */
-export interface FoundingRecord {
+export interface BootstrapRecord {
   readonly cluster: string;
   readonly founders: readonly { readonly id: NodeId; readonly incarnation: Incarnation }[];
   /** The log that this cluster was founded on, by `raft recover` or `raft restore`; null: none. */
@@ -50,7 +50,7 @@ export interface FoundingRecord {
 }
 
 /** What is kept of the log. Both null: everything. */
-export interface KeepRule {
+export interface RetentionPolicy {
   /** Of records, not of files. */
   readonly bytes: number | null;
   readonly ageMs: number | null;
@@ -58,4 +58,4 @@ export interface KeepRule {
 
 /** Runs in a node what the world has for it: a timer is over, a datagram has come, a write has
  *  ended. What that throws ends the node and goes no further. */
-export type Enter = (run: () => void) => void;
+export type CallbackRunner = (run: () => void) => void;

@@ -4,7 +4,7 @@
 import { advice, shellQuote } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
-import type { EndingSignal } from "../os/signals.ts";
+import type { TerminationSignal } from "../os/signals.ts";
 import type { SettingsReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { WordsExpected } from "./args/syntax.ts";
@@ -28,7 +28,7 @@ export interface CommandContext {
   readonly signal: AbortSignal;
   /** From now on each of these signals is told to `take` instead, and ends nothing: for a command
    *  whose end is that of a program which it runs. */
-  readonly takeSignals: (take: (signal: EndingSignal) => void) => void;
+  readonly takeSignals: (take: (signal: TerminationSignal) => void) => void;
   /** From now on, the error that ends the command is passed to `take` instead of being printed.
    *  `stack` is set if the error is a bug. */
   readonly takeFailures: (take: (failure: CommandError, stack?: string) => void) => void;

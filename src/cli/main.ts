@@ -8,9 +8,9 @@ import { version } from "../../package.json";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../diagnostics/format.ts";
 import { systemClock } from "../os/clock.ts";
-import { DiskFailure, isFull } from "../os/disk.ts";
-import { homeOf } from "../os/host.ts";
-import { dieBy, type EndingSignal, onEndingSignal } from "../os/signals.ts";
+import { DiskFailure, isDiskFull } from "../os/disk.ts";
+import { homeDirectoryOf } from "../os/host.ts";
+import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { SettingsReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
@@ -38,14 +38,14 @@ const unread = new AbortController();
 /** The command that runs changes something: it goes on then. */
 let changes = false;
 /** Set by a command that ends when a program does, and not by signals. */
-let takesSignal: ((signal: EndingSignal) => void) | null = null;
+let takesSignal: ((signal: TerminationSignal) => void) | null = null;
 /** Set by a command that writes a log, where its failure belongs too. */
 let takesFailure: ((failure: CommandError, stack?: string) => void) | null = null;
 const terminal = openTerminal((lost) => unread.abort(lost));
 const machine: Machine = {
   platform: process.platform,
   environment: process.env,
-  homeDirectory: homeOf,
+  homeDirectory: homeDirectoryOf,
   executableDirectory: isCompiled ? dirname(process.execPath) : null,
   workingDirectory: process.cwd(),
   // Tests set the variable so that they never touch a real service.
@@ -64,8 +64,8 @@ const context: CommandContext = {
   takeFailures: (take) => void (takesFailure = take),
 };
 
-let endedBy: EndingSignal | null = null;
-onEndingSignal((signal) => {
+let endedBy: TerminationSignal | null = null;
+onTerminationSignal((signal) => {
   if (endedBy !== null && takesSignal === null) exit(130);
   endedBy = signal;
   if (takesSignal === null) controller.abort();
@@ -85,7 +85,7 @@ exit(told);
 function exit(code: number): never {
   const isInterrupted = code === 0 && endedBy === "SIGINT" && takesSignal === null;
   const byIt = [128 + constants.signals[endedBy ?? "SIGINT"], ...(takesSignal ? [] : [130])];
-  if (endedBy !== null && (byIt.includes(code) || isInterrupted)) dieBy(endedBy);
+  if (endedBy !== null && (byIt.includes(code) || isInterrupted)) exitBySignal(endedBy);
   process.exit(code);
 }
 
@@ -173,7 +173,7 @@ function failureOf(error: unknown, typed: readonly string[]): CommandError {
   if (error instanceof DiskFailure) {
     const head = error.owner === null ? "cannot access " : "";
     const message = `${head}${error.message}${asOwnerText(error, context)}`;
-    if (isFull(error)) return new CommandError(message, 4);
+    if (isDiskFull(error)) return new CommandError(message, 4);
     return new CommandError(message, PLACE_CODES.has(error.code) ? 2 : 7);
   }
   const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);

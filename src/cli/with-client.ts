@@ -1,6 +1,6 @@
 /** A client for the length of one command, and its failures in a person's words. */
 
-import { listOf, nodesText } from "../base/lists.ts";
+import { formatList, formatNodes } from "../base/lists.ts";
 import { parseTimeout } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
@@ -283,9 +283,9 @@ export function nobodyAnswersText(
 
 function searchLines({ interfaces, ways }: NobodyAnswers): readonly string[] {
   const discovery = ways.filter((way) => way === "multicast" || way === "broadcast");
-  const from = interfaces.length === 0 ? "" : ` from ${listOf(interfaces)}`;
+  const from = interfaces.length === 0 ? "" : ` from ${formatList(interfaces)}`;
   const methods = [
-    ...(discovery.length === 0 ? [] : [`by ${listOf(discovery)}${from}`]),
+    ...(discovery.length === 0 ? [] : [`by ${formatList(discovery)}${from}`]),
     ...(ways.length === discovery.length ? [] : ["at their known addresses"]),
   ];
   return methods.length === 0 ? [] : [`Searched for nodes ${methods.join(", and ")}.`];
@@ -304,7 +304,7 @@ function otherClusterLines({ heard, cluster }: NobodyAnswers, hints: Hints): rea
 /** "leader bob@lab-21", "waiting for node 3" */
 export function stateText({ leader, waitingFor }: HeardCluster): string {
   if (leader !== null) return `leader ${leader.userHost || `node ${leader.id}`}`;
-  return waitingFor.length > 0 ? `waiting for ${nodesText(waitingFor)}` : "no leader";
+  return waitingFor.length > 0 ? `waiting for ${formatNodes(waitingFor)}` : "no leader";
 }
 
 function nextSteps(

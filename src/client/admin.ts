@@ -3,10 +3,10 @@
  *  bound to what it was meant for (a boot id, a term, the index of the configuration or rule before
  *  it), so a repeated one never hits the next leader. */
 
-import type { KeepRule, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
+import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { sleep } from "../os/clock.ts";
-import type { LeaderHint, NodeReport, RefusalCode } from "../protocol/requests.ts";
+import type { LeaderHint, NodeReport, RejectionCode } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/directory/successor.ts";
@@ -291,7 +291,7 @@ export class AdminClient extends LockClient {
    *   `isTrial`, the index that the policy would retain; nothing is changed.
    */
   async keep(
-    rule: KeepRule,
+    rule: RetentionPolicy,
     options: TimeOptions & { readonly isTrial?: boolean } = {},
   ): Promise<LogIndex> {
     const endMs = this.endMs(options);
@@ -479,7 +479,7 @@ function passing(error: unknown): RaftError {
 }
 
 /** Of a refusal. */
-function codeOf(error: unknown): RefusalCode | null {
+function codeOf(error: unknown): RejectionCode | null {
   return error instanceof RefusedError ? error.refusal.code : null;
 }
 

@@ -12,7 +12,7 @@ import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
 import type { Response } from "../protocol/requests.ts";
-import { newerOf } from "../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import type { ClientWire } from "./network.ts";
 import { RaftError } from "./types.ts";
@@ -107,7 +107,7 @@ export class ClusterBinding {
       return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(one);
     const two = responsive.find((node) => clusterOf(node) !== clusterOf(one));
     if (two === undefined) return null;
-    const newer = newerOf(one.remote.hello.founding, two.remote.hello.founding);
+    const newer = whichIsSuccessor(one.remote.hello.founding, two.remote.hello.founding);
     // Nodes without a leader leave service as soon as they discover their successor. A client that
     // was already running waits for that, so that it reports the replacement and not a conflict.
     const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
@@ -132,7 +132,7 @@ export class ClusterBinding {
     const { founding, children } = node.remote.hello;
     return this.#activeNodes().some(
       (other) =>
-        newerOf(other.remote.hello.founding, founding) === 0 &&
+        whichIsSuccessor(other.remote.hello.founding, founding) === 0 &&
         !children.some(({ clusterId }) => clusterId === clusterOf(other)),
     );
   }

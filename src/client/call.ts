@@ -8,7 +8,7 @@
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import {
   encodeRequest,
-  type RefusalCode,
+  type RejectionCode,
   type Request,
   type Response,
 } from "../protocol/requests.ts";
@@ -20,7 +20,7 @@ export type Refusal = Extract<Response, { type: "refused" }>;
 
 /** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
  *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
-export const REFUSALS: Readonly<Record<RefusalCode, "elsewhere" | "after" | "stop">> = {
+export const REFUSALS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "stop">> = {
   "not leader": "elsewhere",
   "no leader": "elsewhere",
   "not founded": "elsewhere",

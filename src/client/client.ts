@@ -1,7 +1,7 @@
 /** A client of one cluster: the public library's face. Its class is written in three parts, each in
  *  a file of its own: what sends and reads is here. */
 
-import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../base/types.ts";
+import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
@@ -212,7 +212,7 @@ export class RaftClient extends AdminClient {
   }
 
   /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
-  get founding(): FoundingRecord | null {
+  get founding(): BootstrapRecord | null {
     const { finder } = this.calls;
     return finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.founding ?? null;
   }

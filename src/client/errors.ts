@@ -1,13 +1,13 @@
 /** Sentences for calls that failed: what was tried, who answered, what may be done next.
  *  Indentation and the commands to type are the executable's. */
 
-import { nodesText } from "../base/lists.ts";
+import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { commandVoice, type Fact, sentenceOf, silenceText } from "../diagnostics/diagnostics.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { networkFacts } from "../diagnostics/findings.ts";
 import { asParagraph, countText, MAY_HAVE_LEADER } from "../diagnostics/format.ts";
-import type { RefusalCode, Request } from "../protocol/requests.ts";
+import type { RejectionCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { isSilent } from "./binding.ts";
 import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
@@ -30,7 +30,7 @@ const AFTER_GAP = "an earlier append of the same session is not in the log";
 const RETRY_IN_ORDER = "Retry the appends of a session in their original order.";
 
 /** The reason for each rejection, for responses that carry no text of their own. */
-const REJECTION_REASONS: Readonly<Record<RefusalCode, string>> = {
+const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
   "not leader": "the node is not the leader",
   "no leader": NO_LEADER_REACHABLE,
   "not founded": "the cluster has not been bootstrapped yet",
@@ -200,7 +200,7 @@ export function callFailure(call: Call, around: Circumstances): RaftError {
 
 /** Reports whether the retransmission of a request that succeeded can get this rejection. In a
  *  cluster without a key, removing a member also removes the permission of its machine. */
-function mayFollowSuccess(request: Request, code: RefusalCode): boolean {
+function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
   if (request.type === "members") return request.change.type === "remove" && code === "forbidden";
   return request.type === "keep" && code === "outdated";
 }
@@ -348,7 +348,7 @@ function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
   if (refusal?.code === "disk full" || lacksRoom(status)) return fullReason(around);
   if (refusal !== null && saysWhy(refusal)) return { why: rejectionReason(refusal), details: {} };
   const heard = answering(around);
-  const reachable = `${nodesText(heard)} ${heard.length === 1 ? "is" : "are"} reachable`;
+  const reachable = `${formatNodes(heard)} ${heard.length === 1 ? "is" : "are"} reachable`;
   const answers = (why: string, details: Reason["details"] = {}): Reason => ({
     why: `${why} (${reachable})`,
     details,
@@ -372,7 +372,7 @@ function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
     .map(({ id }) => id);
   const { voters } = status;
   const missing =
-    ids.length === 0 ? "" : `, but ${nodesText(ids)} ${ids.length === 1 ? "is" : "are"} not`;
+    ids.length === 0 ? "" : `, but ${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} not`;
   const needed = majorityOf(voters);
   const heading = voters - ids.length < needed ? NO_LEADER_REACHABLE : "the cluster has no leader";
   const caveat = ids.length >= needed ? ` ${MAY_HAVE_LEADER}` : "";

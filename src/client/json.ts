@@ -1,7 +1,7 @@
 /** What a cluster says as programs read it: the fields of `--json` and of the answers over HTTP.
  *  They rely on each; new ones may come. */
 
-import { addressText } from "../base/hosts.ts";
+import { formatAddress } from "../base/hosts.ts";
 import type { NameChange, NameKind } from "../protocol/leases.ts";
 import type {
   ClusterStatus,
@@ -82,7 +82,7 @@ function base64Of(bytes: Uint8Array): string {
 }
 
 export function leaderJson({ id, address, term }: LeaderAnswer): Record<string, unknown> {
-  return { id, address: address === null ? null : addressText(address), term };
+  return { id, address: address === null ? null : formatAddress(address), term };
 }
 
 /** Returns the name by which tables and JSON show a role. */
@@ -126,7 +126,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       rttMs: row.rttMs,
       fsyncMs: row.fsyncMs,
       longestPauseMs: row.longestPauseMs,
-      address: row.address === null ? null : addressText(row.address),
+      address: row.address === null ? null : formatAddress(row.address),
       host: row.host,
       uptimeS: row.uptimeMs === null ? null : Math.floor(row.uptimeMs / 1_000),
       version: row.version,

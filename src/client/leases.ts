@@ -2,7 +2,7 @@
  *  it, not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
 
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import { hourAndMinute, sleep } from "../os/clock.ts";
+import { formatHourAndMinute, sleep } from "../os/clock.ts";
 import {
   formatName,
   holderText,
@@ -215,5 +215,5 @@ function belongsText(name: string, row: NameRow | undefined): string {
 
 /** Appends the time, if it is known: `lock "vip" is held by ben@lab-08 (since 14:07)`. */
 export function sinceText(text: string, sinceMs: WallMs | null): string {
-  return sinceMs === null ? text : `${text} (since ${hourAndMinute(sinceMs)})`;
+  return sinceMs === null ? text : `${text} (since ${formatHourAndMinute(sinceMs)})`;
 }

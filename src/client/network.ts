@@ -11,8 +11,8 @@ import {
   type DiscoveryEnvironment,
   systemDiscovery,
 } from "../discovery/discovery.ts";
-import { afterArrivals, type Clock, type Entropy, systemClock } from "../os/clock.ts";
-import { datagramSizes } from "../os/host.ts";
+import { afterPendingIo, type Clock, type Entropy, systemClock } from "../os/clock.ts";
+import { datagramSizeLimits } from "../os/host.ts";
 import type { Frame } from "../protocol/frames.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -90,7 +90,7 @@ export function environmentOn(ground: () => WireGround): ClientEnvironment {
 export const systemGround: WireGround = {
   clock: systemClock,
   discovery: systemDiscovery,
-  datagramBytesMax: datagramSizes(),
+  datagramBytesMax: datagramSizeLimits(),
   openUdpSocket,
 };
 
@@ -202,7 +202,7 @@ class Pump {
   later(): void {
     if (this.#isAsked) return;
     this.#isAsked = true;
-    this.#clock.soon(() => {
+    this.#clock.defer(() => {
       this.#isAsked = false;
       this.soon();
     });
@@ -224,7 +224,7 @@ class Pump {
     if (dueMs >= this.#dueMs) return;
     this.#cancel();
     this.#dueMs = dueMs;
-    this.#cancel = afterArrivals(this.#clock, Math.max(0, dueMs - nowMs), () => {
+    this.#cancel = afterPendingIo(this.#clock, Math.max(0, dueMs - nowMs), () => {
       this.#dueMs = Infinity;
       this.later();
     });

@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import { POINT_READS_PER_REQUEST_MAX } from "../protocol/requests.ts";
+import { MAX_POINT_READS_PER_REQUEST } from "../protocol/requests.ts";
 import { RaftError } from "./types.ts";
 
 /** An entry's bytes, or null if there is no user entry at the index. */
@@ -32,7 +32,7 @@ export class PointReads {
 
   /** Reads the entry at `index`. Concurrent callers may get the same array. */
   read(index: LogIndex): Promise<Payload> {
-    if (this.#queued.size === 0) this.#clock.soon(() => this.#flush());
+    if (this.#queued.size === 0) this.#clock.defer(() => this.#flush());
     const callers = this.#queued.get(index) ?? [];
     this.#queued.set(index, callers);
     return new Promise((resolve, reject) => void callers.push({ resolve, reject }));
@@ -44,7 +44,7 @@ export class PointReads {
       .map(([index, callers]) => ({ index, callers }))
       .sort((a, b) => a.index - b.index);
     this.#queued = new Map();
-    while (reads.length > 0) void this.#complete(reads.splice(0, POINT_READS_PER_REQUEST_MAX));
+    while (reads.length > 0) void this.#complete(reads.splice(0, MAX_POINT_READS_PER_REQUEST));
   }
 
   async #complete(

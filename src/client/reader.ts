@@ -3,13 +3,13 @@
 
 import type { LogIndex, Term } from "../base/types.ts";
 import {
-  decisionOf,
-  eachPayload,
-  isChildsFirst,
-  NO_DECISION,
+  decodeControlCommand,
+  forEachPayload,
+  startsSuccessorCluster,
+  NO_COMMAND,
   verifyRecords,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
 } from "../protocol/record.ts";
 import type { ReadRequest, Response } from "../protocol/requests.ts";
 import { giveBackWireMemory } from "../transport/buffer-pool.ts";
@@ -70,7 +70,8 @@ export class Cursor {
         throw contradiction(head.firstIndex);
       if (head.lastIndex >= this.next) {
         // The indexes of a gap hold no entries, so the cursor passes all of them at once.
-        const end = (isChildsFirst(head) ? head.lastIndex : Math.min(head.lastIndex, until)) + 1;
+        const end =
+          (startsSuccessorCluster(head) ? head.lastIndex : Math.min(head.lastIndex, until)) + 1;
         if (all || head.kind === RECORD_KIND.user)
           parts.push({ head, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
@@ -85,7 +86,7 @@ export class Cursor {
 
 /** The entries of the record at `offset` from `from` on and before `end`. */
 interface Part {
-  readonly head: RecordHead;
+  readonly head: RecordHeader;
   readonly offset: number;
   readonly from: LogIndex;
   readonly end: LogIndex;
@@ -95,10 +96,10 @@ const NEWLINE = 10;
 
 function pageOf(bytes: Uint8Array, parts: readonly Part[], next: LogIndex): LogPage {
   /** Where each entry lies. A record that covers a gap holds a single one, at its first index. */
-  const walk = (tell: (head: RecordHead, index: LogIndex, from: number, to: number) => void) => {
+  const walk = (tell: (head: RecordHeader, index: LogIndex, from: number, to: number) => void) => {
     for (const { head, offset, from, end } of parts) {
       let index = head.firstIndex;
-      const isWhole = eachPayload(bytes, offset, (start, stop) => {
+      const isWhole = forEachPayload(bytes, offset, (start, stop) => {
         if (index >= from && index < end) tell(head, index, start, stop);
         index += 1;
       });
@@ -142,11 +143,11 @@ function corruptRead(reason: string): RaftError {
 /** By the number of the record's kind. */
 const KINDS = "entry noop configuration trim keep claim release done position format".split(" ");
 
-function entryOf(head: RecordHead, index: LogIndex, bytes: Uint8Array): LogEntry {
+function entryOf(head: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
   const { term, timeMs } = head;
   const entry = { index, term, timeMs, kind: KINDS[head.kind] as LogEntry["kind"], bytes };
   if (head.kind <= RECORD_KIND.noop) return entry;
-  const { members, ...decision } = decisionOf(head.kind, bytes) ?? NO_DECISION;
+  const { members, ...decision } = decodeControlCommand(head.kind, bytes) ?? NO_COMMAND;
   return { ...entry, ...(members && { configuration: { index, members } }), ...decision };
 }
 

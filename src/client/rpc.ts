@@ -521,7 +521,7 @@ export class Calls {
       // A timer can fire a fraction of a millisecond early.
       const firedMs = Math.max(ms, this.clock.monotonicMs());
       // The runtime reads its sockets between two rounds of immediate callbacks.
-      this.clock.soon(() => this.clock.soon(() => this.#wakeMs === ms && this.#wake(firedMs)));
+      this.clock.defer(() => this.clock.defer(() => this.#wakeMs === ms && this.#wake(firedMs)));
     });
   }
 

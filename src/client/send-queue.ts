@@ -1,7 +1,7 @@
 /** Calls whose entries have not left yet, in order: merged into batches, each with its own
  *  deadline. */
 
-import { ENTRIES_PER_RECORD_MAX, ENTRY_BYTES_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
+import { MAX_ENTRIES_PER_RECORD, MAX_ENTRY_BYTES, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { HeldLock } from "../protocol/leases.ts";
@@ -159,15 +159,15 @@ export function checkEntries(payloads: readonly Uint8Array[]): number {
     throw new RaftError("nothing was appended: the list of entries is empty", 8, {
       advice: "Retry with at least one entry.",
     });
-  if (largest > ENTRY_BYTES_MAX)
+  if (largest > MAX_ENTRY_BYTES)
     throw new RaftError(
-      `nothing was appended: an entry has ${largest} bytes, but the limit is ${ENTRY_BYTES_MAX} bytes`,
+      `nothing was appended: an entry has ${largest} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`,
       8,
       { advice: "Retrying will not help. Split the entry into smaller entries." },
     );
-  if (payloads.length > ENTRIES_PER_RECORD_MAX || bytes > PAYLOADS_BYTES_MAX) {
+  if (payloads.length > MAX_ENTRIES_PER_RECORD || bytes > MAX_PAYLOADS_BYTES) {
     throw new RaftError(
-      `nothing was appended: the request has ${payloads.length} entries and ${bytes} bytes, but the limits are ${ENTRIES_PER_RECORD_MAX} entries and ${PAYLOADS_BYTES_MAX} bytes`,
+      `nothing was appended: the request has ${payloads.length} entries and ${bytes} bytes, but the limits are ${MAX_ENTRIES_PER_RECORD} entries and ${MAX_PAYLOADS_BYTES} bytes`,
       8,
       { advice: "Retrying will not help. Send the entries in several smaller requests." },
     );

@@ -460,7 +460,7 @@ export class Sessions {
    *  all. */
   afterTurn(run: () => void): void {
     if (this.#afterTurn.push(run) > 1) return;
-    this.calls.clock.soon(() => {
+    this.calls.clock.defer(() => {
       const waiting = this.#afterTurn;
       this.#afterTurn = [];
       for (const each of waiting) each();

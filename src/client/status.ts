@@ -4,7 +4,7 @@
  *  is shown as it was last known by the leader, or by whoever heard it last. Then strangers that
  *  wait outside. Before founding: one row per founder. Pure. */
 
-import { userAndHost } from "../base/hosts.ts";
+import { splitUserHost } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Fact, JoiningFact } from "../diagnostics/diagnostics.ts";
@@ -13,7 +13,7 @@ import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeReport, PeerReport } from "../protocol/requests.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
-import { entriesBetween } from "../storage/directory/successor.ts";
+import { countEntriesBetween } from "../storage/directory/successor.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { ClusterStatus, StatusRow } from "./types.ts";
 
@@ -249,7 +249,7 @@ function healthOf(
  *  because index gaps before the start of the log may be unknown. */
 export function lagOf({ parent, firstIndex, commitIndex }: NodeReport, index: LogIndex): number {
   const after = parent === null ? index : Math.max(index, firstIndex - 1);
-  return Math.max(0, entriesBetween(parent, after, commitIndex));
+  return Math.max(0, countEntriesBetween(parent, after, commitIndex));
 }
 
 /** True when one of the two has not heard the other lately, though that one leads long enough. */
@@ -393,7 +393,7 @@ export function emptyRow(
 }
 
 function hostOf(userHost: string | null): string | null {
-  return userHost === null ? null : userAndHost(userHost).host;
+  return userHost === null ? null : splitUserHost(userHost).host;
 }
 
 /** Whether everybody that is believed to run has answered: nothing more is worth waiting for. */
@@ -596,8 +596,8 @@ export function joiningFact(
   const missing = isSilent(id, heldIndex === 0 ? STRANGER_MS : CONTACT_MS)
     ? [id]
     : voters.filter((voter) => isRaised && isSilent(voter, CONTACT_MS));
-  const entries = Math.max(0, entriesBetween(parent, firstIndex - 1, heldIndex));
-  const of = entriesBetween(parent, firstIndex - 1, commitIndex);
+  const entries = Math.max(0, countEntriesBetween(parent, firstIndex - 1, heldIndex));
+  const of = countEntriesBetween(parent, firstIndex - 1, commitIndex);
   return { type: "joining", id, entries, of, missing };
 }
 

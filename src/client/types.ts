@@ -2,7 +2,7 @@
  *  library. */
 
 import type { Address } from "../base/hosts.ts";
-import type { ClusterId, KeepRule, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
+import type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
 import type { Fact, FoundersSaid, JoiningFact } from "../diagnostics/diagnostics.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { HeldLock, NameChange } from "../protocol/leases.ts";
@@ -77,7 +77,7 @@ export interface LogEntry {
   /** Of a trim: entries below are gone. */
   readonly firstEntry?: LogIndex;
   /** Of a keep entry: the rule from there on. */
-  readonly keep?: KeepRule;
+  readonly keep?: RetentionPolicy;
   /** Of a claim, a release, a job that is done or the position of a reader. */
   readonly change?: NameChange;
   /** Of a format entry: the release that the log needs from there on, 10203 for 1.2.3. */
@@ -122,7 +122,7 @@ export interface FollowOptions extends LogOptions {
 
 /** What a cluster keeps of its log. */
 export interface KeptLog {
-  readonly rule: KeepRule;
+  readonly rule: RetentionPolicy;
   /** Entries before it were let go: whoever asks for them is refused (exit code 8). */
   readonly firstIndex: LogIndex;
   /** The last one that is committed. */

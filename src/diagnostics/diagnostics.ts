@@ -1,10 +1,10 @@
 /** The problems that a cluster can have, and the message for each. Node logs, `raft status` and
  *  client errors all use these messages, so the same cause always gets the same advice. Pure. */
 
-import { listOf, nodesText } from "../base/lists.ts";
-import type { ClusterId, KeepRule, LogIndex, NodeId, WallMs } from "../base/types.ts";
+import { formatList, formatNodes } from "../base/lists.ts";
+import type { ClusterId, RetentionPolicy, LogIndex, NodeId, WallMs } from "../base/types.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
-import { hourAndMinute } from "../os/clock.ts";
+import { formatHourAndMinute } from "../os/clock.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { foundersFlag, Hints } from "./command-suggestions.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "./durations.ts";
@@ -96,7 +96,7 @@ export type Fact = Readonly<
   /** Members' clocks are more than an hour apart, and entries were to go by their age. */
   | { type: "clocks apart" }
   /** Entries have expired, and the leader does not trust its clock yet. */
-  | { type: "retention delayed"; rule: KeepRule }
+  | { type: "retention delayed"; rule: RetentionPolicy }
   /** Entries have changed on this disk, or cannot be read, since its node started: so many are
    *  repaired, and so many left. `keepFrom`: where the only voter's log is sound; else null. */
   | { type: "rot"; repaired: number; left: number; keepFrom: LogIndex | null }
@@ -311,7 +311,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "not founded": ({ ids }, { hints }) => {
     const start = `Start ${ids.length === 1 ? "the" : "each"} missing node on another machine or in another terminal:`;
     return lines(
-      `waiting for ${nodesText(ids)} to start`,
+      `waiting for ${formatNodes(ids)} to start`,
       "The cluster is bootstrapped when all of its initial members are running.",
       advice(hints.local === null ? start : START_LOCAL, ...new Set(ids.map((id) => hints.up(id)))),
     );
@@ -322,7 +322,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       "cannot bootstrap the cluster because the nodes disagree on its initial members",
       ...said.map(
         ({ founders, by }) =>
-          `${capitalized(nodesText(by))} ${by.length === 1 ? "uses" : "use"} ${foundersFlag(founders)}.`,
+          `${capitalized(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${foundersFlag(founders)}.`,
       ),
       "Restart the nodes that have the wrong setting, so that all use the same one.",
     ),
@@ -347,7 +347,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   unheard: ({ ids, ownHost }, { hints, self }, seconds) => {
-    const heading = `no response from ${nodesText(ids)} for ${formatDuration(seconds * 1_000)}`;
+    const heading = `no response from ${formatNodes(ids)} for ${formatDuration(seconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (hints.local !== null) return lines(heading, `${firewall} on the loopback interface.`);
     const theirs = ids.map((id) => `HOST-OF-${id}`).join(",");
@@ -359,7 +359,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
         hints.up(self, ` --peers ${theirs}`),
       ),
       advice(
-        `Then restart ${nodesText(ids)} with:`,
+        `Then restart ${formatNodes(ids)} with:`,
         ...ids.map((id) => hints.up(id, ` --peers ${ownHost}`)),
       ),
     );
@@ -368,7 +368,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   // No advice, because each unreachable node is reported as a fact of its own.
   "no majority": ({ ids, needed, voters }) => {
     const quorum = `${needed} of ${voters} voters ${needed === 1 ? "is" : "are"} needed`;
-    const missing = `${nodesText(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
+    const missing = `${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} unreachable`;
     if (voters - ids.length < needed)
       return lines(
         `this node has no leader and cannot reach a quorum (${quorum}; ${missing})`,
@@ -391,13 +391,13 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     lines(
       `node ${id} is running but cannot communicate with the leader, node ${leader}`,
       heardBy.length > 0 &&
-        `${capitalized(nodesText(heardBy))} still ${heardBy.length === 1 ? "receives" : "receive"} messages from node ${id}.`,
+        `${capitalized(formatNodes(heardBy))} still ${heardBy.length === 1 ? "receives" : "receive"} messages from node ${id}.`,
       `Check the network between nodes ${id} and ${leader}, and allow ${PORTS} in both directions.`,
     ),
 
   "broken link": ({ ids }) =>
     lines(
-      `${nodesText(ids)} cannot reach each other`,
+      `${formatNodes(ids)} cannot reach each other`,
       "If the current leader fails, they may be unable to elect a new one.",
       `Check the network between them, and allow ${PORTS} in both directions.`,
     ),
@@ -414,7 +414,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       );
     return lines(
       heading,
-      `It will not become a voter until ${nodesText(missing)} ${missing.length === 1 ? "responds or is" : "respond or are"} removed, because another voter would increase the quorum size.`,
+      `It will not become a voter until ${formatNodes(missing)} ${missing.length === 1 ? "responds or is" : "respond or are"} removed, because another voter would increase the quorum size.`,
     );
   },
 
@@ -468,7 +468,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   "disk full": ({ peers, leftBytes, logBytes, diskBytes, keepBytes }, { hints }) => {
-    const nodes = nodesText(peers.map(({ id }) => id));
+    const nodes = formatNodes(peers.map(({ id }) => id));
     const [has, it] =
       peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
     const share = `${sizeText(logBytes)} of the ${sizeText(diskBytes)} disk`;
@@ -479,7 +479,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     return lines(
       `${nodes} ${has} too little free disk space to store new entries`,
       diskBytes > 0 && lines(spaceNeededText(diskBytes), usage),
-      `Free some disk space on ${listOf([...new Set(peers.map((peer) => hostText(peer)))])}. ${it} automatically.`,
+      `Free some disk space on ${formatList([...new Set(peers.map((peer) => hostText(peer)))])}. ${it} automatically.`,
       keepBytes !== null && retentionAdvice(keepBytes, hints),
     );
   },
@@ -568,10 +568,10 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
 
   "data gone": ({ ids, needed, best }, { hints }) => {
     const isOne = ids.length === 1;
-    const all = `${nodesText(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
+    const all = `${formatNodes(ids)} ${isOne ? "is restarted with its" : "are restarted with their"}`;
     const some = `${numberWord(needed)} of these nodes ${needed === 1 ? "is restarted with its" : "are restarted with their"}`;
     return lines(
-      `quorum is lost because ${nodesText(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
+      `quorum is lost because ${formatNodes(ids)} ${isOne ? "is running without its" : "are running without their"} original data`,
       `The cluster can continue only if ${needed === ids.length ? all : some} original data directory.`,
       best !== null &&
         (best.knowsCommitted
@@ -591,7 +591,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   "id in use": ({ peer, sinceMs, freeId, founded }, { cluster, hints }) =>
     lines(
       `node ${peer.id} of cluster "${cluster}" is already running`,
-      `${capitalized(peerText(peer, true))} was started at ${hourAndMinute(sinceMs)}, and each node needs its own ID.`,
+      `${capitalized(peerText(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
       advice(`To join cluster "${cluster}", start this node with an unused ID:`, hints.up(freeId)),
       founded && advice("Then add it to the cluster:", hints.command(`members add ${freeId}`)),
       advice(
@@ -661,7 +661,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
             hints.command(`members replace ${id}`),
           )
         : lines(
-            `The cluster cannot register the copy as node ${id}, because it has no quorum without the original data of ${nodesText(lost)}.`,
+            `The cluster cannot register the copy as node ${id}, because it has no quorum without the original data of ${formatNodes(lost)}.`,
             recoverAdvice(id, `the machine of node ${id}`, hints),
           ),
     ),
@@ -771,7 +771,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   "two foundings": ({ peers, members, selfIsMember }, voice) => {
-    const others = listOf([...members, ...peers].map((peer) => peerText(peer)));
+    const others = formatList([...members, ...peers].map((peer) => peerText(peer)));
     const sites = [...(selfIsMember ? [] : [ownSite(voice)]), ...peers.map(siteOf)];
     return lines(
       `there are two conflicting attempts to bootstrap cluster "${voice.cluster}"`,
@@ -802,7 +802,7 @@ export const SEEN_BY_ONE: ReadonlySet<Fact["type"]> = new Set([
 export function endOf(fact: Fact): string | null {
   if (fact.type !== "disk full") return null;
   const ids = fact.peers.map(({ id }) => id);
-  return `${nodesText(ids)} ${ids.length === 1 ? "has" : "have"} enough free disk space again`;
+  return `${formatNodes(ids)} ${ids.length === 1 ? "has" : "have"} enough free disk space again`;
 }
 
 /** Says in one line since when a member has been unreachable. */

@@ -1,7 +1,7 @@
 /** Why a data directory cannot be used, in the words that a person reads. */
 
 import type { NodeId } from "../base/types.ts";
-import { hourAndMinute } from "../os/clock.ts";
+import { formatHourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import { isSuspended, machineBootId } from "../os/file-system.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
@@ -55,7 +55,7 @@ export function heldSentence(
   const state = isWanted && action === undefined ? "already running" : "running";
   const where = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
   return [
-    `${subject} is ${state} on this machine (${where}, since ${hourAndMinute(sinceMs)})`,
+    `${subject} is ${state} on this machine (${where}, since ${formatHourAndMinute(sinceMs)})`,
     advice("To see its status:", `${hints.executable} status${flag}`),
     advice("To stop it:", `${hints.executable} stop ${owner.id}${flag}`),
   ].join("\n");

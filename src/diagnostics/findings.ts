@@ -2,8 +2,8 @@
  *  discovery heard. Pure. */
 
 import { isLoopback } from "../base/hosts.ts";
-import { reserveOf } from "../base/limits.ts";
-import type { KeepRule, NodeId, WallMs } from "../base/types.ts";
+import { diskReserveBytes } from "../base/limits.ts";
+import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
 import { relativeVersion } from "../discovery/beacon.ts";
 import type { DiscoveryReport } from "../discovery/discovery.ts";
 import type { ClosedSegment } from "../storage/types.ts";
@@ -44,7 +44,9 @@ export function fullDisks(full: readonly NamedUse[]): readonly Fact[] {
     return {
       type: "disk full",
       peers: uses.map(({ peer }) => peer),
-      leftBytes: Math.max(...uses.map((use) => Math.max(use.freeBytes, reserveOf(use.diskBytes)))),
+      leftBytes: Math.max(
+        ...uses.map((use) => Math.max(use.freeBytes, diskReserveBytes(use.diskBytes))),
+      ),
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
       keepBytes: advice.length === 0 ? null : Math.min(...advice),
@@ -64,7 +66,7 @@ export function fillingDisk(uses: readonly NamedUse[]): readonly Fact[] {
 /** How much of the log to keep, as a person types it, so that twice the reserve is free and a
  *  quarter of the log has gone; null: the log is too small a part of what fills the disk. */
 function keepBytes({ freeBytes, diskBytes, logBytes }: DiskUse): number | null {
-  const most = Math.min(0.75 * logBytes, logBytes + freeBytes - 2 * reserveOf(diskBytes));
+  const most = Math.min(0.75 * logBytes, logBytes + freeBytes - 2 * diskReserveBytes(diskBytes));
   if (diskBytes === 0 || most < 0.25 * logBytes || most < 1e6) return null;
   // Rounded down to one digit.
   return Number(String(Math.floor(most)).replaceAll(/\B\d/g, "0"));
@@ -75,7 +77,7 @@ function keepBytes({ freeBytes, diskBytes, logBytes }: DiskUse): number | null {
 export function fullInMs(
   roomBytes: number,
   logBytes: number,
-  rule: KeepRule,
+  rule: RetentionPolicy,
   closed: readonly ClosedSegment[],
   wallMs: WallMs,
 ): number | null {

@@ -1,10 +1,10 @@
 /** Numbers, times and lists as a person reads them, words as this machine's shell does. Pure: value
  *  -> text, in the local time zone. */
 
-import { type Address, userAndHost } from "../base/hosts.ts";
+import { type Address, splitUserHost } from "../base/hosts.ts";
 import { shellQuote as quoteFor } from "../base/text.ts";
-import type { KeepRule, NodeId, WallMs } from "../base/types.ts";
-import { hourAndMinute, timeOfDay } from "../os/clock.ts";
+import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
+import { formatHourAndMinute, formatTimeOfDay } from "../os/clock.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 
 /** Another node as a person knows it: "node 2 (ana@lab-08, 10.0.0.8)". */
@@ -32,7 +32,7 @@ export function shortId(clusterId: string): string {
 
 /** "14 Nov 14:05" */
 export function dayAndTime(wallMs: WallMs): string {
-  return `${dayOf(wallMs)} ${hourAndMinute(wallMs)}`;
+  return `${dayOf(wallMs)} ${formatHourAndMinute(wallMs)}`;
 }
 
 /** "14 Nov" */
@@ -43,7 +43,9 @@ export function dayOf(wallMs: WallMs): string {
 
 /** The time of day, with the day before it when that was more than a day ago. */
 export function momentOf(wallMs: WallMs, nowMs: WallMs): string {
-  return nowMs - wallMs < DAY_MS ? timeOfDay(wallMs) : `${dayOf(wallMs)} ${timeOfDay(wallMs)}`;
+  return nowMs - wallMs < DAY_MS
+    ? formatTimeOfDay(wallMs)
+    : `${dayOf(wallMs)} ${formatTimeOfDay(wallMs)}`;
 }
 
 /** Formats a retention age in whole days if possible, and otherwise in hours: "30 days". */
@@ -68,7 +70,7 @@ export function sizeText(bytes: number): string {
 }
 
 /** Formats the limits of a retention policy: "maximum size 30 GB, maximum age 30 days". */
-export function retentionText({ bytes, ageMs }: KeepRule): string {
+export function retentionText({ bytes, ageMs }: RetentionPolicy): string {
   const limits = [
     ...(bytes === null ? [] : [`maximum size ${sizeText(bytes)}`]),
     ...(ageMs === null ? [] : [`maximum age ${ageText(ageMs)}`]),
@@ -124,7 +126,7 @@ export function peerText(peer: PeerName, withAddress = false): string {
 
 /** Names the machine of a node: "lab-08 (10.0.0.8)". */
 export function hostText({ userHost, address }: PeerName, withAddress = true): string {
-  const { host } = userAndHost(userHost ?? "");
+  const { host } = splitUserHost(userHost ?? "");
   if (host === "") return address?.host ?? "its machine";
   const name = remoteName(host, "host");
   return withAddress && address !== null ? `${name} (${address.host})` : name;

@@ -1,8 +1,8 @@
 /** Advice that several diagnostics share. Pure. */
 
 import { isLoopback } from "../base/hosts.ts";
-import { reserveOf } from "../base/limits.ts";
-import { nodesText } from "../base/lists.ts";
+import { diskReserveBytes } from "../base/limits.ts";
+import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import { type Hints, idOf } from "./command-suggestions.ts";
@@ -36,9 +36,9 @@ export function retentionAdvice(bytes: number, hints: Hints): string {
 
 /** Returns a clause that says which of these voters must come back with their data. */
 export function regainQuorumText(ids: readonly NodeId[]): string {
-  if (ids.length === 1) return `start ${nodesText(ids)} with its original data`;
+  if (ids.length === 1) return `start ${formatNodes(ids)} with its original data`;
   const sorted = ids.toSorted((a, b) => a - b);
-  return `start enough of ${nodesText(sorted)} with their original data to form a quorum`;
+  return `start enough of ${formatNodes(sorted)} with their original data to form a quorum`;
 }
 
 /** Offers `raft recover`. Must follow a sentence about the data that a quorum needs. */
@@ -96,7 +96,7 @@ export function rebuildAdvice(peer: PeerName, hints: Hints): string {
 /** Says how much free space a node needs on a disk of this size in order to accept entries. */
 export function spaceNeededText(diskBytes: number): string {
   const { segmentBytesMin, segmentBytesMax } = LOG_LIMITS;
-  const reserveBytes = Math.max(reserveOf(diskBytes), 2 * segmentBytesMin);
+  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * segmentBytesMin);
   return `A node keeps ${sizeText(reserveBytes)} free as a reserve, and needs another ${sizeText(segmentBytesMin)} to ${sizeText(segmentBytesMax)} for its next log file.`;
 }
 

@@ -11,21 +11,21 @@
  *  datagrams ("rF"), so both kinds may arrive at one port. */
 
 import { createCipheriv, createDecipheriv, createHash } from "node:crypto";
-import { MEMBERS_MAX } from "../base/limits.ts";
+import { MAX_MEMBERS } from "../base/limits.ts";
 import {
   choice,
   clusterName,
-  count,
+  uint,
   decode,
   encode,
-  flag,
+  bool,
   id16,
   integer,
   ipv4,
   list,
-  maybe,
+  nullable,
   nodeId,
-  record,
+  struct,
   text,
   u32,
   type ValueOf,
@@ -39,13 +39,13 @@ import { WIRE_VERSION } from "../transport/datagram.ts";
  *
  *  These fields stay as they are whatever becomes of the wire, and later ones come behind them: so
  *  each version can say that the other one is older or newer. */
-const beaconSchema = record(
+const beaconSchema = struct(
   {
     cluster: clusterName,
     auth: choice("open", "key"),
     /** 4 bytes of a hash of the cluster key: tells "same name, other key" apart. */
     keyTag: u32,
-    clusterId: maybe(id16),
+    clusterId: nullable(id16),
     wireVersion: integer(0, 255),
     id: nodeId,
     bootId: id16,
@@ -54,20 +54,20 @@ const beaconSchema = record(
     /** The data port. Its host is where the beacon came from: anybody can make beacons. */
     port: integer(1, 65_535),
     state: variants({
-      waiting: [0, { for: list(nodeId, MEMBERS_MAX) }],
+      waiting: [0, { for: list(nodeId, MAX_MEMBERS) }],
       outside: [1, {}],
-      member: [2, { term: count, leader: maybe(nodeId) }],
-      leader: [3, { term: count }],
+      member: [2, { term: uint, leader: nullable(nodeId) }],
+      leader: [3, { term: uint }],
     }),
     /** True when the node is going: forget the hint. */
-    bye: flag,
+    bye: bool,
   },
   true,
 );
 export type Beacon = ValueOf<typeof beaconSchema>;
 
 /** "Who is there?" */
-const querySchema = record({
+const querySchema = struct({
   /** 16 random bytes of the asking process: it recognises its own voice. */
   voice: id16,
   /** The asker's interface that it was sent on. */
@@ -75,7 +75,7 @@ const querySchema = record({
   /** By which way it was sent: the own voice heard back tells that this way works. */
   way: choice("multicast", "broadcast", "unicast"),
   /** A node says who it is while it asks; null for a client. */
-  beacon: maybe(beaconSchema),
+  beacon: nullable(beaconSchema),
 });
 export type Query = ValueOf<typeof querySchema>;
 export type QueryWay = Query["way"];

@@ -1,6 +1,6 @@
 /** Split from a larger file. */
 
-import { type Address, outerAddress } from "../base/hosts.ts";
+import { type Address, externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "./beacon.ts";
 import { dropOldest } from "./bounded-map.ts";
@@ -27,7 +27,7 @@ export class HeardTable {
     this.#hints.delete(key);
     if (hint.beacon.bye) return;
     const known = before === undefined ? [] : [before.address];
-    this.#hints.set(key, { ...hint, address: outerAddress(hint.address, known) });
+    this.#hints.set(key, { ...hint, address: externalAddress(hint.address, known) });
     dropOldest(this.#hints, HEARD_MAX);
   }
 

@@ -4,7 +4,7 @@
  *  Everything here is a hint. A beacon can be made by anybody and be old; an address counts
  *  after a handshake. */
 
-import { type Address, addressText, isIpv4 } from "../base/hosts.ts";
+import { type Address, formatAddress, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { type Entropy, randomId, systemEntropy } from "../os/clock.ts";
 import {
@@ -259,9 +259,9 @@ export class Discovery {
 
   /** Tells and asks those that are new. */
   #learn(addresses: readonly Address[]): void {
-    const fresh = addresses.filter((address) => !this.#addresses.has(addressText(address)));
+    const fresh = addresses.filter((address) => !this.#addresses.has(formatAddress(address)));
     for (const address of fresh) {
-      this.#addresses.set(addressText(address), address);
+      this.#addresses.set(formatAddress(address), address);
       dropOldest(this.#addresses, ADDRESSES_MAX);
       this.#options.onAddress(address);
     }
@@ -289,5 +289,5 @@ export class Discovery {
 }
 
 function distinct(addresses: readonly Address[]): readonly Address[] {
-  return [...new Map(addresses.map((address) => [addressText(address), address])).values()];
+  return [...new Map(addresses.map((address) => [formatAddress(address), address])).values()];
 }

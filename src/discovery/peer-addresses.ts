@@ -1,6 +1,6 @@
 /** Split from a larger file. */
 
-import { type Address, parsePeer, PEER_FORMS, type PeerSpec, usualPort } from "../base/hosts.ts";
+import { type Address, parsePeer, PEER_SYNTAX, type PeerSpec, defaultPort } from "../base/hosts.ts";
 
 /** A bare HOST is asked on the data ports of the ids 1 to 9. */
 const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
@@ -14,7 +14,7 @@ export function parsePeers(texts: readonly string[]): {
 } {
   const peers = texts.flatMap((text) => parsePeer(text) ?? []);
   const wrong = texts.filter((text) => parsePeer(text) === null);
-  const problems = wrong.map((text) => `invalid --peers value "${text}": expected ${PEER_FORMS}`);
+  const problems = wrong.map((text) => `invalid --peers value "${text}": expected ${PEER_SYNTAX}`);
   if (peers.length > PEERS_MAX)
     problems.push(`--peers lists ${peers.length} hosts, but only the first ${PEERS_MAX} are used`);
   return { peers: peers.slice(0, PEERS_MAX), problems };
@@ -22,6 +22,6 @@ export function parsePeers(texts: readonly string[]): {
 
 /** The data ports of a peer on a host that is known by its address. */
 export function expandPeer(peer: PeerSpec, host: string): readonly Address[] {
-  const ports = peer.port === null ? BARE_HOST_IDS.map((id) => usualPort(id)) : [peer.port];
+  const ports = peer.port === null ? BARE_HOST_IDS.map((id) => defaultPort(id)) : [peer.port];
   return ports.map((port) => ({ host, port }));
 }

@@ -3,7 +3,7 @@
  * rejected if its headers give the bytes a meaning that would be lost (RFC 9110).
  */
 
-import { PAYLOADS_BYTES_MAX } from "../base/limits.ts";
+import { MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { textOf } from "../client/json.ts";
 import { checkEntries } from "../client/send-queue.ts";
@@ -115,7 +115,7 @@ async function readBody(
     if (declared === null) return await readChunkedBody(request, exchange, budget);
     // A repeated header arrives as "5, 5". The server has checked that the values are equal.
     const length = Number.parseInt(declared, 10);
-    if (!(length <= PAYLOADS_BYTES_MAX)) throw tooLarge();
+    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLarge();
     budget.reserve(exchange, length);
     // This is several times as fast as reading the stream.
     return await request.bytes();
@@ -135,9 +135,9 @@ async function readChunkedBody(
   let length = 0;
   for await (const chunk of request.body ?? []) {
     const end = length + chunk.length;
-    if (end > PAYLOADS_BYTES_MAX) throw tooLarge();
+    if (end > MAX_PAYLOADS_BYTES) throw tooLarge();
     if (end > buffer.length) {
-      const limit = end > SMALL_BODY_BYTES ? PAYLOADS_BYTES_MAX : SMALL_BODY_BYTES;
+      const limit = end > SMALL_BODY_BYTES ? MAX_PAYLOADS_BYTES : SMALL_BODY_BYTES;
       const capacity = Math.min(2 * end, limit);
       budget.release(exchange);
       budget.reserve(exchange, capacity);

@@ -4,14 +4,14 @@ import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom
 import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status.ts";
 import type { NodeMetrics } from "../node/types.ts";
-import type { NodeReport, RefusalCode } from "../protocol/requests.ts";
+import type { NodeReport, RejectionCode } from "../protocol/requests.ts";
 import type { NodeSnapshot } from "./own-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
 /** The `reason` label for each error code; null if the code is never the rejection of an append. */
-const REJECTION_LABELS: Readonly<Record<RefusalCode, string | null>> = {
+const REJECTION_LABELS: Readonly<Record<RejectionCode, string | null>> = {
   "no leader": "no_leader",
   "not leader": "not_leader",
   transferring: "leadership_transfer",
@@ -184,7 +184,9 @@ function addErrorMetrics(out: MetricsBuilder, metrics: NodeMetrics): void {
     "The number of append requests from clients that this node has rejected.",
     {
       reason: Object.entries(REJECTION_LABELS).flatMap(([code, label]) =>
-        label === null ? [] : [[label, metrics.rejectedAppends[code as RefusalCode] ?? 0] as const],
+        label === null
+          ? []
+          : [[label, metrics.rejectedAppends[code as RejectionCode] ?? 0] as const],
       ),
     },
   );

@@ -1,6 +1,6 @@
 /** The state of the node that started this gateway, and its format for GET /status. */
 
-import { addressText } from "../base/hosts.ts";
+import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import type { NodeMetrics, NodeMeasures } from "../node/types.ts";
 import type { NodeReport } from "../protocol/requests.ts";
@@ -47,7 +47,7 @@ export function nodeJson({ report, measures }: NodeSnapshot): Record<string, unk
     // How long this node kept the others waiting.
     longest_pause_ms: Math.round(report.longestPauseMs),
     cluster: report.cluster,
-    address: addressText(report.address),
+    address: formatAddress(report.address),
     version: report.version,
   };
 }

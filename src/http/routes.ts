@@ -2,8 +2,14 @@
  *  those of `--json`. */
 
 import { type Context, Hono, type HonoRequest } from "hono";
-import { listOf } from "../base/lists.ts";
-import { type Parsed, parseTimeout, parseWhole, printableJson, wrong } from "../base/text.ts";
+import { formatList } from "../base/lists.ts";
+import {
+  type Parsed,
+  parseTimeout,
+  parseInteger,
+  printableJson,
+  parseFailure,
+} from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
@@ -81,7 +87,7 @@ export function createRoutes(
       );
       throw new Problem(
         404,
-        `The path ${path} does not exist. The available paths are ${listOf(paths)}. Run 'raft help http' for the API reference.`,
+        `The path ${path} does not exist. The available paths are ${formatList(paths)}. Run 'raft help http' for the API reference.`,
       );
     }
     const allowed = [...(has("POST") ? ["POST"] : []), "GET", "HEAD", "OPTIONS"];
@@ -89,7 +95,7 @@ export function createRoutes(
     if (method === "OPTIONS") return new Response(null, { status: 204, headers });
     throw new Problem(
       405,
-      `The method ${method} is not allowed for ${path}. The allowed methods are ${listOf(allowed)}.`,
+      `The method ${method} is not allowed for ${path}. The allowed methods are ${formatList(allowed)}.`,
       {},
       headers,
     );
@@ -199,7 +205,7 @@ async function append(
   const entries = await readEntries(req.raw, env, budget);
   // Bun delivers the body before it parses the bytes that follow. If those are invalid, as with a
   // Content-Length that is too small, it responds with 400 by itself and closes the connection.
-  await new Promise<void>((resolve) => clock.soon(resolve));
+  await new Promise<void>((resolve) => clock.defer(resolve));
   if (!env.isActive())
     throw new Problem(400, "Nothing was appended, because the connection was closed.");
   // The client's timeout applies from here on, and it may be longer than the idle timeout.
@@ -316,7 +322,7 @@ function readQuery<T extends Record<string, unknown>>(
     if (Object.hasOwn(values, name))
       problems.push(`The query parameter '${name}' was given more than once.`);
     if (!names.includes(name)) {
-      const supported = listOf(names.map((one) => `'${one}'`));
+      const supported = formatList(names.map((one) => `'${one}'`));
       problems.push(
         `Unknown query parameter '${name}'. The supported parameters are ${supported}.`,
       );
@@ -332,19 +338,19 @@ function readQuery<T extends Record<string, unknown>>(
 }
 
 function indexFrom(least: 0 | 1): Parse<LogIndex> {
-  return (text) => parseWhole(text, "an index", least, INDEX_MAX);
+  return (text) => parseInteger(text, "an index", least, INDEX_MAX);
 }
 
 function parseToken(text: string): Parsed<LogIndex> {
-  return parseWhole(text, "a fencing token", 1, INDEX_MAX);
+  return parseInteger(text, "a fencing token", 1, INDEX_MAX);
 }
 
 function parseName(text: string): Parsed<string> {
   return isName(text)
     ? { ok: true, value: text }
-    : wrong("a lock name must be 1 to 64 bytes long and contain no control characters");
+    : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");
 }
 
 function parseFlag(text: string): Parsed<boolean> {
-  return text === "1" ? { ok: true, value: true } : wrong("the only valid value is 1");
+  return text === "1" ? { ok: true, value: true } : parseFailure("the only valid value is 1");
 }

@@ -1,6 +1,6 @@
 /** Stores the addresses at which peers may be running. */
 
-import { type Address, addressText } from "../base/hosts.ts";
+import { type Address, formatAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 
 /** Known or typed addresses are dialed again this often while not connected, so that two stateful
@@ -16,7 +16,7 @@ export class AddressBook {
   readonly #dialedMs = new Map<string, { readonly address: Address; dialedMs: MonotonicMs }>();
 
   add(address: Address): void {
-    const key = addressText(address);
+    const key = formatAddress(address);
     if (this.#dialedMs.has(key)) return;
     this.#dialedMs.set(key, { address, dialedMs: -Infinity });
     const oldest = this.#dialedMs.keys().next();

@@ -6,12 +6,12 @@
  * missing, only the address is known.
  */
 
-import type { KeepRule, MonotonicMs } from "../base/types.ts";
+import type { RetentionPolicy, MonotonicMs } from "../base/types.ts";
 import {
   type AdminRequest,
   type CallerRequest,
   isAdminRequest,
-  type RefusalCode,
+  type RejectionCode,
   type Request,
   type Response,
 } from "../protocol/requests.ts";
@@ -20,7 +20,7 @@ import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Answer } from "./responses.ts";
 
 /** Responses that only send the client to another node, or make it wait and retry. */
-const REDIRECTS: ReadonlySet<RefusalCode> = new Set([
+const REDIRECTS: ReadonlySet<RejectionCode> = new Set([
   ...(["not leader", "no leader", "not founded", "not member"] as const),
   ...(["stopping", "transferring", "configuration changed"] as const),
 ]);
@@ -81,7 +81,7 @@ export class AdminAudit {
     caller: Caller | undefined,
     request: Request,
     respond: Answer,
-    previousRule?: KeepRule,
+    previousRule?: RetentionPolicy,
   ): Answer {
     if (caller === undefined || !isAdminRequest(request)) return respond;
     const key = JSON.stringify(request);

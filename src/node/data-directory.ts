@@ -1,9 +1,9 @@
 /** The data directory of a node: locked, named, and opened as log and hard state once there is a
  *  cluster. */
 
-import { type Address, addressText, parseAddress, userAndHost } from "../base/hosts.ts";
-import { MEMBERS_MAX, reserveOf } from "../base/limits.ts";
-import type { ClusterId, FoundingRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
+import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
+import { MAX_MEMBERS, diskReserveBytes } from "../base/limits.ts";
+import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
   corruptionText,
   goneSentence,
@@ -22,20 +22,20 @@ import {
   type DiskError,
   DiskFailure,
   type DiskSpace,
-  isFull,
+  isDiskFull,
   toDiskError,
 } from "../os/disk.ts";
 import {
   clusterIdOf,
   IDENTITY_FILE,
-  identityIn,
+  tryReadIdentity,
   logIdOf,
   openIdentity,
   readIdentity,
-  type Successor,
+  type SuccessorMember,
   wipeDisk,
   writeIdentity,
-  writeIdentitySoon,
+  writeIdentityAsync,
   type Identity,
 } from "../storage/directory/identity.ts";
 import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
@@ -85,14 +85,14 @@ type Holder = Omit<LockHolder, "pid" | "machineBootId">;
 export function openDataDirectory(options: DataDirectoryOptions): DataDirectory {
   const { path, ground } = options;
   const sinceMs = options.clock.wallMs();
-  const { user, host } = userAndHost(options.userHost);
+  const { user, host } = splitUserHost(options.userHost);
   const holder: Holder = { user, host, address: "", sinceMs };
   let lock: DirectoryLock | null = null;
   let hasLog = false;
   try {
     const taken = ground.lock(path, holder);
     if (!taken.ok) {
-      const owner = identityIn(ground.openDisk(path)) ?? options;
+      const owner = tryReadIdentity(ground.openDisk(path)) ?? options;
       throw new StartError(heldSentence(taken.holder, options, owner), 8);
     }
     lock = taken.lock;
@@ -103,7 +103,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     lock?.release(true);
     if (error instanceof StartError) throw error;
     // The operating system's refusals become sentences.
-    const isCrowded = hasLog && error instanceof DiskFailure && isFull(error);
+    const isCrowded = hasLog && error instanceof DiskFailure && isDiskFull(error);
     const text = isCrowded ? noRoomSentence(error, options) : unusableSentence(path, error);
     throw new StartError(text, 8, error);
   }
@@ -112,7 +112,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
 function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLock): DataDirectory {
   const { path, cluster, id } = options;
   const before = inspectDisk(disk);
-  const need = before?.need ?? null;
+  const need = before?.unsupportedReason ?? null;
   if (need !== null)
     throw new StartError(`${unusableSentence(path, need)}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
   const opened = openIdentity(disk, {
@@ -199,20 +199,20 @@ export class DataDirectory {
   }
 
   /** Once and for good; durable on return. */
-  writeFounding(founding: FoundingRecord, foundedMs: WallMs): void {
+  writeFounding(founding: BootstrapRecord, foundedMs: WallMs): void {
     this.#save({ founding, foundedMs });
   }
 
   /** Makes an empty log and hard state, and only then notes that this directory is a member's: from
    *  now on it never founds again, and a missing hard state is a loss. Durable on return. */
-  becomeMember(founding: FoundingRecord): void {
+  becomeMember(founding: BootstrapRecord): void {
     const created = createStore(this.#storeOptions(founding, () => {}));
     if (!created.ok) throw this.#refusal(created);
     this.#save({ member: true });
   }
 
   /** Opens log and hard state of a member. `onFatal`: the disk failed, nothing is tried again. */
-  openStore(founding: FoundingRecord, onFatal: (text: string) => void): OpenStore {
+  openStore(founding: BootstrapRecord, onFatal: (text: string) => void): OpenStore {
     const opened = openStore(this.#storeOptions(founding, onFatal));
     if (!opened.ok) throw this.#refusal(opened);
     this.#store = opened;
@@ -235,7 +235,7 @@ export class DataDirectory {
 
   /** Kept for the next start; written soon, not now. */
   rememberAddress(id: NodeId, address: Address): void {
-    const text = addressText(address);
+    const text = formatAddress(address);
     if (this.#identity.addresses[id] === text) return;
     this.#identity = { ...this.#identity, addresses: { ...this.#identity.addresses, [id]: text } };
     this.#isDirty = true;
@@ -243,12 +243,12 @@ export class DataDirectory {
 
   /** Records the successor cluster's node that uses a member's ID; null removes the record. Like an
    *  address, it is written within about a second. */
-  rememberSuccessor(id: NodeId, successor: Successor | null): void {
+  rememberSuccessor(id: NodeId, successor: SuccessorMember | null): void {
     const known = this.#identity.successors ?? [];
     const previous = known.find((one) => one.id === id) ?? null;
     if (JSON.stringify(previous) === JSON.stringify(successor)) return;
     const others = known.filter((one) => one !== previous);
-    const all = successor === null ? others : [...others, successor].slice(-MEMBERS_MAX);
+    const all = successor === null ? others : [...others, successor].slice(-MAX_MEMBERS);
     this.#identity = { ...this.#identity, successors: all.length > 0 ? all : undefined };
     this.#isDirty = true;
   }
@@ -266,7 +266,7 @@ export class DataDirectory {
     if (this.#space === null) return Infinity;
     const { freeBytes, diskBytes, recordBytes } = this.#space;
     const cameBytes = Math.max(0, (log?.recordBytes ?? 0) - recordBytes);
-    return Math.max(0, freeBytes - reserveOf(diskBytes) - cameBytes);
+    return Math.max(0, freeBytes - diskReserveBytes(diskBytes) - cameBytes);
   }
 
   /** As it was seen last; zeros: nobody can tell. */
@@ -277,7 +277,7 @@ export class DataDirectory {
 
   /** Names the address in the lock's text. */
   describeAddress(address: Address): void {
-    this.#lock.describe({ address: addressText(address) });
+    this.#lock.updateHolder({ address: formatAddress(address) });
   }
 
   /** Looks once a second whether the files that are written to are still those in the directory:
@@ -297,11 +297,11 @@ export class DataDirectory {
     const ended = (error: DiskError | null): void => {
       this.#isWriting = false;
       if (error === null) return;
-      if (!isFull(error)) throw toDiskError(error, IDENTITY_FILE);
+      if (!isDiskFull(error)) throw toDiskError(error, IDENTITY_FILE);
       this.#isDirty = true;
     };
     try {
-      writeIdentitySoon(this.#disk, this.#identity, ended);
+      writeIdentityAsync(this.#disk, this.#identity, ended);
     } catch (error) {
       ended(toDiskError(error, IDENTITY_FILE));
     }
@@ -326,7 +326,7 @@ export class DataDirectory {
     if (this.#space === null) return true;
     const { segmentBytesMin } = this.#options.ground.limits;
     const freeBytes = this.#space.freeBytes - bytes;
-    const halfBytes = reserveOf(this.#space.diskBytes) / 2;
+    const halfBytes = diskReserveBytes(this.#space.diskBytes) / 2;
     const leastBytes = {
       entries: Math.max(halfBytes, 2 * segmentBytesMin),
       own: segmentBytesMin,
@@ -401,7 +401,7 @@ export class DataDirectory {
     this.#isDirty = false;
   }
 
-  #storeOptions(founding: FoundingRecord, onFatal: (text: string) => void): StoreOptions {
+  #storeOptions(founding: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {
     const { clock, path, ground } = this.#options;
     return {
       disk: this.#disk,

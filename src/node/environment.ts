@@ -4,17 +4,17 @@
  */
 
 import type { Address } from "../base/hosts.ts";
-import type { Enter } from "../base/types.ts";
+import type { CallbackRunner } from "../base/types.ts";
 import { type DiscoveryEnvironment, systemDiscovery } from "../discovery/discovery.ts";
 import { type Clock, systemClock } from "../os/clock.ts";
 import {
   hasFullSync,
   isNetworkDisk,
-  lookForSpace,
+  queryDiskSpace,
   machineBootId,
   openRealDisk,
 } from "../os/file-system.ts";
-import { datagramSizes, ownHosts, processorMs, userAtHost } from "../os/host.ts";
+import { datagramSizeLimits, localHosts, cpuTimeMs, userAtHost } from "../os/host.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import {
@@ -45,12 +45,12 @@ const NO_FULL_SYNC =
 
 /** This machine as a node's environment. Whatever happens here goes into the node through
  *  `enter`. */
-export function systemEnvironment(enter: Enter): NodeEnvironment {
+export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
   return {
     clock: {
       ...systemClock,
       after: (delayMs, run) => systemClock.after(delayMs, () => enter(run)),
-      soon: (run) => systemClock.soon(() => enter(run)),
+      defer: (run) => systemClock.defer(() => enter(run)),
     },
     discovery: {
       ...systemDiscovery,
@@ -61,9 +61,9 @@ export function systemEnvironment(enter: Enter): NodeEnvironment {
         }),
     },
     userHost: userAtHost(),
-    ownHosts,
-    datagramSizes,
-    processorMs,
+    ownHosts: localHosts,
+    datagramSizes: datagramSizeLimits,
+    processorMs: cpuTimeMs,
     openUdpSocket: (options) =>
       openUdpSocket({
         ...options,
@@ -74,7 +74,7 @@ export function systemEnvironment(enter: Enter): NodeEnvironment {
         acquireLock(path, { ...holder, pid: process.pid, machineBootId: machineBootId() }),
       openDisk: (path) => openRealDisk(path, true, enter),
       isNetworkDisk,
-      lookForSpace: (path, done) => lookForSpace(path, (space) => enter(() => done(space))),
+      lookForSpace: (path, done) => queryDiskSpace(path, (space) => enter(() => done(space))),
       limits: LOG_LIMITS,
       syncProblem: hasFullSync() ? null : NO_FULL_SYNC,
     },

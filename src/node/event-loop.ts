@@ -8,7 +8,7 @@
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { FoundingRecord, MonotonicMs } from "../base/types.ts";
+import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
 import { type Beacon, isDiscoveryDatagram } from "../discovery/beacon.ts";
 import type { Hint } from "../discovery/discovered-nodes.ts";
 import type { Discovery } from "../discovery/discovery.ts";
@@ -288,7 +288,7 @@ export class NodeLoop implements RunningNode {
 
   /** From now on this node votes, leads, counts and answers clients. `record`: null: nothing has
    *  changed. What is heard before the first turn may have made it a member already. */
-  #beginMember(record: FoundingRecord | null): void {
+  #beginMember(record: BootstrapRecord | null): void {
     if (record === null || this.member !== null) return;
     const { directory, endpoint, peers, ending, turns, emit } = this.#parts;
     const nowMs = this.#now();

@@ -4,8 +4,8 @@
 import type { Address } from "../base/hosts.ts";
 import type {
   ClusterId,
-  FoundingRecord,
-  KeepRule,
+  BootstrapRecord,
+  RetentionPolicy,
   LogIndex,
   NodeId,
   Term,
@@ -25,7 +25,7 @@ export type NodeEvent =
       /** The ID of the cluster; null if this node has not bootstrapped or joined one yet. */
       readonly clusterId: ClusterId | null;
       /** The log from which the cluster was restored or recovered, if any. */
-      readonly parent: FoundingRecord["parent"];
+      readonly parent: BootstrapRecord["parent"];
       readonly address: Address;
       readonly auth: "open" | "key";
       readonly dataDir: string;
@@ -81,7 +81,7 @@ export type NodeEvent =
       readonly caller: Caller;
       readonly outcome: AdminOutcome;
       /** The retention policy that the request replaces, if it sets one and this is known. */
-      readonly previousRule?: KeepRule | undefined;
+      readonly previousRule?: RetentionPolicy | undefined;
     }
   /** This leader has applied the retention policy, and the log now starts at `firstIndex`. */
   | { readonly type: "trimmed"; readonly firstIndex: LogIndex }

@@ -1,6 +1,6 @@
 /** What a node says of the others, as `raft status` and GET /status show it. */
 
-import { outerAddress } from "../base/hosts.ts";
+import { externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { PeerReport } from "../protocol/requests.ts";
 import type { CoreStatus } from "../raft/core.ts";
@@ -69,7 +69,7 @@ function impostors(
       id,
       incarnation,
       userHost: remote.hello.userHost,
-      address: outerAddress(remote.address, remote.hello.addresses),
+      address: externalAddress(remote.address, remote.hello.addresses),
       rttMs,
       lastContactMs: Math.max(0, nowMs - lastHeardMs),
       lastHeardWallMs: null,

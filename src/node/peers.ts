@@ -1,9 +1,9 @@
 /** The peers of this node: where they were met, what they last said, and who of them leads. */
 
-import { type Address, isLoopback, outerAddress, sameAddress } from "../base/hosts.ts";
+import { type Address, isLoopback, externalAddress, isSameAddress } from "../base/hosts.ts";
 import type {
   BootId,
-  FoundingRecord,
+  BootstrapRecord,
   Incarnation,
   MonotonicMs,
   NodeId,
@@ -13,7 +13,7 @@ import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
-import { isChildOf } from "../storage/directory/successor.ts";
+import { isSuccessorOf } from "../storage/directory/successor.ts";
 import { LIVE_MS } from "../transport/connection-table.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";
@@ -80,7 +80,7 @@ export class Peers {
     const { directory } = this.#parts;
     const own = directory.identity.founding;
     const incarnation = this.#memberIncarnation(id);
-    const isSuccessor = own !== null && founding !== null && isChildOf(founding, own);
+    const isSuccessor = own !== null && founding !== null && isSuccessorOf(founding, own);
     if (!isSuccessor) directory.rememberSuccessor(id, null);
     else if (incarnation !== null) {
       const clusterId = clusterIdOf(founding);
@@ -137,7 +137,7 @@ export class Peers {
       .nodes()
       .filter(({ lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
     const isMet = (address: Address): boolean =>
-      met.some(({ remote }) => sameAddress(remote.address, address));
+      met.some(({ remote }) => isSameAddress(remote.address, address));
     return this.#addressBook.due(isMet, nowMs);
   }
 
@@ -265,14 +265,14 @@ export class Peers {
     if (memory === undefined)
       return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
     const { userHost, addresses, dataDir } = memory.hello;
-    return { id, userHost, address: outerAddress(memory.address, addresses), dataDir };
+    return { id, userHost, address: externalAddress(memory.address, addresses), dataDir };
   }
 
   /** Where others find a node that this one met before its start, perhaps on this very machine. */
   #rememberedAddress(id: NodeId): Address | null {
     const met = this.#parts.directory.rememberedAddress(id);
     if (met === null) return null;
-    return outerAddress(
+    return externalAddress(
       met,
       this.#parts.ownHosts().map((host) => ({ host, port: met.port })),
     );
@@ -287,7 +287,7 @@ export class Peers {
   /** The lowest id that nobody is known to have. `theirs`: how the cluster was founded that has
    *  this node's; null: none was. One that was recovered names a single founder, though the others
    *  were let in again: so those count too that this node was told of, or knew as members. */
-  freeId(theirs: FoundingRecord | null): NodeId {
+  freeId(theirs: BootstrapRecord | null): NodeId {
     const { options } = this.#parts;
     const members = this.membership?.core.configuration.members ?? [];
     const taken = new Set([options.id, ...this.memories.keys(), ...members.map(({ id }) => id)]);
@@ -309,5 +309,5 @@ export class Peers {
 /** Where others reach a node that is met; null: it is not. */
 function addressOf(node: Connection | undefined): Address | null {
   const remote = node?.remote;
-  return remote?.kind === "node" ? outerAddress(remote.address, remote.hello.addresses) : null;
+  return remote?.kind === "node" ? externalAddress(remote.address, remote.hello.addresses) : null;
 }

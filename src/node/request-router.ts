@@ -1,7 +1,7 @@
 /** Answers clients: each request goes to the part of the node that knows, or on to the leader (one
  *  hop). */
 
-import { userAndHost } from "../base/hosts.ts";
+import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
 import type { Frame } from "../protocol/frames.ts";
@@ -10,7 +10,7 @@ import {
   encodeResponse,
   isAdminRequest,
   packedPage,
-  type RefusalCode,
+  type RejectionCode,
   type Request,
   type Response,
 } from "../protocol/requests.ts";
@@ -45,7 +45,7 @@ type Parts = NodeEdges & Pick<NodeParts, "description" | "ending" | "founding">;
 export class Service {
   /** The number of rejections of clients' append requests, by error code. The rejection of a
    *  forwarded request is counted only on the node that the client sent it to. */
-  readonly rejectedAppends: Partial<Record<RefusalCode, number>> = {};
+  readonly rejectedAppends: Partial<Record<RejectionCode, number>> = {};
   readonly #parts: Parts;
   readonly #audit: AdminAudit;
 
@@ -276,7 +276,7 @@ export class Service {
   }
 
   #forbidden({ remote }: Connection): Response {
-    const { host } = userAndHost(this.#parts.userHost);
+    const { host } = splitUserHost(this.#parts.userHost);
     const isClients = remote.kind === "client" && !remote.hasNodeKey;
     return refused(
       "forbidden",

@@ -1,7 +1,7 @@
 /** Decides when the event loop runs its next iteration. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { afterArrivals, type Clock } from "../os/clock.ts";
+import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { Pauses } from "./pause-monitor.ts";
 
 /** Far less than the silence after which a leader is given up. */
@@ -42,9 +42,9 @@ export class Turns {
       this.#take();
       this.#tookMs = this.#clock.monotonicMs();
     };
-    this.#clock.soon(() => {
+    this.#clock.defer(() => {
       // The process may have been stopped: a disk's answer comes before what waits in the sockets.
-      if (this.#clock.monotonicMs() - this.#tookMs >= STOPPED_MS) this.#clock.soon(take);
+      if (this.#clock.monotonicMs() - this.#tookMs >= STOPPED_MS) this.#clock.defer(take);
       else take();
     });
   }
@@ -58,7 +58,7 @@ export class Turns {
     if (this.#isOver || (earlyMs >= 0 && earlyMs < TIMER_EARLY_MS_MAX)) return;
     this.#cancel();
     this.#dueMs = dueMs;
-    this.#cancel = afterArrivals(this.#clock, dueMs - nowMs, () => {
+    this.#cancel = afterPendingIo(this.#clock, dueMs - nowMs, () => {
       this.#dueMs = Infinity;
       this.pauses.due(dueMs);
       this.ask();

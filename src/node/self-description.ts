@@ -8,10 +8,10 @@ import { hostText } from "../diagnostics/format.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import {
-  KEEPS_ALL,
+  NO_RETENTION_POLICY,
   type NodeReport,
-  TEXT_CHARACTERS_MAX,
-  TROUBLES_MAX,
+  MAX_TEXT_CHARACTERS,
+  MAX_WARNINGS,
 } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
@@ -119,7 +119,7 @@ export class SelfDescription {
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: member?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: member?.log.summary.keep ?? KEEPS_ALL,
+      keep: member?.log.summary.keep ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
       mute: status?.mute ?? null,
       lostData: status?.lostData ?? false,
@@ -140,7 +140,7 @@ export class SelfDescription {
     const log = peers.membership?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
-    const { rule } = log?.summary.keep ?? KEEPS_ALL;
+    const { rule } = log?.summary.keep ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,
@@ -159,8 +159,8 @@ export class SelfDescription {
       machine,
     };
     const seen = facts.told.filter(({ type }) => SEEN_BY_ONE.has(type));
-    const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, TEXT_CHARACTERS_MAX));
-    return troubles.slice(0, TROUBLES_MAX);
+    const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, MAX_TEXT_CHARACTERS));
+    return troubles.slice(0, MAX_WARNINGS);
   }
 
   #beaconState(): Beacon["state"] {

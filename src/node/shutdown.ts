@@ -7,7 +7,7 @@ import type { NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import { sleep } from "../os/clock.ts";
-import { DiskFailure, StorageDamage } from "../os/disk.ts";
+import { DiskFailure, CorruptionError } from "../os/disk.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Core } from "../raft/types.ts";
@@ -65,7 +65,7 @@ export class Ending {
     const { emit, endpoint, clock } = this.#parts;
     emit({ type: "stopped by", by, address, kill, asLeader });
     endpoint.flush(clock.monotonicMs());
-    clock.soon(() => void (kill ? this.close({ type: "killed" }) : this.stop()));
+    clock.defer(() => void (kill ? this.close({ type: "killed" }) : this.stop()));
   }
 
   /** By what was thrown in it. */
@@ -169,7 +169,7 @@ export function endOf(error: unknown, dataDir: string): NodeEnd {
   if (error instanceof DiskFailure) {
     return { type: "disk", text: diskFailedText(dataDir, error.message) };
   }
-  if (error instanceof StorageDamage) {
+  if (error instanceof CorruptionError) {
     const place = `${error.file}, offset ${error.offset}`;
     const text = `the node stopped because its data in ${dataDir} is corrupt: ${error.message} (${place})`;
     return { type: "disk", text };

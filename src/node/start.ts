@@ -1,9 +1,9 @@
 /** Starting a node: opens the data directory and the sockets, refuses with a sentence, and sets the
  *  loop going. */
 
-import { addressText, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
-import { nodesText } from "../base/lists.ts";
-import type { Enter } from "../base/types.ts";
+import { formatAddress, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
+import { formatNodes } from "../base/lists.ts";
+import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
 import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
 import { type Clock, randomId } from "../os/clock.ts";
@@ -39,7 +39,7 @@ export function startNode(options: NodeOptions): Promise<RunningNode> {
 
 /** The same in any environment. */
 export async function startNodeIn(
-  envOf: (enter: Enter) => NodeEnvironment,
+  envOf: (enter: CallbackRunner) => NodeEnvironment,
   options: NodeOptions,
 ): Promise<NodeLoop> {
   let running: NodeLoop | null = null;
@@ -97,7 +97,7 @@ export async function startNodeIn(
     const listening =
       options.listen === null
         ? `the network is up: other machines can reach this node on UDP port ${address.port}`
-        : `the network is up: this node is now listening on ${addressText(socket.address)}`;
+        : `the network is up: this node is now listening on ${formatAddress(socket.address)}`;
     void keepTrying({ ended: loop.ended, clock, emit }, dataSocket.listen, listening);
     return loop;
   } catch (error) {
@@ -210,7 +210,7 @@ function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: 
   if (!options.foundersTyped || founded === undefined) return;
   if (founded.join() === options.founders.join()) return;
   const text = advice(
-    `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${nodesText(founded)}\n` +
+    `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${formatNodes(founded)}\n` +
       "To see how to add or remove members:",
     `${options.executable} members --help`,
   );

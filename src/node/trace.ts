@@ -6,7 +6,7 @@
  */
 
 import type { LogIndex, NodeId } from "../base/types.ts";
-import { readHead } from "../protocol/record.ts";
+import { readRecordHeader } from "../protocol/record.ts";
 import type { AppendReply, CoreEvent, RaftMessage } from "../raft/types.ts";
 
 const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
@@ -110,7 +110,7 @@ function formatEntries(prevIndex: LogIndex, records: Uint8Array = new Uint8Array
   let lastIndex = prevIndex;
   let offset = 0;
   while (offset < records.length) {
-    const head = readHead(records, offset);
+    const head = readRecordHeader(records, offset);
     if (typeof head === "string") return "corrupt";
     lastIndex = head.lastIndex;
     offset += head.bytes;

@@ -5,7 +5,7 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity, LogIndex } from "../base/types.ts";
 import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
 import type { Clock, Entropy } from "../os/clock.ts";
-import type { NodeReport, RefusalCode } from "../protocol/requests.ts";
+import type { NodeReport, RejectionCode } from "../protocol/requests.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -101,7 +101,7 @@ export interface NodeMetrics {
   /** The number of voters that respond to this node, including itself. */
   readonly reachableVoters: number;
   /** The number of rejections of clients' append requests, by error code. */
-  readonly rejectedAppends: Partial<Record<RefusalCode, number>>;
+  readonly rejectedAppends: Partial<Record<RejectionCode, number>>;
   /** The transport's counts of what it has dropped, by its own detailed reasons. */
   readonly dropped: Readonly<Record<string, number>>;
   /** The number of datagrams that were dropped because the node could not keep up with them. */

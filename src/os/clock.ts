@@ -12,7 +12,7 @@ export interface Clock {
   /** Calls `run` once after `delayMs` (0 or more). Returns the cancellation. */
   readonly after: (delayMs: number, run: () => void) => () => void;
   /** Calls `run` once after everything that has already arrived was taken in. */
-  readonly soon: (run: () => void) => void;
+  readonly defer: (run: () => void) => void;
 }
 
 /** How late periodic maintenance may run. With this slack it shares the wakeup for the next
@@ -20,11 +20,11 @@ export interface Clock {
 export const MAINTENANCE_SLACK_MS = 100;
 
 /** The same as `clock.after`, but what has arrived by then is taken in first, if `run` asks for a
- *  turn with `soon`. After a pause (a suspended or starved process) the loop runs its timers before
+ *  turn with `defer`. After a pause (a suspended or starved process) the loop runs its timers before
  *  it reads the sockets; without this round in between a node would think its leader silent whose
  *  heartbeats wait there. */
-export function afterArrivals(clock: Clock, delayMs: number, run: () => void): () => void {
-  return clock.after(delayMs, () => clock.soon(run));
+export function afterPendingIo(clock: Clock, delayMs: number, run: () => void): () => void {
+  return clock.after(delayMs, () => clock.defer(run));
 }
 
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. Never rejects. */
@@ -48,19 +48,19 @@ export const systemClock: Clock = {
     const timer = setTimeout(run, Math.max(0, delayMs));
     return () => clearTimeout(timer);
   },
-  soon(run) {
+  defer(run) {
     setImmediate(run);
   },
 };
 
 /** "14:05:02", in the local time zone. */
-export function timeOfDay(wallMs: WallMs): string {
+export function formatTimeOfDay(wallMs: WallMs): string {
   return new Date(wallMs).toTimeString().slice(0, 8);
 }
 
 /** "14:05" */
-export function hourAndMinute(wallMs: WallMs): string {
-  return timeOfDay(wallMs).slice(0, 5);
+export function formatHourAndMinute(wallMs: WallMs): string {
+  return formatTimeOfDay(wallMs).slice(0, 5);
 }
 
 /** `count` unpredictable bytes. */

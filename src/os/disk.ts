@@ -12,18 +12,22 @@ export interface DiskFile {
   /** Writes into the page cache, in the loop. Throws DiskError. */
   writeSync(position: number, bytes: Uint8Array): void;
   /** fdatasync (F_FULLFSYNC on macOS), off the loop. `done(null)` when durable. */
-  sync(done: (error: DiskError | null) => void): void;
+  fsyncAsync(done: (error: DiskError | null) => void): void;
   /** Writes and syncs, both off the loop; the bytes do not change meanwhile. `done(null)` when
    *  durable. */
-  writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void;
+  writeDurablyAsync(
+    position: number,
+    bytes: Uint8Array,
+    done: (error: DiskError | null) => void,
+  ): void;
   /** Takes the room up to `size` from the disk at once; it reads as zeros. False: the system
    *  cannot, or there is not enough. */
   allocate(size: number): boolean;
   /** The same, blocking: start-up and rare turns only. */
-  syncNow(): void;
+  fsyncSync(): void;
   /** Cuts off what is behind the first `size` bytes, off the loop. It need not succeed, and may be
    *  there again after a power cut. */
-  cutSoon(size: number): void;
+  truncateAsync(size: number): void;
   /** What is under way still happens, and nobody is told. Everything else throws from now on. */
   close(): void;
 }
@@ -40,7 +44,7 @@ export interface Disk {
    *  turns only. */
   syncDirectory(): void;
   /** The same, off the loop. */
-  syncDirectorySoon(done: (error: DiskError | null) => void): void;
+  syncDirectoryAsync(done: (error: DiskError | null) => void): void;
   /** What a copy of the file would not have: its inode and, with `birth`, its time of birth. Null:
    *  there is none. */
   fileId(path: string, birth: boolean): string | null;
@@ -78,7 +82,7 @@ export class DiskFailure extends Error implements DiskError {
  *  no code is a bug of ours and is thrown on. */
 export function toDiskError(thrown: unknown, path: string): DiskFailure {
   if (thrown instanceof DiskFailure) return thrown;
-  if (thrown instanceof StorageDamage)
+  if (thrown instanceof CorruptionError)
     return new DiskFailure("EIO", `${thrown.file}: ${thrown.message}`);
   if (typeof thrown !== "object" || thrown === null || !("code" in thrown)) throw thrown;
   const text = "message" in thrown ? String(thrown.message) : "unknown file system error";
@@ -86,7 +90,7 @@ export function toDiskError(thrown: unknown, path: string): DiskFailure {
 }
 
 /** True when the disk is full: the one refusal that is waited out. */
-export function isFull(error: DiskError): boolean {
+export function isDiskFull(error: DiskError): boolean {
   return error.code === "ENOSPC" || error.code === "EDQUOT";
 }
 
@@ -101,8 +105,8 @@ export function orNull<T>(look: () => T): T | null {
 
 /** What is on the disk cannot be trusted and cannot be worked around: the node does not start. Exit
  *  code 7. */
-export class StorageDamage extends Error {
-  override readonly name = "StorageDamage";
+export class CorruptionError extends Error {
+  override readonly name = "CorruptionError";
   readonly file: string;
   readonly offset: number;
 

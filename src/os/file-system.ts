@@ -5,7 +5,7 @@ import { dlopen } from "bun:ffi";
 import * as fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { shellQuote } from "../base/text.ts";
-import type { Enter } from "../base/types.ts";
+import type { CallbackRunner } from "../base/types.ts";
 import {
   type Disk,
   type DiskError,
@@ -37,7 +37,7 @@ const HELD_RETRY_MS = 10;
 export function openRealDisk(
   directory: string,
   create: boolean,
-  enter: Enter = (run) => run(),
+  enter: CallbackRunner = (run) => run(),
 ): Disk {
   if (create) makeDirectory(directory);
   if (!isDirectory(directory)) throw new DiskFailure("ENOENT", `${directory}: no such directory`);
@@ -111,11 +111,11 @@ function allocated(fd: number, bytes: number): boolean {
 
 class RealDisk implements Disk {
   private readonly directory: string;
-  private readonly enter: Enter;
+  private readonly enter: CallbackRunner;
   /** True for a disk from `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
-  constructor(directory: string, enter: Enter, isOffline: boolean) {
+  constructor(directory: string, enter: CallbackRunner, isOffline: boolean) {
     this.directory = directory;
     this.isOffline = isOffline;
     this.enter = enter;
@@ -146,11 +146,13 @@ class RealDisk implements Disk {
   }
 
   remove(path: string): void {
-    guarded(this.at(path), () => whenFree(() => fs.unlinkSync(this.at(path))));
+    guarded(this.at(path), () => retryWhileFileBusy(() => fs.unlinkSync(this.at(path))));
   }
 
   rename(from: string, to: string): void {
-    guarded(this.at(from), () => whenFree(() => fs.renameSync(this.at(from), this.at(to))));
+    guarded(this.at(from), () =>
+      retryWhileFileBusy(() => fs.renameSync(this.at(from), this.at(to))),
+    );
   }
 
   syncDirectory(): void {
@@ -160,7 +162,7 @@ class RealDisk implements Disk {
     );
   }
 
-  syncDirectorySoon(done: (error: DiskError | null) => void): void {
+  syncDirectoryAsync(done: (error: DiskError | null) => void): void {
     if (process.platform === "win32") {
       setImmediate(() => this.enter(() => done(null)));
       return;
@@ -195,14 +197,14 @@ class RealFile implements DiskFile {
   readonly path: string;
   private readonly full: string;
   private readonly descriptor: number;
-  private readonly enter: Enter;
+  private readonly enter: CallbackRunner;
   /** Writes, syncs and cuts under way. */
   private syncing = 0;
   private closed = false;
   /** True for a file of a disk from `openOfflineDisk`. */
   private readonly isOffline: boolean;
 
-  constructor(path: string, full: string, fd: number, enter: Enter, isOffline: boolean) {
+  constructor(path: string, full: string, fd: number, enter: CallbackRunner, isOffline: boolean) {
     this.isOffline = isOffline;
     this.path = path;
     this.full = full;
@@ -243,7 +245,7 @@ class RealFile implements DiskFile {
     });
   }
 
-  sync(done: (error: DiskError | null) => void): void {
+  fsyncAsync(done: (error: DiskError | null) => void): void {
     const { fd } = this;
     this.syncing += 1;
     if (process.platform === "darwin") {
@@ -254,15 +256,20 @@ class RealFile implements DiskFile {
     fs.fdatasync(fd, (error) => this.enter(() => this.ended(error, done)));
   }
 
-  writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void {
+  writeDurablyAsync(
+    position: number,
+    bytes: Uint8Array,
+    done: (error: DiskError | null) => void,
+  ): void {
     const { fd } = this;
     this.syncing += 1;
     fs.write(fd, bytes, 0, bytes.length, position, (error, put) =>
       this.enter(() =>
         this.ended(error, (failure) => {
           if (failure !== null) done(failure);
-          else if (put < bytes.length) this.writeSoon(position + put, bytes.subarray(put), done);
-          else this.sync(done);
+          else if (put < bytes.length)
+            this.writeDurablyAsync(position + put, bytes.subarray(put), done);
+          else this.fsyncAsync(done);
         }),
       ),
     );
@@ -278,7 +285,7 @@ class RealFile implements DiskFile {
     else done(error === null ? null : toDiskError(error, this.path));
   }
 
-  syncNow(): void {
+  fsyncSync(): void {
     guarded(this.full, () => {
       if (this.isOffline) this.syncIfSupported();
       else if (fullSync === null) fs.fdatasyncSync(this.fd);
@@ -299,7 +306,7 @@ class RealFile implements DiskFile {
     fullSync?.(fd);
   }
 
-  cutSoon(size: number): void {
+  truncateAsync(size: number): void {
     const { fd } = this;
     this.syncing += 1;
     fs.ftruncate(fd, size, () => this.ended(null, () => {}));
@@ -319,7 +326,7 @@ class RealFile implements DiskFile {
 
   private tryNow(): unknown {
     try {
-      this.syncNow();
+      this.fsyncSync();
       return null;
     } catch (thrown) {
       return thrown;
@@ -392,7 +399,7 @@ function setDirectoryOwners(top: string, directory: string): void {
 
 /** Renames or removes a file. Windows refuses that while a virus scanner or an indexer holds it,
  *  which both do with new files, mostly for some milliseconds. */
-export function whenFree(change: () => void, platform: string = process.platform): void {
+export function retryWhileFileBusy(change: () => void, platform: string = process.platform): void {
   for (let triesLeft = platform === "win32" ? HELD_TRIES : 0; ; triesLeft -= 1) {
     try {
       return change();
@@ -505,7 +512,7 @@ function freeIn({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
 }
 
 /** Looks off the loop what is left on the disk of that path; null: nobody can tell. */
-export function lookForSpace(path: string, done: (space: DiskSpace | null) => void): void {
+export function queryDiskSpace(path: string, done: (space: DiskSpace | null) => void): void {
   fs.statfs(path, (error, stats) => {
     if (error !== null) return done(null);
     const { bytes, hasInodes } = freeIn(stats);
@@ -602,7 +609,7 @@ export function checkAccess(path: string, write: boolean): void {
 }
 
 /** Throws DiskFailure when nothing can be added to the disk of that path. */
-export function checkRoom(path: string): void {
+export function checkFreeSpace(path: string): void {
   // Where nobody can tell there is room.
   const free = orNull(() => freeAt(path)) ?? { bytes: 1, hasInodes: true };
   if (free.bytes <= 0 || !free.hasInodes) throw explained(new DiskFailure("ENOSPC", path), path);
@@ -650,7 +657,7 @@ export function canChangeMode(path: string): boolean {
 }
 
 /** The end of a file from byte `from` on, at most `bytesMax` of it; empty when there is nothing. */
-export function readEnd(path: string, from: number, bytesMax: number): Uint8Array {
+export function readTail(path: string, from: number, bytesMax: number): Uint8Array {
   return guarded(path, () => {
     const fd = fs.openSync(path, "r");
     try {
@@ -666,7 +673,7 @@ export function readEnd(path: string, from: number, bytesMax: number): Uint8Arra
 
 /** How long a file is, in bytes; 0 when it does not exist. Throws DiskFailure when nobody can
  *  tell. */
-export function fileBytes(path: string): number {
+export function fileSize(path: string): number {
   return guarded(path, () => fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0);
 }
 
@@ -676,7 +683,7 @@ export function writeFileAtomically(path: string, bytes: Uint8Array): void {
   removeFile(beside);
   writeNewFile(beside, bytes);
   guarded(path, () => {
-    whenFree(() => fs.renameSync(beside, path));
+    retryWhileFileBusy(() => fs.renameSync(beside, path));
     syncDirectoryAt(dirname(path));
   });
 }
@@ -755,9 +762,9 @@ function overwrite(path: string, stat: fs.Stats, text: string): void {
         `${path}: another process replaced the file while this command was running`,
       );
     file.writeSync(stat.size, Buffer.alloc(Math.max(0, text.length - stat.size), "\n"));
-    file.syncNow();
+    file.fsyncSync();
     file.writeSync(0, Buffer.from(text.padEnd(stat.size, "\n")));
-    file.syncNow();
+    file.fsyncSync();
     fs.ftruncateSync(fd, text.length);
   } finally {
     file.close();
@@ -771,7 +778,7 @@ function isSameInode(a: fs.Stats, b: fs.Stats): boolean {
 /** Who laid a file, or a link, into a directory that others may write to, when that is neither this
  *  user, nor root, nor whose the directory is: it may be there to be read or written by mistake.
  *  Null: nobody, or nobody can tell. */
-export function strangerAt(path: string): string | null {
+export function untrustedOwnerOf(path: string): string | null {
   return guarded(path, () => {
     const self = process.getuid?.();
     const owner = fs.lstatSync(path, { throwIfNoEntry: false })?.uid;
@@ -784,7 +791,7 @@ export function strangerAt(path: string): string | null {
 
 /** Removes a file, or a link, if it is there. */
 export function removeFile(path: string): void {
-  guarded(path, () => whenFree(() => fs.rmSync(path, { force: true })));
+  guarded(path, () => retryWhileFileBusy(() => fs.rmSync(path, { force: true })));
 }
 
 /** NFS, SMB (two), CIFS, 9P, Coda, AFS, Ceph, Lustre: what `statfs` calls them. */
@@ -823,17 +830,17 @@ export function realPath(path: string): string | null {
 }
 
 /** Returns the topmost existing parent of `path` that "others" may not enter, or null. */
-export function closedParentOf(path: string): string | null {
+export function inaccessibleParentOf(path: string): string | null {
   const parent = dirname(path);
   if (parent === path) return null;
   const isClosed = orNull(() => (fs.statSync(parent).mode & 0o001) === 0) === true;
-  return closedParentOf(parent) ?? (isClosed ? parent : null);
+  return inaccessibleParentOf(parent) ?? (isClosed ? parent : null);
 }
 
 /** Returns true if every user can read and execute the file at `path`. */
 export function isPublicExecutable(path: string): boolean {
   const mode = orNull(() => fs.statSync(path).mode) ?? 0;
-  return (mode & 0o005) === 0o005 && closedParentOf(path) === null;
+  return (mode & 0o005) === 0o005 && inaccessibleParentOf(path) === null;
 }
 
 /** Returns true if this user may read what is at `path`. */
@@ -881,7 +888,7 @@ export function processStat(pid: number): readonly string[] | null {
 /** A descriptor for a log that is only added to, private (0600); for the output of a process in the
  *  background. Throws DiskFailure, also when a stranger laid it there. */
 export function openAppend(path: string): number {
-  const stranger = strangerAt(path);
+  const stranger = untrustedOwnerOf(path);
   if (stranger !== null)
     throw new DiskFailure(
       "EACCES",

@@ -63,7 +63,7 @@ function listInterfaces(ask: typeof networkInterfaces): readonly Ipv4Interface[]
 
 /** The addresses of `ipv4Interfaces`; only loopback when asked for, or when there is nothing else.
  *  Each hello and each datagram's size asks for them, and Windows takes up to 100 ms to tell. */
-export function ownHosts(
+export function localHosts(
   loopbackOnly: boolean,
   nowMs = systemClock.monotonicMs(),
   ask = networkInterfaces,
@@ -88,7 +88,7 @@ function isInnerBridge(name: string): boolean {
 
 /** The home directory of this account, or of the one that is named; "" when there is none. A shell
  *  knows every account, wherever the system keeps them. */
-export function homeOf(user?: string): string {
+export function homeDirectoryOf(user?: string): string {
   if (user === undefined) return homedir();
   if (!/^[\w.@-]+$/.test(user)) return "";
   return spawnSync("sh", ["-c", `echo ~${user}`], { encoding: "utf8" }).stdout?.trim() ?? "";
@@ -113,9 +113,9 @@ export function userAtHost(): string {
 
 /** How large a sealed datagram to an address may be: `typedBytes` to every address, else what
  *  passes everywhere on a network, and far more to addresses of this machine. */
-export function datagramSizes(
+export function datagramSizeLimits(
   typedBytes: number | null = null,
-  hosts: () => readonly string[] = () => ownHosts(false),
+  hosts: () => readonly string[] = () => localHosts(false),
 ): (address: Address) => number {
   if (typedBytes !== null) return () => typedBytes;
   return ({ host }) =>
@@ -123,7 +123,7 @@ export function datagramSizes(
 }
 
 /** Processor time that this process has used. */
-export function processorMs(): number {
+export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }

@@ -5,7 +5,7 @@
 import { dlopen } from "bun:ffi";
 import { constants } from "node:os";
 
-export type EndingSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
+export type TerminationSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
 
 /** The C library; musl answers to this name too. Windows has none. */
 export const LIBC = process.platform === "darwin" ? "libSystem.B.dylib" : "libc.so.6";
@@ -13,11 +13,11 @@ export const LIBC = process.platform === "darwin" ? "libSystem.B.dylib" : "libc.
 /** Set for what runs in the background: nobody can type Ctrl-C there, and no terminal hangs up. */
 export const DETACHED_VARIABLE = "RAFT_DETACHED";
 
-/** The signals that were ignored before `onEndingSignal` installed its handlers. */
+/** The signals that were ignored before `onTerminationSignal` installed its handlers. */
 let ignoredBeforeHandlers: readonly number[] = [];
 
 /** Calls `end` for each of them that comes. */
-export function onEndingSignal(end: (signal: EndingSignal) => void): void {
+export function onTerminationSignal(end: (signal: TerminationSignal) => void): void {
   const { SIGHUP, SIGINT, SIGTERM } = constants.signals;
   ignoredBeforeHandlers = [SIGHUP, SIGINT, SIGTERM].filter(wasIgnoredAtStartup);
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => end(signal));
@@ -30,7 +30,7 @@ export function onEndingSignal(end: (signal: EndingSignal) => void): void {
 
 /** Returns only where a process cannot do that: as the first one of a container, and on Windows,
  *  where no shell asks. */
-export function dieBy(signal: EndingSignal): void {
+export function exitBySignal(signal: TerminationSignal): void {
   if (process.platform === "win32") return;
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
@@ -44,7 +44,7 @@ let libc: ReturnType<typeof openSigaction> | undefined;
 
 /**
  * Reports whether this process was started with `signal` ignored. The result is only valid if
- * nothing but `onEndingSignal` has changed the signal's disposition. Always false on Windows.
+ * nothing but `onTerminationSignal` has changed the signal's disposition. Always false on Windows.
  */
 export function wasIgnoredAtStartup(signal: number): boolean {
   if (ignoredBeforeHandlers.includes(signal)) return true;

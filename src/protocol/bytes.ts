@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 export { crc32 };
 
 /** Behind what people may read: eight hex digits. */
-export function checksum(text: string): string {
+export function textChecksum(text: string): string {
   return crc32(text).toString(16).padStart(8, "0");
 }
 
@@ -14,7 +14,7 @@ const ZEROS = new Uint8Array(65_536);
 
 /** Where the last byte that is not zero ends, `from` at least. A block at a time: most of a segment
  *  is zeros when a node starts. */
-export function endOfBytes(bytes: Uint8Array, from: number): number {
+export function endOfNonZeroBytes(bytes: Uint8Array, from: number): number {
   let end = bytes.length;
   for (let at = end - ZEROS.length; at >= from; at -= ZEROS.length) {
     if (Buffer.compare(bytes.subarray(at, end), ZEROS) !== 0) break;

@@ -7,41 +7,41 @@
 export const FIRST_FORMAT = 10_000;
 
 /** The newest that this executable writes. */
-export const FORMAT = 10_000;
+export const CURRENT_FORMAT = 10_000;
 
 /** Whether this executable reads it. */
-export function isKnown(format: number): boolean {
-  return format >= FIRST_FORMAT && format <= FORMAT;
+export function isSupportedFormat(format: number): boolean {
+  return format >= FIRST_FORMAT && format <= CURRENT_FORMAT;
 }
 
 /** Of "1.2.3", as nodes say it of themselves; 0 for anything else. */
-export function formatOf(version: string): number {
+export function versionToFormat(version: string): number {
   const [, major, minor, patch] = /^(\d+)\.(\d\d?)\.(\d\d?)/.exec(version) ?? [];
   return patch === undefined ? 0 : Number(major) * 10_000 + Number(minor) * 100 + Number(patch);
 }
 
 /** "1.2.3" */
-export function releaseText(format: number): string {
+export function formatToVersion(format: number): string {
   return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");
 }
 
 const NEEDS = "the data requires ";
 
 /** Why this executable leaves data alone that is whole. */
-export function needText(format: number): string {
+export function unsupportedFormatReason(format: number): string {
   const release =
     format < FIRST_FORMAT
       ? "a pre-release version of raft"
-      : `raft ${releaseText(format)} or later`;
+      : `raft ${formatToVersion(format)} or later`;
   return `${NEEDS}${release}`;
 }
 
 /** The same where nothing says which release wrote it. */
-export function strangeText(reason: string): string {
+export function unknownFormatReason(reason: string): string {
   return `${NEEDS}a newer version of raft (${reason})`;
 }
 
 /** Whether that is the reason why data cannot be used: then it is not damaged. */
-export function isNeed(reason: string): boolean {
+export function isUnsupportedFormatReason(reason: string): boolean {
   return reason.startsWith(NEEDS);
 }

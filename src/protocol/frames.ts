@@ -4,8 +4,8 @@ import {
   bytes,
   choice,
   configuration,
-  count,
-  flag,
+  uint,
+  bool,
   id16,
   integer,
   type Packed,
@@ -32,13 +32,13 @@ const partBytes = bytes(DATAGRAM_BYTES_MAX);
 const linkFrames = {
   /** What a peer says about itself, repeated until acknowledged; a higher sequence replaces a lower
    *  one. */
-  introduction: [9, { sequence: count, introduction }],
-  introductionAck: [10, { sequence: count }],
+  introduction: [9, { sequence: uint, introduction }],
+  introductionAck: [10, { sequence: uint }],
   /** Part `part` of a frame of `totalBytes`, cut every `partBytes`. */
   chunk: [
     11,
     {
-      stream: count,
+      stream: uint,
       totalBytes: integer(1, FRAME_BYTES_MAX),
       partBytes: integer(1, DATAGRAM_BYTES_MAX),
       part: u32,
@@ -47,7 +47,7 @@ const linkFrames = {
   ],
   /** All parts below `base` are here, and of those from `base` on the ones with a bit set. Of this
    *  stream `windowBytes` may be in flight; 0 where nothing has arrived: it has to wait. */
-  chunkAck: [12, { stream: count, base: u32, windowBytes: u32, bits: partBytes }],
+  chunkAck: [12, { stream: uint, base: u32, windowBytes: u32, bits: partBytes }],
 } as const;
 
 export const REQUEST_CODE = 3;
@@ -55,57 +55,57 @@ export const RESPONSE_CODE = 4;
 
 const frames = {
   /** Agreement check: sender's (index, term, chain), sent only about entries it knows committed. */
-  check: [2, { index: count, term: count, chain: u32 }],
-  request: [REQUEST_CODE, { requestId: count, hops: integer(0, HOPS_MAX), body }],
-  response: [RESPONSE_CODE, { requestId: count, body }],
+  check: [2, { index: uint, term: uint, chain: u32 }],
+  request: [REQUEST_CODE, { requestId: uint, hops: integer(0, HOPS_MAX), body }],
+  response: [RESPONSE_CODE, { requestId: uint, body }],
   /** "You (id, incarnation) are not in the configuration that I have committed": fenced or waiting
    *  outside. */
-  fence: [5, { clusterId: id16, term: count, configuration }],
+  fence: [5, { clusterId: id16, term: uint, configuration }],
   /** Records a..b are damaged here: whoever holds them, send them back as "heal". */
-  needRecords: [6, { from: count, to: count }],
-  heal: [7, { firstIndex: count, bytes: body }],
+  needRecords: [6, { from: uint, to: uint }],
+  heal: [7, { firstIndex: uint, bytes: body }],
   bye: [8, { reason: text(256) }],
   /** What members have to know of each other's machines: the clock, and the size of the log at
    *  which the disk has no room any more. */
-  machine: [13, { wallMs: count, fullAtBytes: count }],
+  machine: [13, { wallMs: uint, fullAtBytes: uint }],
   /** The first entry that a leader keeps. */
-  first: [14, { firstEntry: count }],
+  first: [14, { firstEntry: uint }],
 } as const;
 
 /** A raft message has code 1 and a number of its own behind it, in one array with its fields. */
 export const RAFT_CODE = 1;
-const at = { term: count, round: count };
+const at = { term: uint, round: uint };
 const answer = choice("granted", "refused", "withheld");
 export const APPEND_CODE = 4;
 export const APPEND_REPLY_CODE = 5;
 export const RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
 export const raftMessages = variants({
-  preVote: [0, { ...at, lastIndex: count, lastTerm: count }],
-  preVoteReply: [1, { ...at, answer, askedTerm: count }],
-  vote: [2, { ...at, lastIndex: count, lastTerm: count, ordered: flag }],
+  preVote: [0, { ...at, lastIndex: uint, lastTerm: uint }],
+  preVoteReply: [1, { ...at, answer, askedTerm: uint }],
+  vote: [2, { ...at, lastIndex: uint, lastTerm: uint, ordered: bool }],
   voteReply: [3, { ...at, answer }],
   append: [
     APPEND_CODE,
-    { ...at, prevIndex: count, prevTerm: count, commitIndex: count, prevChain: u32, bytes: body },
+    { ...at, prevIndex: uint, prevTerm: uint, commitIndex: uint, prevChain: u32, bytes: body },
   ],
   appendReply: [
     APPEND_REPLY_CODE,
     {
       ...at,
       result: choice(...RESULTS),
-      prevIndex: count,
-      matchIndex: count,
-      hintIndex: count,
-      hintTerm: count,
-      durableIndex: count,
+      prevIndex: uint,
+      matchIndex: uint,
+      hintIndex: uint,
+      hintTerm: uint,
+      durableIndex: uint,
     },
   ],
-  heartbeat: [6, { ...at, commitIndex: count }],
-  heartbeatReply: [7, { ...at, durableIndex: count, commitIndex: count }],
+  heartbeat: [6, { ...at, commitIndex: uint }],
+  heartbeatReply: [7, { ...at, durableIndex: uint, commitIndex: uint }],
   timeoutNow: [8, at],
-  installSnapshot: [9, { ...at, lastIndex: count, lastTerm: count, configuration, bytes: body }],
-  lostData: [10, { ...at, matchIndex: count }],
+  installSnapshot: [9, { ...at, lastIndex: uint, lastTerm: uint, configuration, bytes: body }],
+  lostData: [10, { ...at, matchIndex: uint }],
 });
 
 export interface RaftFrame {

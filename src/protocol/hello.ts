@@ -1,21 +1,21 @@
 /** Split from a larger file. */
 
-import { MEMBERS_MAX } from "../base/limits.ts";
+import { MAX_MEMBERS } from "../base/limits.ts";
 import {
-  child,
-  CHILDREN_MAX,
-  converted,
-  count,
-  flag,
-  founding,
+  successorCluster,
+  MAX_SUCCESSOR_CLUSTERS,
+  transform,
+  uint,
+  bool,
+  bootstrapRecord,
   id16,
   integer,
   list,
-  maybe,
-  member,
+  nullable,
+  memberFields,
   nodeId,
   rawText,
-  record,
+  struct,
   text,
   u32,
   type ValueOf,
@@ -30,10 +30,10 @@ const DIRECTORY_BYTES_MAX = 128;
  *  directory beside them in a datagram of 1,200 bytes. */
 const NAMED_BESIDE_DIRECTORY_MAX = 24;
 
-const timingMs = converted(integer(1, 600_000), (ms) => ms, Math.round);
+const timingMs = transform(integer(1, 600_000), (ms) => ms, Math.round);
 
 /** An IPv4 address as one number. */
-const hostNumber = converted(
+const hostNumber = transform(
   u32,
   (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
   (host) => host.split(".").reduce((sum, part) => sum * 256 + Number(part), 0),
@@ -41,8 +41,8 @@ const hostNumber = converted(
 
 /** It is shown in commands that people paste, so only as it is. What cannot be shown is none, and
  *  no reason to drop the rest. */
-const directory = converted(
-  maybe(rawText(4_096)),
+const directory = transform(
+  nullable(rawText(4_096)),
   (path) => (isTellable(path) ? path : null),
   (path) => (isTellable(path) ? path : null),
 );
@@ -53,36 +53,36 @@ function isTellable(path: string | null): boolean {
   );
 }
 
-const helloFields = record(
+const helloFields = struct(
   {
     id: nodeId,
     incarnation: id16,
     /** Rises at each start of a directory. */
-    bootCount: count,
-    clusterId: maybe(id16),
-    founding: maybe(founding),
+    bootCount: uint,
+    clusterId: nullable(id16),
+    founding: nullable(bootstrapRecord),
     /** When its directory learned of the founding, and the last entry it holds: for people only. */
-    foundedMs: maybe(count),
-    lastIndex: count,
+    foundedMs: nullable(uint),
+    lastIndex: uint,
     /** True once it is a member (signed by all, or admitted). */
-    member: flag,
+    member: bool,
     /** Ids that this node was told to found with; sorted. */
-    founders: list(nodeId, MEMBERS_MAX),
-    timings: record({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),
+    founders: list(nodeId, MAX_MEMBERS),
+    timings: struct({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),
     /** Founders that this node has met (each answered with this node's boot id in it). */
-    met: list(record(member), MEMBERS_MAX),
+    met: list(struct(memberFields), MAX_MEMBERS),
     version: text(32),
-    addresses: list(record({ host: hostNumber, port: integer(1, 65_535) }), ADDRESSES_MAX),
+    addresses: list(struct({ host: hostNumber, port: integer(1, 65_535) }), ADDRESSES_MAX),
     /** "ana@lab-07" */
     userHost: text(64),
     /** How long this process runs. */
-    uptimeMs: converted(count, (ms) => ms, Math.round),
+    uptimeMs: transform(uint, (ms) => ms, Math.round),
     /** Where its data is, so that whoever misses it can say how it is started; null: in the usual
      *  place. */
     dataDir: directory,
     /** As its directory has them: it waits, and gives no vote, because of one that its cluster has
      *  not outlived. */
-    children: list(child, CHILDREN_MAX),
+    children: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
   },
   true,
 );
@@ -96,14 +96,14 @@ export type NodeHello = ValueOf<typeof helloFields> & {
 
 /** What a process says of itself when it opens or accepts, and again when something in it has
  *  changed. */
-export const introduction = converted(
-  record({
+export const introduction = transform(
+  struct({
     /** Random, one for each process. */
     bootId: id16,
     /** Bytes that its kernel's receive buffer really holds. */
     receiveWindowBytes: u32,
     /** null: a client. */
-    hello: maybe(helloFields),
+    hello: nullable(helloFields),
   }),
   ({ hello, ...process }) => ({ ...process, hello: hello && { ...hello, ...process } }),
   ({ hello, ...process }) => ({ ...process, hello: hello && withTellableDirectory(hello) }),

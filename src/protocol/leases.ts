@@ -4,17 +4,17 @@
 
 import {
   choice,
-  converted,
-  count,
+  transform,
+  uint,
   decode,
   encode,
-  flag,
+  bool,
   id16,
   integer,
-  type Kind,
-  maybe,
+  type Schema,
+  nullable,
   rawText,
-  record,
+  struct,
   u32,
   type ValueOf,
   variants,
@@ -64,8 +64,8 @@ function isHarmless(text: string, bytesMax: number): boolean {
   return UTF8.encode(text).length <= bytesMax && text.isWellFormed() && printable(text) === text;
 }
 
-function checked(bytesMax: number, isOne: (text: string) => boolean): Kind<string> {
-  return converted(
+function checked(bytesMax: number, isOne: (text: string) => boolean): Schema<string> {
+  return transform(
     rawText(bytesMax),
     (text) => (isOne(text) ? text : undefined),
     (text) => text,
@@ -79,7 +79,7 @@ export type NameKind = ValueOf<typeof kind>;
 /** The index of the claim by which somebody has a name: it rises with each. */
 const token = integer(1, Number.MAX_SAFE_INTEGER);
 
-const holder = record({
+const holder = struct({
   /** 16 random bytes of a process, as 32 hex digits: not of a person, nor of a machine. */
   process: id16,
   userHost: checked(USER_HOST_BYTES_MAX, (text) => isHarmless(text, USER_HOST_BYTES_MAX)),
@@ -90,35 +90,35 @@ const periodMs = integer(PERIOD_MS, PERIOD_MS_MAX);
 const exit = integer(0, 255);
 const tookMs = u32;
 
-const row = record({
+const row = struct({
   name,
   /** reader: a lock with a position; once: a job, which nobody gets a second time. */
   kind,
   /** Null: nobody runs this reader. Of a job that is done: who did it. */
-  holder: maybe(holder),
+  holder: nullable(holder),
   periodMs,
   /** Of the last claim. */
   token,
   /** Of a reader: entries up to it are done. */
-  position: maybe(count),
+  position: nullable(uint),
   /** When it was claimed, or since when nobody runs this reader: the leader's wall clock. */
-  sinceMs: count,
+  sinceMs: uint,
   /** Of a job that is done. */
-  done: maybe(record({ exit, tookMs })),
+  done: nullable(struct({ exit, tookMs })),
   /** What only the leader can tell of a name that somebody has; null in the log. */
-  live: maybe(
-    record({
+  live: nullable(
+    struct({
       /** Since it was last asked by the holder, or since its election, ms. */
-      heardMs: count,
+      heardMs: uint,
       /** How many others wait for the name, in the list of all. */
-      waiting: count,
+      waiting: uint,
     }),
   ),
 });
 export type NameRow = ValueOf<typeof row>;
 
 /** A lock and the token by which somebody has it. */
-export const heldLock = record({ name, token });
+export const heldLock = struct({ name, token });
 export type HeldLock = ValueOf<typeof heldLock>;
 
 /** Whether that token has the name of the row. */
@@ -150,16 +150,16 @@ const CHANGES = {
       holder,
       periodMs,
       /** Of a new reader; null: it begins behind its claim. */
-      position: maybe(count),
+      position: nullable(uint),
       /** So much was committed when the name was seen to be free: a late copy of a claim that was
        *  given up since claims nothing. */
-      after: count,
+      after: uint,
     },
   ],
   /** `forgets`: what nobody holds, or a job that was begun, goes with all that is known of it. */
-  release: [6, { name, token, forgets: flag }],
+  release: [6, { name, token, forgets: bool }],
   done: [7, { name, token, exit, tookMs }],
-  position: [8, { name, token, position: count }],
+  position: [8, { name, token, position: uint }],
 } as const;
 
 export const nameChange = variants(CHANGES);
@@ -168,10 +168,10 @@ export type NameChange = ValueOf<typeof nameChange>;
 /** What clients ask for. */
 export const nameAsk = variants({
   /** How it is; null: all names. `token`: the asker's, who wants to keep it; 0: it has none. */
-  look: [0, { name: maybe(name), token: count }],
+  look: [0, { name: nullable(name), token: uint }],
   /** The same for whoever wants what another has: answered when that token is given up, or after
    *  `waitMs`. It keeps nothing for anybody. */
-  wait: [1, { name, token, waitMs: count }],
+  wait: [1, { name, token, waitMs: uint }],
   ...CHANGES,
 });
 export type NameAsk = ValueOf<typeof nameAsk>;

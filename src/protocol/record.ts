@@ -15,13 +15,13 @@
  *  offset 8 on any MessagePack decoder reads it. */
 
 import { assert } from "../base/assert.ts";
-import { idAt, writeId, idBytes } from "../base/ids.ts";
-import { ENTRIES_PER_RECORD_MAX, PAYLOADS_BYTES_MAX } from "../base/limits.ts";
-import { decode, encode, integer, keepRule, members, record, u32 } from "../base/schema.ts";
-import type { ClusterId, KeepRule, LogIndex, Term, WallMs } from "../base/types.ts";
+import { readId, writeId, idToBytes } from "../base/ids.ts";
+import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
+import { decode, encode, integer, retentionPolicy, members, struct, u32 } from "../base/schema.ts";
+import type { ClusterId, RetentionPolicy, LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
-import { FIRST_FORMAT, isKnown, needText } from "./format.ts";
+import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type NameChange, nameChange } from "./leases.ts";
 
 /** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
@@ -44,7 +44,7 @@ export const RECORD_KIND = {
 export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
 
 /** What stands in front of a record's payloads. */
-export interface RecordHead {
+export interface RecordHeader {
   readonly firstIndex: LogIndex;
   /** firstIndex + count - 1. */
   readonly lastIndex: LogIndex;
@@ -64,7 +64,7 @@ export interface RecordHead {
 /** Where the payloads' array begins in a record. */
 export const PAYLOADS_OFFSET = 65;
 /** The largest record, bytes. */
-export const RECORD_BYTES_MAX = PAYLOADS_OFFSET + PAYLOADS_BYTES_MAX;
+export const MAX_RECORD_BYTES = PAYLOADS_OFFSET + MAX_PAYLOADS_BYTES;
 /** The smallest: one empty payload. Shorter is never a record, so zeros are not a run of valid
  *  ones. */
 const RECORD_BYTES_MIN = PAYLOADS_OFFSET + 5 + 2;
@@ -77,13 +77,13 @@ const TERM_OFFSET = 19;
 
 /** What the leader puts in front of the payloads. */
 export type RecordFields = Pick<
-  RecordHead,
+  RecordHeader,
   "firstIndex" | "term" | "kind" | "timeMs" | "clientId" | "firstSequence"
 >;
 
 /** The chain before index 1 of a cluster. */
-export function chainSeed(clusterId: ClusterId): number {
-  return crc32(idBytes(clusterId), 0);
+export function checksumSeed(clusterId: ClusterId): number {
+  return crc32(idToBytes(clusterId), 0);
 }
 
 /** Makes the payloads' array, once, where the entries are born; the leader copies these bytes as
@@ -131,11 +131,11 @@ function writePayloadHead(bytes: Uint8Array, offset: number, length: number): nu
 /** Walks an array made elsewhere: exact length, canonical widths, every limit. One entry set has
  *  one encoding. Returns how many entries it holds, or why it is none. */
 export function checkPayloads(bytes: Uint8Array, entryBytesMax: number): number | string {
-  if (bytes.length > PAYLOADS_BYTES_MAX) return "the entries are too large for one record";
+  if (bytes.length > MAX_PAYLOADS_BYTES) return "the entries are too large for one record";
   if (bytes.length < 7 || bytes[0] !== 0xdd) return "the entries are not encoded as an array";
   const count = readU32(bytes, 1);
   if (count < 1) return "the record has no entries";
-  if (count > ENTRIES_PER_RECORD_MAX) return "too many entries for one record";
+  if (count > MAX_ENTRIES_PER_RECORD) return "too many entries for one record";
   let offset = 5;
   for (let entry = 0; entry < count; entry += 1) {
     const length = payloadLength(bytes, offset);
@@ -172,7 +172,7 @@ export function encodeRecord(
   return bytes;
 }
 
-/** The same, made where it is to lie: at `at`, where there is room for it. Returns what `readHead`
+/** The same, made where it is to lie: at `at`, where there is room for it. Returns what `readRecordHeader`
  *  would read there: to read it took 7% of a leader's time with records of one entry. */
 export function writeRecord(
   bytes: Uint8Array,
@@ -180,7 +180,7 @@ export function writeRecord(
   fields: RecordFields,
   payloads: Uint8Array,
   chainBefore: number,
-): RecordHead {
+): RecordHeader {
   const { firstIndex, term, kind, timeMs, clientId, firstSequence } = fields;
   const count = readU32(payloads, 1);
   const end = at + PAYLOADS_OFFSET + payloads.length;
@@ -225,7 +225,7 @@ function lastIndexOf(
 }
 
 /** Whether a cluster was founded by that record, on the log that ends in front of it. */
-export function isChildsFirst({ firstIndex, lastIndex, count }: RecordHead): boolean {
+export function startsSuccessorCluster({ firstIndex, lastIndex, count }: RecordHeader): boolean {
   return lastIndex >= firstIndex + count;
 }
 
@@ -233,12 +233,12 @@ export function isChildsFirst({ firstIndex, lastIndex, count }: RecordHead): boo
 export function recordBytesAt(bytes: Uint8Array, offset: number): number {
   if (offset + BODY_OFFSET > bytes.length) return 0;
   const size = readU32(bytes, offset + LENGTH_OFFSET) + BODY_OFFSET;
-  return size < RECORD_BYTES_MIN || size > RECORD_BYTES_MAX ? 0 : size;
+  return size < RECORD_BYTES_MIN || size > MAX_RECORD_BYTES ? 0 : size;
 }
 
 /** Reads what stands before the payloads, checking every field; a string is the reason why it is no
  *  record. Does not check the chain, nor the payloads. */
-export function readHead(bytes: Uint8Array, offset: number): RecordHead | string {
+export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeader | string {
   const size = recordBytesAt(bytes, offset);
   if (size === 0) return "invalid record length";
   if (offset + size > bytes.length) return "truncated record";
@@ -259,13 +259,13 @@ export function readHead(bytes: Uint8Array, offset: number): RecordHead | string
   const firstSequence = readU64(bytes, offset + 57);
   const count = readU32(bytes, offset + 66);
   if (!isKind(kind)) return `unknown record kind ${kind}`;
-  if (count < 1 || count > ENTRIES_PER_RECORD_MAX) return "invalid entry count in a record";
+  if (count < 1 || count > MAX_ENTRIES_PER_RECORD) return "invalid entry count in a record";
   const lastIndex = lastIndexOf({ kind, firstIndex, firstSequence }, count);
   if (firstIndex < 1 || !Number.isSafeInteger(lastIndex)) return "invalid index in a record";
   if (term < 1 || !Number.isSafeInteger(term)) return "invalid term in a record";
   if (!Number.isSafeInteger(timeMs) || !Number.isSafeInteger(firstSequence + count))
     return "invalid timestamp or sequence number in a record";
-  const clientId = kind === RECORD_KIND.user ? idAt(bytes, offset + 40) : NO_CLIENT;
+  const clientId = kind === RECORD_KIND.user ? readId(bytes, offset + 40) : NO_CLIENT;
   const chain = readU32(bytes, offset);
   return {
     firstIndex,
@@ -282,10 +282,13 @@ export function readHead(bytes: Uint8Array, offset: number): RecordHead | string
 }
 
 /** The heads of whole records that this program made; anything else is a bug. */
-export function headsOf(records: Uint8Array, lastIndex = Infinity): readonly RecordHead[] {
-  const heads: RecordHead[] = [];
+export function recordHeadersOf(
+  records: Uint8Array,
+  lastIndex = Infinity,
+): readonly RecordHeader[] {
+  const heads: RecordHeader[] = [];
   for (let offset = 0; offset < records.length;) {
-    const head = readHead(records, offset);
+    const head = readRecordHeader(records, offset);
     assert(typeof head !== "string", "cannot append a malformed record");
     if (head.firstIndex > lastIndex) break;
     heads.push(head);
@@ -305,7 +308,7 @@ export function termOf(bytes: Uint8Array): Term {
 
 /** The chain that the record's bytes give after `chainBefore`; equal to its first four bytes in a
  *  good one. */
-export function chainOf(
+export function computeChecksum(
   bytes: Uint8Array,
   offset: number,
   size: number,
@@ -319,11 +322,11 @@ export function chainOf(
 export function payloadsOf(bytes: Uint8Array, offset: number): readonly Uint8Array[] | null {
   const payloads: Uint8Array[] = [];
   const take = (from: number, to: number): void => void payloads.push(bytes.subarray(from, to));
-  return eachPayload(bytes, offset, take) ? payloads : null;
+  return forEachPayload(bytes, offset, take) ? payloads : null;
 }
 
 /** Tells where each of them begins and ends; false when the array is malformed. */
-export function eachPayload(
+export function forEachPayload(
   bytes: Uint8Array,
   offset: number,
   tell: (from: number, to: number) => void,
@@ -349,20 +352,20 @@ export function verifyRecords(
   chainBefore: number,
   expectedFirstIndex: LogIndex,
 ):
-  | { readonly heads: readonly RecordHead[]; readonly lastChain: number }
+  | { readonly heads: readonly RecordHeader[]; readonly lastChain: number }
   | { readonly reason: string; readonly offset: number } {
-  const heads: RecordHead[] = [];
+  const heads: RecordHeader[] = [];
   let chain = chainBefore;
   let index = expectedFirstIndex;
   let term = 0;
   for (let offset = 0; offset < bytes.length;) {
-    const head = readHead(bytes, offset);
+    const head = readRecordHeader(bytes, offset);
     if (typeof head === "string") return { reason: head, offset };
     if (head.firstIndex !== index)
       return { reason: `expected index ${index}, but found ${head.firstIndex}`, offset };
     if (head.term < term)
       return { reason: `the term decreases from ${term} to ${head.term}`, offset };
-    chain = chainOf(bytes, offset, head.bytes, chain);
+    chain = computeChecksum(bytes, offset, head.bytes, chain);
     if (chain !== head.chain) return { reason: "checksum mismatch", offset };
     heads.push(head);
     index = head.lastIndex + 1;
@@ -376,32 +379,36 @@ export function verifyRecords(
 // What the cluster says to itself: one payload a record.
 
 /** What a record decides for all members; one of a client, and a no-op, decide nothing. */
-export interface Decision {
+export interface ControlCommand {
   readonly members?: readonly Member[];
   /** Entries below are gone. */
   readonly firstEntry?: LogIndex;
-  readonly keep?: KeepRule;
+  readonly keep?: RetentionPolicy;
   /** What becomes of a name, if it counts for anything (replicated-state.ts). */
   readonly change?: NameChange;
   /** What follows may be of that one (format.ts). */
   readonly format?: number;
 }
 
-export const NO_DECISION: Decision = {};
+export const NO_COMMAND: ControlCommand = {};
 
 /** Of the record at `offset`, which is of that kind. A string is the reason why a node cannot go on
  *  behind it. */
-export function decisionAt(kind: RecordKind, bytes: Uint8Array, offset: number): Decision | string {
-  if (kind === RECORD_KIND.user || kind === RECORD_KIND.noop) return NO_DECISION;
+export function readControlCommand(
+  kind: RecordKind,
+  bytes: Uint8Array,
+  offset: number,
+): ControlCommand | string {
+  if (kind === RECORD_KIND.user || kind === RECORD_KIND.noop) return NO_COMMAND;
   const payload = payloadsOf(bytes, offset)?.[0];
-  const decision = payload === undefined ? null : decisionOf(kind, payload);
+  const decision = payload === undefined ? null : decodeControlCommand(kind, payload);
   if (decision === null) return "an internal entry cannot be decoded";
   const { format = FIRST_FORMAT } = decision;
-  return isKnown(format) ? decision : needText(format);
+  return isSupportedFormat(format) ? decision : unsupportedFormatReason(format);
 }
 
 /** The same of its payload, for whoever only shows it; null when that is malformed. */
-export function decisionOf(kind: RecordKind, payload: Uint8Array): Decision | null {
+export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): ControlCommand | null {
   if (kind === RECORD_KIND.configuration) {
     const members = decodeMembers(payload);
     return members === null ? null : { members };
@@ -411,7 +418,7 @@ export function decisionOf(kind: RecordKind, payload: Uint8Array): Decision | nu
     return typeof trim === "string" ? null : trim;
   }
   if (kind === RECORD_KIND.keep) {
-    const keep = decode(keepRule, payload);
+    const keep = decode(retentionPolicy, payload);
     return typeof keep === "string" ? null : { keep };
   }
   if (kind === RECORD_KIND.format) {
@@ -422,8 +429,8 @@ export function decisionOf(kind: RecordKind, payload: Uint8Array): Decision | nu
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };
 }
 
-const trimPayload = record({ firstEntry: integer(1, Number.MAX_SAFE_INTEGER) });
-const formatPayload = record({ format: u32 });
+const trimPayload = struct({ firstEntry: integer(1, Number.MAX_SAFE_INTEGER) });
+const formatPayload = struct({ format: u32 });
 
 /** The payload of a trim record: entries below `firstEntry` are gone once it is committed. */
 export function encodeTrim(firstEntry: LogIndex): Uint8Array {
@@ -436,8 +443,8 @@ export function encodeFormat(format: number): Uint8Array {
 }
 
 /** The payload of a keep record. */
-export function encodeKeep(rule: KeepRule): Uint8Array {
-  return encode(keepRule, rule);
+export function encodeRetention(rule: RetentionPolicy): Uint8Array {
+  return encode(retentionPolicy, rule);
 }
 
 const MEMBER_BYTES = 23;

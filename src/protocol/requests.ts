@@ -1,44 +1,44 @@
 /** What clients ask of nodes, and what nodes answer: the bodies of request and response frames,
  *  field by field. Codes and places are the wire format: never change one, only add. */
 
-import { ID_BYTES, idAt, idBytes, writeId } from "../base/ids.ts";
+import { ID_BYTES, readId, idToBytes, writeId } from "../base/ids.ts";
 import {
-  ENTRIES_PER_RECORD_MAX,
-  ENTRY_BYTES_MAX,
-  MEMBERS_MAX,
-  PAYLOADS_BYTES_MAX,
-  NODE_ID_MAX,
+  MAX_ENTRIES_PER_RECORD,
+  MAX_ENTRY_BYTES,
+  MAX_MEMBERS,
+  MAX_PAYLOADS_BYTES,
+  MAX_NODE_ID,
 } from "../base/limits.ts";
 import {
   address,
   bytes,
   choice,
   configuration,
-  converted,
-  count,
+  transform,
+  uint,
   decode,
   encode,
-  FALSE,
-  finite,
-  flag,
+  FALSE_BYTE,
+  finiteNumber,
+  bool,
   id16,
   integer,
   json,
-  keepRule,
+  retentionPolicy,
   list,
-  maybe,
+  nullable,
   nodeId,
-  NULL,
+  NULL_BYTE,
   numberBytes,
   Packed,
   packedBytes,
-  parent,
+  predecessor,
   rawText,
-  Reader,
-  record,
-  since,
+  MsgpackReader,
+  struct,
+  withDefault,
   text as textUpTo,
-  TRUE,
+  TRUE_BYTE,
   u32,
   type ValueOf,
   variants,
@@ -55,32 +55,32 @@ const REPORT_BYTES_MAX = 1 << 20;
 const ROWS_BYTES_MAX = 4 << 20;
 const PEERS_MAX = 1_024;
 const SUCCESSORS_MAX = 64;
-export const TROUBLES_MAX = 8;
-export const TEXT_CHARACTERS_MAX = 4_096;
-const text = textUpTo(TEXT_CHARACTERS_MAX);
+export const MAX_WARNINGS = 8;
+export const MAX_TEXT_CHARACTERS = 4_096;
+const text = textUpTo(MAX_TEXT_CHARACTERS);
 /** Several of them, each harmless by itself. */
-const lines = converted(
-  rawText(TEXT_CHARACTERS_MAX),
+const lines = transform(
+  rawText(MAX_TEXT_CHARACTERS),
   (value) => value.split("\n").map(printable).join("\n"),
   (value) => value,
 );
 /** From 1 on. */
 const ordinal = integer(1, Number.MAX_SAFE_INTEGER);
-const entryCount = integer(1, ENTRIES_PER_RECORD_MAX);
+const entryCount = integer(1, MAX_ENTRIES_PER_RECORD);
 
 /** "" travels as no bytes: the leader fills in the one that it has met. */
-const incarnation = converted(
+const incarnation = transform(
   bytes(16),
-  (given) => (given.length === 16 ? idAt(given, 0) : given.length === 0 ? "" : undefined),
-  idBytes,
+  (given) => (given.length === 16 ? readId(given, 0) : given.length === 0 ? "" : undefined),
+  idToBytes,
 );
 
-const change = converted(
-  record({
+const change = transform(
+  struct({
     type: choice("addLearner", "promote", "demote", "remove", "replace", "add"),
     id: nodeId,
     /** Only of whom is let in. */
-    incarnation: maybe(incarnation),
+    incarnation: nullable(incarnation),
   }),
   ({ type, id, incarnation }): MembershipChange | undefined => {
     const letsIn = type === "add" || type === "addLearner" || type === "replace";
@@ -97,16 +97,16 @@ const append = {
   firstSequence: ordinal,
   count: entryCount,
   /** The commitIndex that the client had last heard when its session began. */
-  bornAt: count,
+  bornAt: uint,
   /** Refuse unless the last committed user entry is at this index (0: the log is empty of user
    *  entries). */
-  ifLast: maybe(count),
+  ifLast: nullable(uint),
   /** The MessagePack array of bins, made once by the client. */
-  payloads: bytes(PAYLOADS_BYTES_MAX),
+  payloads: bytes(MAX_PAYLOADS_BYTES),
 };
 
 /** The maximum number of indexes in one `readEntries` request. */
-export const POINT_READS_PER_REQUEST_MAX = 64;
+export const MAX_POINT_READS_PER_REQUEST = 64;
 
 export const requests = variants({
   append: [APPEND_CODE, append],
@@ -114,36 +114,36 @@ export const requests = variants({
   read: [
     1,
     {
-      from: count,
-      bytesMax: count,
+      from: uint,
+      bytesMax: uint,
       /** linearizable: after a ReadIndex round; stale: what this node has committed, at once. */
       consistency: choice("linearizable", "stale"),
       /** Hold the answer up to this long while nothing at or after `from` is committed (follow). */
-      waitMs: count,
+      waitMs: uint,
     },
   ],
   /** A follower asks the leader for a read index. */
   readIndex: [2, {}],
   /** Answered by any node, at once: its own view, or that of another one for a client that cannot
    *  reach it. */
-  status: [3, { of: maybe(count) }],
+  status: [3, { of: nullable(uint) }],
   /** Answered by any node, at once: the leader hint and the commitIndex. */
   leader: [4, {}],
   stop: [
     5,
     {
       bootId: id16,
-      kill: flag,
+      kill: bool,
       by: text,
       /** Whoever leads was meant, not this node by its id: for the sentence that it says. */
-      asLeader: flag,
+      asLeader: bool,
     },
   ],
-  transfer: [6, { term: count, to: maybe(nodeId) }],
-  members: [7, { configurationIndex: count, change }],
+  transfer: [6, { term: uint, to: nullable(nodeId) }],
+  members: [7, { configurationIndex: uint, change }],
   /** What is kept of the log from now on. `after`: the index of the rule that it replaces, so that
    *  a late copy changes nothing; null: only asks what would be kept. */
-  keep: [8, { after: maybe(count), rule: keepRule }],
+  keep: [8, { after: nullable(uint), rule: retentionPolicy }],
   /** Entries before that one go, once. */
   trim: [9, { firstEntry: ordinal }],
   /** How names stand, or what is to become of one. */
@@ -156,15 +156,15 @@ export const requests = variants({
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
   resume: [13, { successors: list(id16, SUCCESSORS_MAX) }],
   /** A linearizable read of single entries, without the rest of their records. */
-  readEntries: [14, { indexes: list(ordinal, POINT_READS_PER_REQUEST_MAX) }],
+  readEntries: [14, { indexes: list(ordinal, MAX_POINT_READS_PER_REQUEST) }],
   /** Names the sender of the administrative request `requestId`, for the node's log. It has no
    *  response. `address` is set by a node that forwards the request. */
-  caller: [15, { requestId: count, userHost: maybe(textUpTo(128)), address: maybe(address) }],
+  caller: [15, { requestId: uint, userHost: nullable(textUpTo(128)), address: nullable(address) }],
 });
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
 export type ReadRequest = Extract<Request, { type: "read" }>;
-export type KeepRequest = Extract<Request, { type: "keep" | "trim" }>;
+export type RetentionRequest = Extract<Request, { type: "keep" | "trim" }>;
 /** The request that names the sender of the next administrative request. */
 export type CallerRequest = Extract<Request, { type: "caller" }>;
 
@@ -184,7 +184,7 @@ export function callerFrame(caller: Omit<CallerRequest, "type">) {
   return { type: "request", requestId: 0, hops: 0, body } as const;
 }
 
-const leaderHint = record({ id: nodeId, term: count, address: maybe(address) });
+const leaderHint = struct({ id: nodeId, term: uint, address: nullable(address) });
 export type LeaderHint = ValueOf<typeof leaderHint>;
 
 /** Why not. For an append every one of these but "unknown" says that THIS copy was not appended. */
@@ -218,80 +218,80 @@ const refusal = choice(
    *  counts again. */
   "lock lost",
 );
-export type RefusalCode = ValueOf<typeof refusal>;
+export type RejectionCode = ValueOf<typeof refusal>;
 
 /** A process of a restored or recovered cluster that ran under the ID of one of our members. */
-const successorNode = record({ clusterId: id16, userHost: text, dataDir: maybe(text) });
+const successorNode = struct({ clusterId: id16, userHost: text, dataDir: nullable(text) });
 export type SuccessorNode = ValueOf<typeof successorNode>;
 
 /** What a node knows of another one. */
-const peerReport = record({
+const peerReport = struct({
   id: nodeId,
-  incarnation: maybe(id16),
-  userHost: maybe(text),
-  address: maybe(address),
-  rttMs: maybe(finite),
+  incarnation: nullable(id16),
+  userHost: nullable(text),
+  address: nullable(address),
+  rttMs: nullable(finiteNumber),
   /** Since the last datagram from it; null: never heard. */
-  lastContactMs: maybe(finite),
-  lastHeardWallMs: maybe(finite),
+  lastContactMs: nullable(finiteNumber),
+  lastHeardWallMs: nullable(finiteNumber),
   /** It said goodbye and was not heard since. */
-  stopped: flag,
+  stopped: bool,
   /** Where its data is; null: in the usual place, or nobody knows. */
-  dataDir: maybe(text),
+  dataDir: nullable(text),
   /** The highest index that it was seen to hold durably; null: nothing seen. */
-  matchIndex: maybe(count),
-  term: maybe(count),
+  matchIndex: nullable(uint),
+  term: nullable(uint),
   /** In the configuration, or a stranger that waits outside. */
-  member: flag,
+  member: bool,
   /** Set if the last process that was seen under this ID belonged to a successor cluster. */
-  successor: since<SuccessorNode | undefined>(successorNode, undefined),
+  successor: withDefault<SuccessorNode | undefined>(successorNode, undefined),
 });
 export type PeerReport = ValueOf<typeof peerReport>;
 
-const diskUse = record({
-  freeBytes: count,
-  diskBytes: count,
-  logBytes: count,
-  fullInMs: maybe(finite),
+const diskUse = struct({
+  freeBytes: uint,
+  diskBytes: uint,
+  logBytes: uint,
+  fullInMs: nullable(finiteNumber),
   /** When all old entries had been read from it, the last time since the start; null: not yet. */
-  scrubbedMs: since(maybe(finite), null),
+  scrubbedMs: withDefault(nullable(finiteNumber), null),
 });
 const NO_DISK = { freeBytes: 0, diskBytes: 0, logBytes: 0, fullInMs: null, scrubbedMs: null };
-export const KEEPS_ALL = { index: 0, rule: { bytes: null, ageMs: null } };
+export const NO_RETENTION_POLICY = { index: 0, rule: { bytes: null, ageMs: null } };
 
 /** The conditions that keep a running member from counting toward fault tolerance. */
-const health = record({
+const health = struct({
   /** The age of the oldest unfinished disk write, or 0 if there is none. */
-  writePendingMs: finite,
+  writePendingMs: finiteNumber,
   /** Whether its log differs from another member's at a committed index. */
-  diverged: flag,
+  diverged: bool,
   /** Whether it withholds its vote because a recovered cluster has replaced its own. */
-  superseded: flag,
+  superseded: bool,
   /** Whether its log has corrupt entries that are not repaired yet. */
-  corrupt: flag,
+  corrupt: bool,
   /** Whether a segment header and its copy are both corrupt, which cannot be repaired. */
-  corruptHeader: flag,
+  corruptHeader: bool,
   /** The first index after all corrupt segments. Null if there are none or the active segment is
    *  among them. */
-  intactFrom: maybe(count),
+  intactFrom: nullable(uint),
   /** On the leader, the followers that lack entries, and for how long each has acknowledged
    *  none. */
-  stalledPeers: list(record({ id: nodeId, stalledMs: finite }), MEMBERS_MAX),
+  stalledPeers: list(struct({ id: nodeId, stalledMs: finiteNumber }), MAX_MEMBERS),
 });
 export type NodeHealth = ValueOf<typeof health>;
 
 /** One node's own view of itself and of the others. It travels as JSON, whose unknown names are
  *  left out: a report from a newer node reads as far as this one understands it. */
-const report = record({
+const report = struct({
   cluster: text,
   auth: choice("open", "key"),
-  clusterId: maybe(id16),
-  foundedMs: maybe(finite),
+  clusterId: nullable(id16),
+  foundedMs: nullable(finiteNumber),
   /** Tells where its log has no entries. */
-  parent: since(maybe(parent), null),
+  parent: withDefault(nullable(predecessor), null),
   /** So many voters had the cluster on whose log this one was founded, as far as that is kept; 0:
    *  nobody knows. */
-  parentVoters: since(count, 0),
+  parentVoters: withDefault(uint, 0),
   id: nodeId,
   incarnation: id16,
   bootId: id16,
@@ -299,48 +299,48 @@ const report = record({
   /** waiting: before founding; outside: founded elsewhere, not (or no longer) a member here. */
   state: choice("waiting", "outside", "member"),
   role: choice("follower", "pre-candidate", "candidate", "leader"),
-  term: count,
-  votedFor: maybe(nodeId),
-  leader: maybe(nodeId),
-  leaderSinceMs: maybe(finite),
+  term: uint,
+  votedFor: nullable(nodeId),
+  leader: nullable(nodeId),
+  leaderSinceMs: nullable(finiteNumber),
   /** Of the entries that are kept. */
-  firstIndex: count,
-  lastIndex: count,
+  firstIndex: uint,
+  lastIndex: uint,
   /** Of its last entry: whose log is more complete. */
-  lastTerm: since(count, 0),
-  commitIndex: count,
+  lastTerm: withDefault(uint, 0),
+  commitIndex: uint,
   /** What is to be kept, and the index of the record that says so; 0: none does. */
-  keep: since(record({ index: count, rule: keepRule }), KEEPS_ALL),
-  configuration: maybe(configuration),
-  founders: list(nodeId, MEMBERS_MAX),
-  syncMs: maybe(finite),
+  keep: withDefault(struct({ index: uint, rule: retentionPolicy }), NO_RETENTION_POLICY),
+  configuration: nullable(configuration),
+  founders: list(nodeId, MAX_MEMBERS),
+  syncMs: nullable(finiteNumber),
   /** The longest time since its start in which nothing left it, though something was due. */
-  longestPauseMs: finite,
+  longestPauseMs: finiteNumber,
   address,
   userHost: text,
-  uptimeMs: finite,
+  uptimeMs: finiteNumber,
   executable: text,
   /** Why it does not vote (damage, divergence, lost data), or null. */
-  mute: maybe(text),
+  mute: nullable(text),
   /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
-  lostData: flag,
-  networkDisk: flag,
+  lostData: bool,
+  networkDisk: bool,
   /** False while its disk has no room for more of the log. */
-  acceptsEntries: flag,
+  acceptsEntries: bool,
   /** Where its data is: what is free of how much, 0 if nobody can tell; what the log's records
    *  take; and how long there is room if the log goes on growing, null: not foreseeable. */
-  disk: since(diskUse, NO_DISK),
+  disk: withDefault(diskUse, NO_DISK),
   /** Where its data is; null: in the usual place. */
-  dataDir: maybe(text),
+  dataDir: nullable(text),
   /** The absolute path of its data directory; undefined if the node runs an older release. */
-  dataPath: since<string | undefined>(text, undefined),
+  dataPath: withDefault<string | undefined>(text, undefined),
   /** The successor cluster for which it withholds its vote, if any. */
-  awaitedSuccessor: since<string | undefined>(id16, undefined),
+  awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
   /** What stands in its way and only it can see, in sentences. */
-  troubles: since(list(lines, TROUBLES_MAX), []),
+  troubles: withDefault(list(lines, MAX_WARNINGS), []),
   peers: list(peerReport, PEERS_MAX),
   /** Undefined if the node is not a member or runs an older release. */
-  health: since<NodeHealth | undefined>(health, undefined),
+  health: withDefault<NodeHealth | undefined>(health, undefined),
 });
 export type NodeReport = ValueOf<typeof report>;
 
@@ -349,7 +349,7 @@ const APPENDED_CODE = 0;
 /** Describes a byte string that is copied when it is decoded, because the datagram's memory is
  *  reused before the caller sees the response. */
 function copiedBytes(bytesMax: number) {
-  return converted(
+  return transform(
     bytes(bytesMax),
     (view): Uint8Array => new Uint8Array(view),
     (copy) => copy,
@@ -363,12 +363,12 @@ export const responses = variants({
       /** Of the first entry. */
       index: ordinal,
       count: entryCount,
-      term: count,
-      timeMs: count,
-      duplicate: flag,
+      term: uint,
+      timeMs: uint,
+      duplicate: bool,
       /** Voters that hold it durably, as known when it committed; sorted. */
-      holders: list(nodeId, MEMBERS_MAX),
-      commitIndex: count,
+      holders: list(nodeId, MAX_MEMBERS),
+      commitIndex: uint,
     },
   ],
   records: [
@@ -376,54 +376,51 @@ export const responses = variants({
     {
       /** Whole records; the first contains `from` (or empty). */
       bytes: bytes(RECORDS_BYTES_MAX),
-      firstIndex: count,
+      firstIndex: uint,
       /** Records beyond commitIndex are never included. lastIndex = firstIndex - 1 when empty. */
-      lastIndex: count,
+      lastIndex: uint,
       prevChain: u32,
       /** Linearizable up to here (stale: the commitIndex of this node). */
-      commitIndex: count,
+      commitIndex: uint,
       /** How long ago this node last heard from a leader (0 on the leader); null: never. */
-      staleMs: maybe(
-        converted(
-          count,
+      staleMs: nullable(
+        transform(
+          uint,
           (ms) => ms,
           (ms) => Math.max(0, Math.round(ms)),
         ),
       ),
     },
   ],
-  readIndex: [2, { index: count, term: count }],
+  readIndex: [2, { index: uint, term: uint }],
   status: [3, { report: json(report, REPORT_BYTES_MAX) }],
   leader: [
     4,
-    { leader: maybe(leaderHint), commitIndex: count, bootId: id16, configurationIndex: count },
+    { leader: nullable(leaderHint), commitIndex: uint, bootId: id16, configurationIndex: uint },
   ],
-  done: [5, { text, configuration: maybe(configuration) }],
+  done: [5, { text, configuration: nullable(configuration) }],
   refused: [
     6,
     {
       code: refusal,
       /** A sentence for people; may be empty when the code says it all. */
       text,
-      leader: maybe(leaderHint),
+      leader: nullable(leaderHint),
       /** "expected": the next sequence; "if last": the index of the last user entry; "trimmed": the
        *  first index. */
-      number: maybe(count),
+      number: nullable(uint),
     },
   ],
   /** The first entry that is kept, or would be. */
   kept: [7, { firstEntry: ordinal }],
   /** The rows that were asked for, or the one that was changed, as they are committed. */
-  names: [
-    8,
-    { rows: converted(bytes(ROWS_BYTES_MAX), decodeRows, encodeRows), commitIndex: count },
-  ],
+  names: [8, { rows: transform(bytes(ROWS_BYTES_MAX), decodeRows, encodeRows), commitIndex: uint }],
   /** The session table, encoded as in a segment header. */
   sessions: [9, { rows: copiedBytes(ROWS_BYTES_MAX) }],
   /** The payloads for a non-empty prefix of the requested indexes. */
   entries: [
     10,
-    { payloads: list(maybe(copiedBytes(ENTRY_BYTES_MAX)), POINT_READS_PER_REQUEST_MAX) },
+    { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
 });
 export type Response = ValueOf<typeof responses>;
@@ -463,16 +460,16 @@ type Appended = Extract<Response, { type: "appended" }>;
 function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> | null {
   if (bytes[0] !== 0x97 || bytes[1] !== APPEND_CODE || bytes[2] !== 0xc4 || bytes[3] !== ID_BYTES)
     return null;
-  const reader = new Reader(bytes, 4 + ID_BYTES);
-  const firstSequence = reader.count();
-  const entries = reader.count();
-  const bornAt = reader.count();
-  const ifLast = reader.skips(NULL) ? null : reader.count();
+  const reader = new MsgpackReader(bytes, 4 + ID_BYTES);
+  const firstSequence = reader.uint();
+  const entries = reader.uint();
+  const bornAt = reader.uint();
+  const ifLast = reader.skipByte(NULL_BYTE) ? null : reader.uint();
   const payloads = reader.bytes();
   const areCounts = firstSequence >= 1 && entries >= 1 && bornAt >= 0 && (ifLast ?? 0) >= 0;
-  if (!reader.isDone || !areCounts || entries > ENTRIES_PER_RECORD_MAX) return null;
-  if (payloads === null || payloads.length > PAYLOADS_BYTES_MAX) return null;
-  const clientId = idAt(bytes, 4);
+  if (!reader.isAtEnd || !areCounts || entries > MAX_ENTRIES_PER_RECORD) return null;
+  if (payloads === null || payloads.length > MAX_PAYLOADS_BYTES) return null;
+  const clientId = readId(bytes, 4);
   return { type: "append", clientId, firstSequence, count: entries, bornAt, ifLast, payloads };
 }
 
@@ -497,23 +494,23 @@ function encodeAppend(request: AppendRequest): Uint8Array {
 /** The same of an answer. */
 function decodeAppended(bytes: Uint8Array): Appended | null {
   if (bytes[0] !== 0x98 || bytes[1] !== APPENDED_CODE) return null;
-  const reader = new Reader(bytes, 2);
-  const index = reader.count();
-  const count = reader.count();
-  const term = reader.count();
-  const timeMs = reader.count();
-  const duplicate = reader.skips(TRUE);
-  if (!duplicate && !reader.skips(FALSE)) return null;
+  const reader = new MsgpackReader(bytes, 2);
+  const index = reader.uint();
+  const count = reader.uint();
+  const term = reader.uint();
+  const timeMs = reader.uint();
+  const duplicate = reader.skipByte(TRUE_BYTE);
+  if (!duplicate && !reader.skipByte(FALSE_BYTE)) return null;
   const holders: number[] = [];
   let left = reader.array();
-  if (left < 0 || left > MEMBERS_MAX) return null;
+  if (left < 0 || left > MAX_MEMBERS) return null;
   for (; left > 0; left--) {
-    const id = reader.count();
-    if (id < 1 || id > NODE_ID_MAX) return null;
+    const id = reader.uint();
+    if (id < 1 || id > MAX_NODE_ID) return null;
     holders.push(id);
   }
-  const commitIndex = reader.count();
-  if (index < 1 || count < 1 || count > ENTRIES_PER_RECORD_MAX || !reader.isDone) return null;
+  const commitIndex = reader.uint();
+  if (index < 1 || count < 1 || count > MAX_ENTRIES_PER_RECORD || !reader.isAtEnd) return null;
   if (term < 0 || timeMs < 0 || commitIndex < 0) return null;
   return { type: "appended", index, count, term, timeMs, duplicate, holders, commitIndex };
 }
@@ -529,7 +526,7 @@ function encodeAppended(response: Appended): Uint8Array {
   at = writeNumber(bytes, at, count);
   at = writeNumber(bytes, at, term);
   at = writeNumber(bytes, at, timeMs);
-  bytes[at] = duplicate ? TRUE : FALSE;
+  bytes[at] = duplicate ? TRUE_BYTE : FALSE_BYTE;
   at = write(bytes, at + 1, holders);
   writeNumber(bytes, at, commitIndex);
   return bytes;

@@ -2,7 +2,7 @@
  *  4). */
 
 import { assert } from "../base/assert.ts";
-import { MEMBERS_MAX } from "../base/limits.ts";
+import { MAX_MEMBERS } from "../base/limits.ts";
 import type { Incarnation, LogIndex, NodeId } from "../base/types.ts";
 import type { Configuration, Member, MembershipChange } from "./types.ts";
 
@@ -94,7 +94,7 @@ export function votersOf(configuration: Configuration): readonly Member[] {
 }
 
 /** Reused by every count, so that counting allocates nothing. */
-const scratch = new Float64Array(MEMBERS_MAX);
+const scratch = new Float64Array(MAX_MEMBERS);
 
 /** The highest value that a majority of the voters reaches; 0 without a voter. */
 export function majorityValue(
@@ -129,8 +129,8 @@ export function changeMembers(
   const changed = applyChange(before, change);
   if ("problem" in changed) return changed;
   const after = [...changed.members].sort((a, b) => a.id - b.id);
-  if (after.length > MEMBERS_MAX)
-    return { problem: `a cluster cannot have more than ${MEMBERS_MAX} members` };
+  if (after.length > MAX_MEMBERS)
+    return { problem: `a cluster cannot have more than ${MAX_MEMBERS} members` };
   if (!after.some((member) => member.role === "voter")) {
     return { problem: `node ${change.id} is the only voter, and a cluster needs at least one` };
   }

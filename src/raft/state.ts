@@ -1,7 +1,7 @@
 /** The state of one core (Figure 2), and the few questions and moves that every section of the
  *  paper needs. */
 
-import { nodesText } from "../base/lists.ts";
+import { formatNodes } from "../base/lists.ts";
 import { type Random, seededRandom } from "../base/random.ts";
 import type {
   Incarnation,
@@ -330,7 +330,7 @@ export function lastTermOf(state: CoreState): Term {
 
 /** "no node", "node 2", "nodes 2, 3 and 4". */
 export function renderNodes(ids: readonly NodeId[]): string {
-  return ids.length === 0 ? "no node" : nodesText(ids);
+  return ids.length === 0 ? "no node" : formatNodes(ids);
 }
 
 /** "340 ms". */

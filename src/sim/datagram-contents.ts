@@ -3,7 +3,7 @@
  * dropped. Datagrams are encrypted, so their contents are recorded when they are sent.
  */
 
-import { type Address, addressText } from "../base/hosts.ts";
+import { type Address, formatAddress } from "../base/hosts.ts";
 import { isDiscoveryDatagram } from "../discovery/beacon.ts";
 import { formatMessage } from "../node/trace.ts";
 import type { WireFrame } from "../protocol/frames.ts";
@@ -36,7 +36,7 @@ export class DatagramContents {
     const body = plaintext === undefined ? null : decodeBody(plaintext);
     // Buffers are reused, so an earlier record must not survive.
     if (body === null || typeof body === "string") return void this.#messages.delete(datagram);
-    const link = `${addressText(from)}>${addressText(to)}`;
+    const link = `${formatAddress(from)}>${formatAddress(to)}`;
     const messages = body.frames.map((frame) => this.#format(frame, link));
     this.#messages.set(
       datagram,

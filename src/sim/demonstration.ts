@@ -1,7 +1,7 @@
 /** A run for people: one client sends entries to a cluster on virtual time, as much is lost,
  *  crashed and cut off as was asked for, and everything is told. */
 
-import { nodesText } from "../base/lists.ts";
+import { formatNodes } from "../base/lists.ts";
 import type { Random } from "../base/random.ts";
 import { RaftError } from "../client/types.ts";
 import type { NodeEvent } from "../node/events.ts";
@@ -221,7 +221,7 @@ function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
 
 /** "nodes 1 and 3". A new leader may not have heard yet who holds an older entry. */
 function disksOf(holders: readonly number[]): string {
-  return holders.length === 0 ? "a majority of the nodes" : nodesText(holders);
+  return holders.length === 0 ? "a majority of the nodes" : formatNodes(holders);
 }
 
 /** Machines are 10.0.0.ID. */

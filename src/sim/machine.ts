@@ -1,7 +1,7 @@
 /** A machine that runs one node: its disk outlives its processes. */
 
 import type { Random } from "../base/random.ts";
-import type { Enter, NodeId } from "../base/types.ts";
+import type { CallbackRunner, NodeId } from "../base/types.ts";
 import type { NodeEnvironment } from "../node/environment.ts";
 import type { NodeLoop } from "../node/event-loop.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
@@ -100,7 +100,7 @@ export class Machine {
       },
     };
     onPromise();
-    const envOf = (enter: Enter): NodeEnvironment => {
+    const envOf = (enter: CallbackRunner): NodeEnvironment => {
       life.enter = enter;
       return this.#environment(life);
     };
@@ -161,7 +161,7 @@ export class Machine {
       processorMs: () => 0,
       datagramSizes: (mtuBytes) => () => mtuBytes ?? 1_200,
       data: {
-        lock: () => ({ ok: true, lock: { describe() {}, release() {}, abandon() {} } }),
+        lock: () => ({ ok: true, lock: { updateHolder() {}, release() {}, abandon() {} } }),
         openDisk: () => disk,
         isNetworkDisk: () => false,
         lookForSpace: (_, done) => done(this.space()),
@@ -223,7 +223,7 @@ export class SimulatedDisk implements Disk {
 
   syncDirectory(): void {}
 
-  syncDirectorySoon(done: Done): void {
+  syncDirectoryAsync(done: Done): void {
     this.#soon(() => done(null));
   }
 
@@ -270,11 +270,11 @@ class SimulatedFile implements DiskFile {
     put(this.#opened(), position, bytes);
   }
 
-  sync(done: Done): void {
+  fsyncAsync(done: Done): void {
     this.#change(() => {}, done);
   }
 
-  writeSoon(position: number, bytes: Uint8Array, done: Done): void {
+  writeDurablyAsync(position: number, bytes: Uint8Array, done: Done): void {
     this.#change((content) => put(content, position, bytes), done);
   }
 
@@ -283,11 +283,11 @@ class SimulatedFile implements DiskFile {
     return true;
   }
 
-  syncNow(): void {
+  fsyncSync(): void {
     this.#opened();
   }
 
-  cutSoon(size: number): void {
+  truncateAsync(size: number): void {
     this.#change(
       (content) => (content.bytes = content.bytes.slice(0, size)),
       () => {},

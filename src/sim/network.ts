@@ -2,7 +2,7 @@
  *  late, damaged, cut short or too much for the link. Datagrams are the sealed bytes that the
  *  production code made. */
 
-import { type Address, addressText } from "../base/hosts.ts";
+import { type Address, formatAddress } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
@@ -156,8 +156,8 @@ export class Network {
   openUdpSocket(life: Life, host: string, options: UdpSocketOptions): Promise<OpenUdpResult> {
     this.#watcher.onPromise();
     const address = { host, port: options.port === 0 ? this.#nextPort++ : options.port };
-    if (this.#receivers.get(addressText(address))?.life.alive === true) {
-      const reason = `cannot listen on ${addressText(address)}: EADDRINUSE`;
+    if (this.#receivers.get(formatAddress(address))?.life.alive === true) {
+      const reason = `cannot listen on ${formatAddress(address)}: EADDRINUSE`;
       return Promise.resolve({ ok: false, code: "EADDRINUSE", reason });
     }
     const receiver = this.#listen(life, address, options.onDatagram);
@@ -205,7 +205,7 @@ export class Network {
   }
 
   #listen(life: Life, address: Address, take: Receiver["take"]): Receiver {
-    const receiver = { life, address, key: addressText(address), take, waitingBytes: 0 };
+    const receiver = { life, address, key: formatAddress(address), take, waitingBytes: 0 };
     this.#receivers.set(receiver.key, receiver);
     return receiver;
   }
@@ -222,7 +222,7 @@ export class Network {
       if (receiver.address.host !== from) continue;
       this.#receivers.delete(key);
       receiver.address = { host: to, port: receiver.address.port };
-      receiver.key = addressText(receiver.address);
+      receiver.key = formatAddress(receiver.address);
       this.#receivers.set(receiver.key, receiver);
     }
   }
@@ -256,7 +256,7 @@ export class Network {
   }
 
   #receiverAt(to: Address): Receiver | undefined {
-    const receiver = this.#receivers.get(addressText(to));
+    const receiver = this.#receivers.get(formatAddress(to));
     if (receiver !== undefined) return receiver;
     // The discovery port of a host: one of those who share it hears a unicast.
     for (const { port, receiver: heard } of this.#voices)

@@ -3,7 +3,7 @@
  *  there, so one comparison compares two logs. The tests look at the disks as well, and for more
  *  (test/support/simulator/invariants/). Each cluster is held against them by itself. */
 
-import type { FoundingRecord, LogIndex, NodeId, Term } from "../base/types.ts";
+import type { BootstrapRecord, LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Member } from "../node/replica/replica.ts";
 import type { Core } from "../raft/types.ts";
 
@@ -36,7 +36,7 @@ export class Properties {
   readonly #tips: (Place & { readonly term: Term })[] = [];
 
   /** `parent`: the log on which that cluster was founded: all of it is committed from the start. */
-  constructor(onBroken: (sentence: string) => void, parent: FoundingRecord["parent"] = null) {
+  constructor(onBroken: (sentence: string) => void, parent: BootstrapRecord["parent"] = null) {
     this.#onBroken = onBroken;
     if (parent === null) return;
     this.#committed.set(parent.index, parent.chain);

@@ -1,7 +1,7 @@
 /** Virtual time: events in the order of their moments, and of their making where two share one.
  *  Time passes only between events. */
 
-import type { Enter, MonotonicMs, WallMs } from "../base/types.ts";
+import type { CallbackRunner, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 
 interface ScheduledEvent {
@@ -112,7 +112,7 @@ export class Life {
   /** False: nothing that it does has an effect any more. */
   alive = true;
   /** The way into what runs in it. */
-  enter: Enter = (run) => run();
+  enter: CallbackRunner = (run) => run();
   readonly #schedule: Schedule;
   /** Run after every event of this life. */
   readonly #after: () => void;
@@ -139,7 +139,7 @@ export class Life {
           task.run = null;
         };
       },
-      soon: (run) => void this.at(schedule.nowMs + TURN_MS, run),
+      defer: (run) => void this.at(schedule.nowMs + TURN_MS, run),
     };
   }
 

@@ -1,8 +1,8 @@
 /** The lease table. */
 
-import { placeIn } from "../base/lists.ts";
+import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
-import { isFull } from "../os/disk.ts";
+import { isDiskFull } from "../os/disk.ts";
 import {
   type HeldLock,
   isHeldBy,
@@ -178,7 +178,7 @@ export class NameTable {
   }
 
   private undosUpTo(index: LogIndex): number {
-    return placeIn(this.undos, (undo) => undo.index <= index);
+    return partitionPoint(this.undos, (undo) => undo.index <= index);
   }
 
   private get rows(): readonly NameRow[] {

@@ -3,14 +3,14 @@
 
 import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
-import { placeIn } from "../base/lists.ts";
+import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
 import {
-  type Decision,
-  decisionAt,
-  headsOf,
+  type ControlCommand,
+  readControlCommand,
+  recordHeadersOf,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
 } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { type NamesHead, NameTable } from "./lease-table.ts";
@@ -59,7 +59,7 @@ export class Derived {
   }
 
   /** Takes in one record that follows, and what it decides. */
-  advance(head: RecordHead, decision: Decision): void {
+  advance(head: RecordHeader, decision: ControlCommand): void {
     this.firstSeen = Math.min(this.firstSeen, head.firstIndex);
     if (this.runs.at(-1)?.term !== head.term) {
       this.runs.push({ firstIndex: head.firstIndex, term: head.term });
@@ -160,7 +160,7 @@ export class Derived {
 
   /** The place of the first undo whose record begins at or after `index`. */
   private firstUndoFrom(index: LogIndex): number {
-    const at = placeIn(this.undos, (undo) => undo.firstIndex < index);
+    const at = partitionPoint(this.undos, (undo) => undo.firstIndex < index);
     return Math.max(this.undoFrom, at);
   }
 }
@@ -168,15 +168,19 @@ export class Derived {
 /** Takes in whole records that follow, which were verified. */
 export function advance(derived: Derived, records: Uint8Array): void {
   let offset = 0;
-  for (const head of headsOf(records)) {
+  for (const head of recordHeadersOf(records)) {
     derived.advance(head, decisionIn(records, offset, head));
     offset += head.bytes;
   }
 }
 
 /** Of a record that was looked through before it came here. */
-export function decisionIn(records: Uint8Array, offset: number, head: RecordHead): Decision {
-  const decision = decisionAt(head.kind, records, offset);
+export function decisionIn(
+  records: Uint8Array,
+  offset: number,
+  head: RecordHeader,
+): ControlCommand {
+  const decision = readControlCommand(head.kind, records, offset);
   assert(typeof decision !== "string", () => `cannot decode internal entry ${head.firstIndex}`);
   return decision;
 }

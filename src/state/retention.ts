@@ -5,7 +5,7 @@
  * once the trim entry is committed and durable (storage/log/writer.ts).
  */
 
-import type { KeepRule, LogIndex } from "../base/types.ts";
+import type { RetentionPolicy, LogIndex } from "../base/types.ts";
 
 /** The latest trim entry in the log. */
 export interface TrimState {
@@ -19,7 +19,7 @@ export interface TrimState {
 export interface RetentionState {
   /** The index of the entry that set the policy, or 0 if the log has none. */
   readonly index: LogIndex;
-  readonly rule: KeepRule;
+  readonly rule: RetentionPolicy;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The session table. */
 
 import { assert } from "../base/assert.ts";
-import { idAt, writeId } from "../base/ids.ts";
+import { readId, writeId } from "../base/ids.ts";
 import type { LogIndex } from "../base/types.ts";
 import { readU64, writeU64 } from "../protocol/bytes.ts";
 
@@ -128,7 +128,7 @@ export class SessionTable {
       order.push({ at, index: readU64(rows, at + 24) });
     }
     order.sort((a, b) => a.index - b.index);
-    for (const { at, index } of order) this.touch(idAt(rows, at), readU64(rows, at + 16), index);
+    for (const { at, index } of order) this.touch(readId(rows, at), readU64(rows, at + 16), index);
   }
 
   private rowAt(slot: number): SessionRow {

@@ -1,7 +1,11 @@
 /** The summary. */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
-import { type Decision, isChildsFirst, type RecordHead } from "../protocol/record.ts";
+import {
+  type ControlCommand,
+  startsSuccessorCluster,
+  type RecordHeader,
+} from "../protocol/record.ts";
 import { applyTrim, KEEPS_ALL, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
@@ -39,13 +43,13 @@ export function summaryOf(summary: Summary): Summary {
 
 export function undoOf(
   before: Summary,
-  head: RecordHead,
-  { firstEntry, keep, format }: Decision,
+  head: RecordHeader,
+  { firstEntry, keep, format }: ControlCommand,
   session: SessionUndo | null,
 ): Undo {
   const index = head.firstIndex;
   const forgottenAt = session?.evicted?.row.lastIndex ?? 0;
-  const kept = isChildsFirst(head) ? KEEPS_ALL : before;
+  const kept = startsSuccessorCluster(head) ? KEEPS_ALL : before;
   return {
     firstIndex: index,
     lastIndex: head.lastIndex,

@@ -30,7 +30,7 @@ export function maybeWriteClusterName(disk: Disk, cluster: string): void {
     const file = disk.open(CLUSTER_NAME_FILE, true);
     try {
       file.writeSync(0, new TextEncoder().encode(`${cluster}\n`));
-      file.syncNow();
+      file.fsyncSync();
     } finally {
       file.close();
     }

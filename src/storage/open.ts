@@ -1,21 +1,21 @@
 /** Opens a store. */
 
-import type { FoundingRecord, LogIndex, Term } from "../base/types.ts";
-import { DiskFailure, StorageDamage } from "../os/disk.ts";
-import { isNeed } from "../protocol/format.ts";
+import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
+import { DiskFailure, CorruptionError } from "../os/disk.ts";
+import { isUnsupportedFormatReason } from "../protocol/format.ts";
 import type { HardState } from "../raft/types.ts";
 import {
   createHardState,
-  DamageNote,
+  CorruptionMarker,
   HARD_STATE_FILE,
   type HardStateStore,
-  NO_SLOT,
-  ONE_SLOT,
+  NO_VALID_SLOT_REASON,
+  ONE_INVALID_SLOT_REASON,
   openHardState,
-  slotsOf,
+  loadSlots,
 } from "./directory/hard-state.ts";
-import { foundingHead } from "./directory/identity.ts";
-import { beginChild } from "./directory/successor.ts";
+import { initialStateOf } from "./directory/identity.ts";
+import { maybeAppendSuccessorRecord } from "./directory/successor.ts";
 import { segmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/recovery.ts";
@@ -23,7 +23,7 @@ import { LogStore } from "./log/store.ts";
 import type { LogOptions } from "./types.ts";
 
 export interface StoreOptions extends LogOptions {
-  readonly founding: FoundingRecord;
+  readonly founding: BootstrapRecord;
   /** This directory is one of its founders. */
   readonly isFounder?: boolean;
 }
@@ -67,7 +67,7 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
       const { segments, scan } = findLog(options);
       for (const segment of segments) segment.close();
       if (scan.lastIndex >= segments[0]!.firstIndex || scan.gaps.length > 0)
-        throw new StorageDamage(
+        throw new CorruptionError(
           "the log has entries, but the file that stores the term and vote is missing",
           leftover[0]!,
           0,
@@ -75,7 +75,7 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
     }
     for (const name of leftover) disk.remove(name);
     disk.syncDirectory();
-    createLog(options, foundingHead(options.founding));
+    createLog(options, initialStateOf(options.founding));
     createHardState(disk, { term: 0, votedFor: null });
     return { ok: true };
   });
@@ -85,7 +85,7 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
  *  syncs. */
 export function openStore(options: StoreOptions): OpenStore | StoreProblem {
   return attempt(() => {
-    const [newest, ...others] = slotsOf(options.disk);
+    const [newest, ...others] = loadSlots(options.disk);
     if (newest === undefined) return wiped();
     const { log, voteFromCommitIndex, notes } = openLog(options, newest.hardState.term);
     const lastTerm = log.lastTerm;
@@ -100,7 +100,10 @@ export function openStore(options: StoreOptions): OpenStore | StoreProblem {
       notes:
         others.length > 0
           ? notes
-          : [`in the ${HARD_STATE_FILE} file, ${ONE_SLOT}; rewriting the invalid copy`, ...notes],
+          : [
+              `in the ${HARD_STATE_FILE} file, ${ONE_INVALID_SLOT_REASON}; rewriting the invalid copy`,
+              ...notes,
+            ],
     };
   });
 }
@@ -111,28 +114,35 @@ function openLog(
   term: Term,
 ): Pick<OpenStore, "log" | "voteFromCommitIndex" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
-  const note = DamageNote.begin(options.disk, isCorrupt, start.lastIndex);
+  const note = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
   // Read before the log may forget it.
   const voteFromCommitIndex = note.index;
   const parentIndex = options.founding.parent?.index ?? 0;
   const log = new LogStore({ ...start, parentIndex, note });
   log.headers.repaired = repairedHeaders;
   const { newestTimeMs } = start.derived.summary;
-  if (options.isFounder === true) beginChild(log, options.founding, term, newestTimeMs);
+  if (options.isFounder === true)
+    maybeAppendSuccessorRecord(log, options.founding, term, newestTimeMs);
   return { log, voteFromCommitIndex, notes };
 }
 
 function wiped(): StoreProblem {
-  return { ok: false, problem: "wiped", reason: NO_SLOT, file: HARD_STATE_FILE, offset: 0 };
+  return {
+    ok: false,
+    problem: "wiped",
+    reason: NO_VALID_SLOT_REASON,
+    file: HARD_STATE_FILE,
+    offset: 0,
+  };
 }
 
 function attempt<T>(open: () => T): T | StoreProblem {
   try {
     return open();
   } catch (thrown) {
-    if (thrown instanceof StorageDamage) {
+    if (thrown instanceof CorruptionError) {
       const { message, file, offset } = thrown;
-      const problem = isNeed(message) ? "refused" : "damaged";
+      const problem = isUnsupportedFormatReason(message) ? "refused" : "damaged";
       return { ok: false, problem, reason: message, file, offset };
     }
     if (thrown instanceof DiskFailure) {

@@ -1,6 +1,6 @@
 /** Split from a larger file. */
 
-import { type Address, sameAddress } from "../base/hosts.ts";
+import { type Address, isSameAddress } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { BootId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import type { NodeHello } from "../protocol/hello.ts";
@@ -27,7 +27,7 @@ export class ConnectionTable {
   /** Who was heard last at that address, of the processes that count for their node ids. */
   at(address: Address): Peer | undefined {
     const there = [...this.#nodes.values()].filter(({ current }) =>
-      sameAddress(current.address, address),
+      isSameAddress(current.address, address),
     );
     return there.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs)[0];
   }

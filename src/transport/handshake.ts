@@ -2,7 +2,7 @@
  *  1 to 5. Whom a connection leads to, and on which of them data goes, is the endpoint's. */
 
 import { timingSafeEqual } from "node:crypto";
-import { type Address, addressText, sameAddress } from "../base/hosts.ts";
+import { type Address, formatAddress, isSameAddress } from "../base/hosts.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Entropy } from "../os/clock.ts";
@@ -134,7 +134,7 @@ export class Handshake {
     othersMax = triesMax,
   ): void {
     const attempts = [...this.#attempts.values()];
-    const known = attempts.find((attempt) => sameAddress(attempt.address, address));
+    const known = attempts.find((attempt) => isSameAddress(attempt.address, address));
     const isAsked = known !== undefined && known.triesLeft > 0;
     const attempt = known ?? this.#begin(address, attempts);
     if (attempt.opened.length > 0) return;
@@ -230,7 +230,7 @@ export class Handshake {
     if (key === undefined) return drop("other cluster or key");
     const inUse = this.#sessions.get(readAsk(datagram));
     const peer = inUse?.peer;
-    if (peer?.closed === false && peer.current === inUse && sameAddress(from, inUse.address))
+    if (peer?.closed === false && peer.current === inUse && isSameAddress(from, inUse.address))
       return onAsked(peer, nowMs);
     const season = this.#season(nowMs);
     const content = [season.pair.publicKey, cookieOf(season, from, connection)];
@@ -244,7 +244,7 @@ export class Handshake {
     const key = this.#keys.find(({ client }) => isShortSealed(client, datagram));
     if (key === undefined) return drop("other cluster or key");
     // It has several addresses, or somebody hands on what others said.
-    if (!sameAddress(from, attempt.address))
+    if (!isSameAddress(from, attempt.address))
       return attempt.othersLeft-- > 0 ? this.ask(from, nowMs, 1, null, 0) : drop("replayed");
     const isFirst = attempt.opened.length === 0;
     if (!isFirst && attempt.triesLeft <= 0) return;
@@ -405,5 +405,5 @@ function jittered(delayMs: number, entropy: Entropy): number {
 
 /** What only whoever hears at that address can know. */
 function cookieOf({ secret }: Season, from: Address, connection: number): Uint8Array {
-  return macOf(secret, new TextEncoder().encode(`${addressText(from)} ${connection}`));
+  return macOf(secret, new TextEncoder().encode(`${formatAddress(from)} ${connection}`));
 }

@@ -1,8 +1,8 @@
 /** One process that was met: its queue, its batches, its round trips and its chunk streams. */
 
-import { type Address, sameAddress } from "../base/hosts.ts";
+import { type Address, isSameAddress } from "../base/hosts.ts";
 import { RttEstimator } from "../base/rtt-estimator.ts";
-import { pack, packBody, packedBytes, type Wire } from "../base/schema.ts";
+import { pack, packBody, packedBytes, type MsgpackValue } from "../base/schema.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { FRAME_BYTES_MAX, type LinkFrame, type SentFrame } from "../protocol/frames.ts";
 import type { Introduction, NodeHello } from "../protocol/hello.ts";
@@ -53,7 +53,7 @@ const NOWHERE: readonly Address[] = [];
 const INTRODUCTION_MIN_MS = 50;
 const INTRODUCTION_MAX_MS = 1_000;
 
-type OutFrame = readonly Wire[];
+type OutFrame = readonly MsgpackValue[];
 
 export interface PeerOptions extends Outlet {
   /** Of the node that this process is; null: it is a client, whose large frames take turns. */
@@ -222,7 +222,7 @@ export class Peer implements Connection {
 
   /** Whether that session leads to where the other says that it is. */
   #isNamed({ address }: Session<Peer>): boolean {
-    return this.hello?.addresses.some((own) => sameAddress(own, address)) ?? true;
+    return this.hello?.addresses.some((own) => isSameAddress(own, address)) ?? true;
   }
 
   /** Where to ask for another session, when it is time: where it is heard, and where it says that
@@ -347,7 +347,7 @@ export class Peer implements Connection {
     const bodyBytesMax = this.#bodyBytesMax;
     this.#answerByMs = Number.POSITIVE_INFINITY;
     if (queue.length > 0) this.unansweredMs = Math.min(this.unansweredMs, nowMs);
-    let body: Wire[] = this.#times(nowMs);
+    let body: MsgpackValue[] = this.#times(nowMs);
     let bodyBytes = BODY_HEAD_BYTES;
     for (let i = 0; i < queue.length; i++) {
       if (bodyBytes + sizes[i]! > bodyBytesMax && body.length > 2) {
@@ -361,7 +361,7 @@ export class Peer implements Connection {
     this.#transmitData(this.current, packBody(body));
   }
 
-  #times(nowMs: MonotonicMs): Wire[] {
+  #times(nowMs: MonotonicMs): MsgpackValue[] {
     if (this.#remoteTimeUs === null) return [microseconds(nowMs), null];
     return [
       microseconds(nowMs),

@@ -113,7 +113,7 @@ export function createUdpSocket(
     if (taken > TAKEN_A_LOOK) isOver = nowMs - sinceMs >= TAKING_MS_MAX;
     else {
       sinceMs = nowMs;
-      systemClock.soon(nextRound);
+      systemClock.defer(nextRound);
     }
   };
   const drop = (datagram: Uint8Array): void => {

@@ -2,9 +2,9 @@
  *  cluster. */
 import { expect, it } from "vitest";
 import {
-  ENTRIES_PER_RECORD_MAX,
-  ENTRY_BYTES_MAX,
-  PAYLOADS_BYTES_MAX,
+  MAX_ENTRIES_PER_RECORD,
+  MAX_ENTRY_BYTES,
+  MAX_PAYLOADS_BYTES,
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
 import { SIMILAR_NAMES } from "../support/similar-names.ts";
@@ -15,16 +15,16 @@ const timeoutMs = 30_000;
 it("replicates calls that are exactly at each size limit, and rejects one unit more", async () => {
   const made = await cluster(2);
   const client = await made.client({ timeoutMs });
-  const largest = new Uint8Array(ENTRY_BYTES_MAX).fill(7);
+  const largest = new Uint8Array(MAX_ENTRY_BYTES).fill(7);
   const empty = new Uint8Array(0);
   // The second entry has a three-byte header and fills the request.
-  const restBytes = PAYLOADS_BYTES_MAX - encodePayloads([largest]).length - 3;
+  const restBytes = MAX_PAYLOADS_BYTES - encodePayloads([largest]).length - 3;
   const fullest = [largest, new Uint8Array(restBytes)];
-  expect(encodePayloads(fullest)).toHaveLength(PAYLOADS_BYTES_MAX);
-  const most = Array.from({ length: ENTRIES_PER_RECORD_MAX }, () => empty);
+  expect(encodePayloads(fullest)).toHaveLength(MAX_PAYLOADS_BYTES);
+  const most = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => empty);
 
   const tooLarge = [
-    [new Uint8Array(ENTRY_BYTES_MAX + 1)],
+    [new Uint8Array(MAX_ENTRY_BYTES + 1)],
     [largest, new Uint8Array(restBytes + 1)],
     [...most, empty],
   ];

@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { FORMAT, releaseText } from "../../src/protocol/format.ts";
+import { CURRENT_FORMAT, formatToVersion } from "../../src/protocol/format.ts";
 import {
   changedBuild,
   cluster,
@@ -14,13 +14,13 @@ import {
   world,
 } from "../support/e2e/cluster-fixture.ts";
 
-const NEXT = FORMAT + 100;
+const NEXT = CURRENT_FORMAT + 100;
 
 /** The same machine and cluster, for the next release. */
 function nextOf(now: World): World {
   const executable = changedBuild(
-    ["src/protocol/format.ts", /const FORMAT = [\d_]+/, `const FORMAT = ${NEXT}`],
-    ["package.json", /"version": "[^"]+"/, `"version": "${releaseText(NEXT)}"`],
+    ["src/protocol/format.ts", /const CURRENT_FORMAT = [\d_]+/, `const CURRENT_FORMAT = ${NEXT}`],
+    ["package.json", /"version": "[^"]+"/, `"version": "${formatToVersion(NEXT)}"`],
   );
   return world({ executable, cluster: now.cluster, env: now.env });
 }
@@ -60,7 +60,7 @@ it("under load, with no failed send, and back again until the last one is done",
     now,
     ["up", "--id", "2"],
     8,
-    `: the data requires raft ${releaseText(NEXT)} or later\n`,
+    `: the data requires raft ${formatToVersion(NEXT)} or later\n`,
   );
   expect(contents(now.dataOf(2))).toEqual(before);
   await next.up(2).ready();

@@ -5,7 +5,7 @@
 import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
-import { chainSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
+import { checksumSeed, encodePayloads, encodeRecord } from "../../src/protocol/record.ts";
 import { CLUSTER_ID, contentsOf, open } from "../support/storage/log-fixture.ts";
 import { type Kept, Model } from "../support/storage/log-model.ts";
 
@@ -58,7 +58,7 @@ class RottingModel extends Model {
     const gone = this.kept[at + this.pick(8)]?.head;
     if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
       return this.log.fillGap(this.headBehind(gone), () => {});
-    const before = this.kept[at - 1]?.head.chain ?? chainSeed(CLUSTER_ID);
+    const before = this.kept[at - 1]?.head.chain ?? checksumSeed(CLUSTER_ID);
     const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
     const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
     this.log.fillGap(this.pick(5) === 0 ? other : records, () => {});

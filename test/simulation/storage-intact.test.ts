@@ -1,9 +1,12 @@
 /** `verify`, `restore`, `recover` and `log --offline` agree on whether a directory is intact. */
 
 import { describe, expect, it } from "vitest";
-import { StorageDamage } from "../../src/os/disk.ts";
-import { endOfBytes } from "../../src/protocol/bytes.ts";
-import { DAMAGE_FILE, DamageNote } from "../../src/storage/directory/hard-state.ts";
+import { CorruptionError } from "../../src/os/disk.ts";
+import { endOfNonZeroBytes } from "../../src/protocol/bytes.ts";
+import {
+  CORRUPTION_MARKER_FILE,
+  CorruptionMarker,
+} from "../../src/storage/directory/hard-state.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import { segmentNames } from "../../src/storage/log/file-names.ts";
 import { finish } from "../../src/storage/log/steps.ts";
@@ -55,7 +58,7 @@ function readAll(disk: MemoryDisk): readonly string[] {
   const entries: string[] = [];
   for (let index = log.firstIndex; index <= log.lastIndex; index += 1)
     entries.push(...textsIn(log.read(index, 0).bytes));
-  if (log.damage !== null) throw log.damage;
+  if (log.corruption !== null) throw log.corruption;
   return entries;
 }
 
@@ -70,7 +73,7 @@ function outcomeOf(read: () => readonly string[]): string {
   try {
     return read().join();
   } catch (thrown) {
-    if (thrown instanceof StorageDamage) return "corrupt";
+    if (thrown instanceof CorruptionError) return "corrupt";
     throw thrown;
   }
 }
@@ -97,7 +100,8 @@ function expectAgreementOnEveryByte(disk: MemoryDisk): void {
   for (const name of disk.list()) {
     const bytes = contentsOf(disk, name);
     for (let byte = 0; byte < bytes.length; byte += 1) {
-      const isUnused = name === "hardstate" ? byte % 4_096 >= 60 : byte >= endOfBytes(bytes, 0);
+      const isUnused =
+        name === "hardstate" ? byte % 4_096 >= 60 : byte >= endOfNonZeroBytes(bytes, 0);
       if (isUnused && byte % 251 !== 0) continue;
       const bit = byte * 8 + (byte % 8);
       disk.flipBit(name, bit);
@@ -119,12 +123,12 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
 
   it("agree that a log is corrupt while it lacks entries that it once had", async () => {
     const disk = await stoppedNode();
-    DamageNote.begin(disk, true, 5_000);
+    CorruptionMarker.begin(disk, true, 5_000);
     expect(expectAgreement(disk, "an intact note")).toBe(false);
-    disk.flipBit(DAMAGE_FILE, 3);
+    disk.flipBit(CORRUPTION_MARKER_FILE, 3);
     expect(expectAgreement(disk, "a corrupt note")).toBe(false);
-    disk.remove(DAMAGE_FILE);
-    DamageNote.begin(disk, true, ENTRIES.length);
+    disk.remove(CORRUPTION_MARKER_FILE);
+    CorruptionMarker.begin(disk, true, ENTRIES.length);
     expect(expectAgreement(disk, "a note of entries that are back")).toBe(true);
   });
 

@@ -1,7 +1,7 @@
 /** Gives a command validated access to its options and positional arguments. */
 
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
-import { type Parsed, parseWhole, quoted } from "../../base/text.ts";
+import { type Parsed, parseInteger, quoted } from "../../base/text.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAGS, FLAG_ENVIRONMENT, MULTICAST_PORT_VARIABLE, LOOPBACK_VARIABLE } from "./options.ts";
 
@@ -47,7 +47,7 @@ export class SettingsReader {
 
   /** The same of a whole number; null: nothing, or a problem. */
   whole(name: keyof typeof FLAGS, what: string, min: number, max: number): number | null {
-    return this.read(name, (text) => parseWhole(text, what, min, max), null);
+    return this.read(name, (text) => parseInteger(text, what, min, max), null);
   }
 
   /** The same of a word. */
@@ -57,7 +57,7 @@ export class SettingsReader {
 
   multicastPort(): number {
     const text = this.#environment[MULTICAST_PORT_VARIABLE] ?? "";
-    const parse = (port: string): Parsed<number> => parseWhole(port, "a port", 1, 65_535);
+    const parse = (port: string): Parsed<number> => parseInteger(port, "a port", 1, 65_535);
     if (text === "") return DISCOVERY_PORT;
     return this.#parsed(text, valueOf(text, MULTICAST_PORT_VARIABLE), parse, DISCOVERY_PORT);
   }

@@ -3,9 +3,9 @@
  *  Values are checked here, and a command is told of all its problems at once. */
 
 import type { ArgDef } from "citty";
-import { DISCOVERY_PORT, usualPort } from "../../base/hosts.ts";
-import { ENTRY_BYTES_MAX, MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
-import { durationArgument } from "../../base/text.ts";
+import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
+import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
+import { formatDurationArgument } from "../../base/text.ts";
 import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
@@ -103,7 +103,7 @@ export const FLAGS = {
   timeout: value(
     "TIME",
     "Time to wait for the cluster to respond",
-    durationArgument(CLIENT_TIMEOUT_MS),
+    formatDurationArgument(CLIENT_TIMEOUT_MS),
   ),
   "data-dir": value("DIR", "Data directory of the node", "~/.local/state/raft/CLUSTER/ID on Linux"),
   verbose: toggle("Print a stack trace after an internal error", "v"),
@@ -115,7 +115,7 @@ export const FLAGS = {
   // up
   id: value(
     "N",
-    `ID of this node, from 1 to ${NODE_ID_MAX} and unique in the cluster`,
+    `ID of this node, from 1 to ${MAX_NODE_ID} and unique in the cluster`,
     "required unless --local is given",
   ),
   local: value(
@@ -125,7 +125,7 @@ export const FLAGS = {
   ),
   size: value(
     "N",
-    `Number of voters in a new cluster, at most ${MEMBERS_MAX}. Their IDs are 1 to N. Used only at bootstrap`,
+    `Number of voters in a new cluster, at most ${MAX_MEMBERS}. Their IDs are 1 to N. Used only at bootstrap`,
     DEFAULT_SIZE,
   ),
   voters: value(
@@ -137,7 +137,7 @@ export const FLAGS = {
   port: value(
     "PORT",
     "UDP port to listen on",
-    `${DISCOVERY_PORT} + the node ID; if that port is not available, a free port from ${usualPort(1)} to ${usualPort(99)}`,
+    `${DISCOVERY_PORT} + the node ID; if that port is not available, a free port from ${defaultPort(1)} to ${defaultPort(99)}`,
   ),
   http: value(
     "[HOST:]PORT",
@@ -164,12 +164,12 @@ export const FLAGS = {
   "heartbeat-interval": value(
     "TIME",
     "Time between the leader's heartbeats; must be the same on every node",
-    durationArgument(DEFAULT_TIMINGS.heartbeatMs),
+    formatDurationArgument(DEFAULT_TIMINGS.heartbeatMs),
   ),
   "election-timeout": value(
     "TIME",
     "Minimum time without a heartbeat before a follower starts an election; must be the same on every node",
-    durationArgument(DEFAULT_TIMINGS.electionMinMs),
+    formatDurationArgument(DEFAULT_TIMINGS.electionMinMs),
   ),
   // send
   "if-last": value(
@@ -184,7 +184,7 @@ export const FLAGS = {
   ),
   file: value(
     "FILE",
-    `Append the exact contents of this file as one entry of at most ${ENTRY_BYTES_MAX} bytes`,
+    `Append the exact contents of this file as one entry of at most ${MAX_ENTRY_BYTES} bytes`,
     "none",
   ),
   quiet: toggle("Print only errors", "q"),
@@ -211,8 +211,8 @@ export const FLAGS = {
   // lock, once, consume
   ttl: value(
     "TIME",
-    `Time to live of the lease, from ${durationArgument(PERIOD_MS)} to ${durationArgument(PERIOD_MS_MAX)}. If the holder does not renew the lease for this long, another client can take over`,
-    durationArgument(PERIOD_MS),
+    `Time to live of the lease, from ${formatDurationArgument(PERIOD_MS)} to ${formatDurationArgument(PERIOD_MS_MAX)}. If the holder does not renew the lease for this long, another client can take over`,
+    formatDurationArgument(PERIOD_MS),
   ),
   "no-wait": toggle("Exit with code 124 instead of waiting if another client holds the lock"),
   restart: toggle("If the lock is lost, wait to acquire it again and then restart the command"),
@@ -267,7 +267,7 @@ export const FLAGS = {
   ),
   "entry-size": value(
     "BYTES",
-    `Size of each entry, from ${ENTRY_BYTES_LEAST} to ${ENTRY_BYTES_MAX}`,
+    `Size of each entry, from ${ENTRY_BYTES_LEAST} to ${MAX_ENTRY_BYTES}`,
     BENCH.entryBytes,
   ),
   seconds: value(
@@ -298,7 +298,7 @@ export function flagsOf(
 export const SEND_TIMEOUT_FLAG = value(
   "TIME",
   "Time to wait for the cluster to respond to each request",
-  durationArgument(DEFAULT_SEND_TIMEOUT_MS),
+  formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS),
 );
 
 /** Returns an option with a description that fits one command, and optionally another default. */
@@ -314,7 +314,7 @@ export function flagFor(
 export const ENTRY_TIMEOUT_FLAG = value(
   "TIME",
   "Time to wait for each entry to be acknowledged",
-  durationArgument(BENCH.entryTimeoutMs),
+  formatDurationArgument(BENCH.entryTimeoutMs),
 );
 
 /** The common flags that the environment may give as well. */

@@ -10,7 +10,7 @@
  */
 
 import { defineCittyPlugin, defineCommand, runCommand } from "citty";
-import { listOf } from "../../base/lists.ts";
+import { formatList } from "../../base/lists.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { UsageError } from "../exit-codes.ts";
@@ -172,7 +172,7 @@ function positionalProblem(args: Typed, command: Syntax, executable: string): st
   const usage = advice("Usage:", `${executable} ${command.name} ${hint}`);
   if (firstOf !== undefined && first !== undefined && !firstOf.includes(first)) {
     const meant = suggestSubcommand(first, command, executable);
-    const next = meant.length > 0 ? didYouMean(meant) : `\nExpected ${listOf(firstOf, "or")}.`;
+    const next = meant.length > 0 ? didYouMean(meant) : `\nExpected ${formatList(firstOf, "or")}.`;
     return `unknown subcommand ${quoted(first)} for '${executable} ${command.name}'${next}`;
   }
   if (freeText !== undefined && args[freeText.insteadOf] !== undefined) {

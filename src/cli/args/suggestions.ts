@@ -4,7 +4,7 @@
  * first. None of these is an alias: the command still fails with exit code 2. Performs no I/O.
  */
 
-import { listOf } from "../../base/lists.ts";
+import { formatList } from "../../base/lists.ts";
 import type { Syntax } from "./syntax.ts";
 
 /** Suggestions, each with the inputs (separated by commas) for which it is made. */
@@ -103,7 +103,7 @@ export function optionAdvice(option: string, { name }: Syntax): string | null {
 /** Returns a line to append to an error message, or "" if there are no suggestions. */
 export function didYouMean(suggestions: readonly string[]): string {
   const quoted = suggestions.map((text) => `'${text}'`);
-  return quoted.length === 0 ? "" : `\nDid you mean ${listOf(quoted, "or")}?`;
+  return quoted.length === 0 ? "" : `\nDid you mean ${formatList(quoted, "or")}?`;
 }
 
 /**

@@ -1,19 +1,19 @@
 /** Parsers for the values of options and positional arguments. */
 
-import { type Address, parseAddress, parsePeer, PEER_FORMS } from "../../base/hosts.ts";
-import { MEMBERS_MAX, NODE_ID_MAX } from "../../base/limits.ts";
-import { listOf } from "../../base/lists.ts";
-import { type Parsed, parseWhole, quoted, wrong } from "../../base/text.ts";
+import { type Address, parseAddress, parsePeer, PEER_SYNTAX } from "../../base/hosts.ts";
+import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
+import { formatList } from "../../base/lists.ts";
+import { type Parsed, parseInteger, quoted, parseFailure } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { clusterNameProblem } from "../../transport/key.ts";
 
 export function parseNodeId(text: string): Parsed<NodeId> {
-  return parseWhole(text, "a node ID", 1, NODE_ID_MAX);
+  return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
 }
 
 /** Of an entry. */
 export function parseIndex(text: string): Parsed<LogIndex> {
-  return parseWhole(text, "an index", 1, Number.MAX_SAFE_INTEGER);
+  return parseInteger(text, "an index", 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** A node's id, or one of these words. */
@@ -26,8 +26,8 @@ export function parseIdOr<Word extends string>(
     const id = parseNodeId(text);
     return id.ok
       ? id
-      : wrong(
-          `expected ${listOf([`a node ID from 1 to ${NODE_ID_MAX}`, ...words.map(quoted)], "or")}`,
+      : parseFailure(
+          `expected ${formatList([`a node ID from 1 to ${MAX_NODE_ID}`, ...words.map(quoted)], "or")}`,
         );
   };
 }
@@ -37,19 +37,19 @@ export function parsePart(text: string): Parsed<number> {
   const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(text);
   const part = match === null ? Number.NaN : Number(match[1]) / (match[2] === "%" ? 100 : 1);
   if (part >= 0 && part <= 1) return { ok: true, value: part };
-  return wrong("expected a fraction from 0 to 1 or a percentage, such as 0.1 or 10%");
+  return parseFailure("expected a fraction from 0 to 1 or a percentage, such as 0.1 or 10%");
 }
 
 /** A number of seconds, to the millisecond. */
 export function parseSeconds(text: string, min: number, max: number): Parsed<number> {
   const seconds = /^\d{1,6}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
   if (seconds >= min && seconds <= max) return { ok: true, value: seconds };
-  return wrong(`expected a number of seconds from ${min} to ${max}`);
+  return parseFailure(`expected a number of seconds from ${min} to ${max}`);
 }
 
 export function parseClusterName(text: string): Parsed<string> {
   if (clusterNameProblem(text) === null) return { ok: true, value: text };
-  return wrong(
+  return parseFailure(
     "a cluster name must have 1 to 32 letters, digits, dots, underscores or hyphens, and start with a letter or digit",
   );
 }
@@ -60,11 +60,14 @@ export function parseVoters(text: string): Parsed<readonly NodeId[]> {
   for (const part of text.split(",")) {
     const id = parseNodeId(part.trim());
     if (!id.ok)
-      return wrong(`expected node IDs from 1 to ${NODE_ID_MAX} separated by commas, such as 1,2,5`);
-    if (ids.includes(id.value)) return wrong(`node ${id.value} is listed more than once`);
+      return parseFailure(
+        `expected node IDs from 1 to ${MAX_NODE_ID} separated by commas, such as 1,2,5`,
+      );
+    if (ids.includes(id.value)) return parseFailure(`node ${id.value} is listed more than once`);
     ids.push(id.value);
   }
-  if (ids.length > MEMBERS_MAX) return wrong(`a cluster can have at most ${MEMBERS_MAX} members`);
+  if (ids.length > MAX_MEMBERS)
+    return parseFailure(`a cluster can have at most ${MAX_MEMBERS} members`);
   return { ok: true, value: ids.toSorted((a, b) => a - b) };
 }
 
@@ -77,7 +80,7 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
   const other = peers.find((peer) => parsePeer(peer) === null);
   return other === undefined
     ? { ok: true, value: peers }
-    : wrong(`${quoted(other)} is not ${PEER_FORMS}`);
+    : parseFailure(`${quoted(other)} is not ${PEER_SYNTAX}`);
 }
 
 /** `PORT` (loopback) or `HOST:PORT`. */
@@ -86,8 +89,8 @@ export function parseHttp(text: string): Parsed<Address> {
   const address = parseAddress(typed.replace(/^localhost:/, "127.0.0.1:"));
   if (address !== null) return { ok: true, value: address };
   if (text.startsWith(":") && parseAddress(`0.0.0.0${text}`) !== null)
-    return wrong(
+    return parseFailure(
       `the host is missing\nUse '0.0.0.0${text}' to listen on all addresses, or '${text.slice(1)}' to accept connections only from this machine.`,
     );
-  return wrong("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
+  return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
 }

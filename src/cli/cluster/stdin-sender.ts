@@ -1,7 +1,7 @@
 /** `raft send -`: entries of any number from standard input, in order, in batches, a few under
  *  way at a time where that keeps the order. */
 
-import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
 import { RaftError, type Receipt } from "../../client/types.ts";
 import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/format.ts";
@@ -131,7 +131,7 @@ export class InputSending {
         for (const line of long < 0 ? split.lines : split.lines.slice(0, long))
           await this.#add(line);
         if (long >= 0)
-          return `input line ${read + long + 1} exceeds the maximum entry size of ${ENTRY_BYTES_MAX} bytes`;
+          return `input line ${read + long + 1} exceeds the maximum entry size of ${MAX_ENTRY_BYTES} bytes`;
         if (this.#isOver) return null;
         ({ rest } = split);
         read += split.lines.length;
@@ -278,7 +278,7 @@ export class InputSending {
 }
 
 function isTooLong(line: Uint8Array): boolean {
-  return line.length > ENTRY_BYTES_MAX;
+  return line.length > MAX_ENTRY_BYTES;
 }
 
 /** What was refused for good may be there as well, when the cluster has forgotten it. Its message

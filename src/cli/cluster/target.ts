@@ -1,7 +1,7 @@
 /** Which cluster a command works on, with which key, asked for how: read from flags, environment
  *  and disk. */
 
-import { listOf } from "../../base/lists.ts";
+import { formatList } from "../../base/lists.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
 import { orNull } from "../../os/disk.ts";
@@ -81,7 +81,7 @@ export function onlyCluster(running: readonly string[]): string {
   const names = [...new Set(running)].toSorted();
   if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
   throw new UsageError(
-    `more than one cluster has nodes on this machine\nChoose one with ${listOf(
+    `more than one cluster has nodes on this machine\nChoose one with ${formatList(
       names.map((name) => `--cluster ${name}`),
       "or",
     )}.`,

@@ -8,17 +8,17 @@ import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/dir
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
-import { DiskFailure, isFull, StorageDamage } from "../../os/disk.ts";
+import { DiskFailure, isDiskFull, CorruptionError } from "../../os/disk.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../../os/file-system.ts";
-import { isNeed } from "../../protocol/format.ts";
+import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import { maybeWriteClusterName } from "../../storage/backup-name.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
-import { entriesBetween } from "../../storage/directory/successor.ts";
+import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import {
   BackupWriter,
   ConcurrentBackup,
-  OTHER_CLUSTER,
-  PREDECESSOR,
+  OTHER_CLUSTER_REASON,
+  PREDECESSOR_REASON,
 } from "../../storage/offline/backup.ts";
 import { FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -133,7 +133,7 @@ async function addTo(
   try {
     const disk = openOfflineDisk(directory);
     const copy = BackupWriter.open(disk, founding, randomId(systemEntropy));
-    if (copy === OTHER_CLUSTER || copy === PREDECESSOR) {
+    if (copy === OTHER_CLUSTER_REASON || copy === PREDECESSOR_REASON) {
       const id = shortId(clusterIdOf(founding));
       const lines = [
         `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${copy}`,
@@ -170,7 +170,7 @@ async function copyLog(
   const { lastIndex } = copy;
   const isNew = lastIndex < copy.firstIndex;
   const entriesUpTo = (index: LogIndex): number =>
-    entriesBetween(
+    countEntriesBetween(
       client.founding?.parent ?? null,
       Math.max(lastIndex, copy.firstIndex - 1),
       index,
@@ -182,12 +182,12 @@ async function copyLog(
       // Not before it is known where the copy begins: they must not be older than that.
       const names = isFirstPage ? await client.names() : [];
       if (isFirstPage && page.firstIndex > 1)
-        copy.keepTrimmedSessions(await client.sessionTable(), page.firstIndex);
+        copy.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
       // The first record may begin with entries that have been trimmed.
       const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
       const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
       const problem = copy.add(page, names, firstEntry);
-      if (problem !== null && isNeed(problem))
+      if (problem !== null && isUnsupportedFormatReason(problem))
         throw new CommandError(
           `cannot copy the cluster's log: ${problem}\nRun the backup with the same version of raft as the nodes.`,
           8,
@@ -286,12 +286,12 @@ export async function* pagesOf(
 
 /** What a person can do about it. */
 function explained(thrown: unknown, directory: string): unknown {
-  if (thrown instanceof StorageDamage && isNeed(thrown.message))
+  if (thrown instanceof CorruptionError && isUnsupportedFormatReason(thrown.message))
     return new CommandError(
       `cannot back up to ${directory}: ${thrown.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
       8,
     );
-  if (thrown instanceof StorageDamage) {
+  if (thrown instanceof CorruptionError) {
     const corruption = corruptionText(directory, thrown, thrown.message);
     return new CommandError(`cannot extend the backup: ${corruption}\n${BACKUP_MENDED}`, 7);
   }
@@ -305,7 +305,7 @@ function explained(thrown: unknown, directory: string): unknown {
       `the backup is incomplete because the network share is unavailable: ${thrown.message}\nRun this command again when the share is available. The backup will continue where it stopped.`,
       4,
     );
-  if (thrown instanceof DiskFailure && isFull(thrown))
+  if (thrown instanceof DiskFailure && isDiskFull(thrown))
     return new CommandError(
       `the backup is incomplete: ${thrown.message}\nThen run this command again. The backup will continue where it stopped.`,
       4,

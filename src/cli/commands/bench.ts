@@ -1,7 +1,7 @@
 /** `raft bench`: loads a running cluster, says what it did with the load, and reads back everything
  *  that was acknowledged. */
 
-import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { ENTRY_BYTES_LEAST, EntryForm, runName, type Verification } from "../../bench/entries.ts";
 import { Load, type LoadFigures } from "../../bench/load.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
@@ -84,7 +84,7 @@ export function readWish(args: SettingsReader): BenchWish {
     BENCH.outstandingMax,
   );
   const size =
-    args.whole("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, ENTRY_BYTES_MAX) ??
+    args.whole("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES) ??
     BENCH.entryBytes;
   const rate = args.whole("rate", "the number of entries per second", 1, BENCH.rateMax);
   const seconds = args.read(
@@ -166,7 +166,7 @@ async function run(
   load.onPhase = (phase) => tell(phase, context);
   const stop = (): void => load.stop();
   signal.addEventListener("abort", stop, { once: true });
-  if (signal.aborted) clock.soon(stop);
+  if (signal.aborted) clock.defer(stop);
   return rate === null
     ? load.closed({ outstanding: outstanding ?? BENCH.outstanding, seconds })
     : load.open({ rate, seconds });

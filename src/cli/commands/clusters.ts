@@ -1,6 +1,6 @@
 /** `raft clusters`: what else is on this network. */
 
-import { addressText } from "../../base/hosts.ts";
+import { formatAddress } from "../../base/hosts.ts";
 import { publicAuth } from "../../client/json.ts";
 import type { HeardCluster } from "../../client/types.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
@@ -62,7 +62,7 @@ export const clustersCommand: RaftCommand = {
       const summaries = conflicts.flatMap(({ clusters }) => clusters);
       const clusters = heard.map((cluster) => {
         const summary = summaries.find(({ clusterId }) => clusterId === cluster.clusterId);
-        const nodes = cluster.nodes.map((one) => ({ ...one, address: addressText(one.address) }));
+        const nodes = cluster.nodes.map((one) => ({ ...one, address: formatAddress(one.address) }));
         const { voters = null, lastIndex = null } = summary ?? {};
         return { ...cluster, auth: publicAuth(cluster.auth), voters, lastIndex, nodes };
       });

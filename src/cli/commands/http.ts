@@ -2,7 +2,7 @@
  *  process (see gateway-process.ts). */
 
 import { once } from "node:events";
-import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
+import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
@@ -11,7 +11,7 @@ import {
   MEMORY_BYTES_MAX,
   openGateway,
 } from "../../http/gateway.ts";
-import { ownHosts } from "../../os/host.ts";
+import { localHosts } from "../../os/host.ts";
 import { CLIENT_TIMEOUT_MS, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttp } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
@@ -66,8 +66,8 @@ export const httpCommand: RaftCommand = {
       if (parent === null) dropLinesIfBlocked(logOptions, context);
       const gateway = openOrExplain(address, { client, node, token, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
-      for (const message of formatAddresses(subject, address, token !== null, ownHosts(false)))
-        log({ event: "http.listening", message, fields: { address: addressText(address) } });
+      for (const message of formatAddresses(subject, address, token !== null, localHosts(false)))
+        log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
       const warning = formatWarning(auth === "key", tokenFile);
       if (warning !== null) log({ event: "http.insecure", message: warning });
       if (parent !== null) parent.reportListening();
@@ -115,7 +115,7 @@ function openOrExplain(address: Address, options: GatewayOptions): Gateway {
     return openGateway(address, options);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    const failure = `cannot start the HTTP gateway on ${addressText(address)}`;
+    const failure = `cannot start the HTTP gateway on ${formatAddress(address)}`;
     throw new CommandError(`${failure}: ${LISTEN_ERRORS[code] ?? code}`, 8);
   }
 }

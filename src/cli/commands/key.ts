@@ -1,14 +1,14 @@
 /** `raft key`: creates, rotates and shows the cluster key, and derives a client key from it. */
 
-import { groupBy, listOf, nodesText } from "../../base/lists.ts";
+import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { systemEntropy } from "../../os/clock.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import {
-  fileBytes,
+  fileSize,
   fileIdentity,
   rewriteKeyFile,
-  strangerAt,
+  untrustedOwnerOf,
   writeNewFile,
 } from "../../os/file-system.ts";
 import { parseKeyFile, renderKeyFile } from "../../transport/key-file.ts";
@@ -103,9 +103,9 @@ export const keyCommand: RaftCommand = {
     // A file elsewhere changes nothing until somebody names it.
     const isUsed = typedPath === null && keyInUse() === null;
     if (isUsed && running.length > 0 && !args.on("yes")) {
-      const nodes = listOf(
+      const nodes = formatList(
         [...groupBy(running, (node) => node.cluster)].map(
-          ([name, group]) => `${nodesText(group.map(({ id }) => id))} of cluster "${name}"`,
+          ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
         ),
       );
       const warning = advice(
@@ -148,7 +148,7 @@ async function rotateKey(
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
   const typed = search.typedPath === null ? null : absolutePath(machine, search.typedPath);
-  const isNew = typed !== null && fileBytes(typed) === 0;
+  const isNew = typed !== null && fileSize(typed) === 0;
   const { cluster, found } = isNew
     ? { cluster: search.named ?? defaultCluster(search.running ?? [], machine), found: null }
     : findClusterKey(search, machine);
@@ -167,7 +167,8 @@ async function rotateKey(
   const key = newKey(former.cluster, systemEntropy);
   const both = withFormer(key, former);
   // Another user may have planted an empty file in order to read the key.
-  const isReusable = found !== null || (fileIdentity(path) !== null && strangerAt(path) === null);
+  const isReusable =
+    found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
   if (isReusable) rewrite(path, both);
   else write(path, both, CHOOSE_ANOTHER_PATH);
   await terminal.out(`${path}\n`);
@@ -296,7 +297,9 @@ async function show(
 ): Promise<ExitCode> {
   if (found === null) {
     const paths = usualKeyPaths(machine);
-    terminal.say(`No key file was found${paths.length === 0 ? "" : ` at ${listOf(paths, "or")}`}.`);
+    terminal.say(
+      `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
+    );
     terminal.say(
       advice(
         "Without a key, a cluster has no authentication: anyone on this network can read, write, falsify and stop it. To create a key:",

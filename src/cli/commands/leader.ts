@@ -1,7 +1,7 @@
 /** `raft leader`: who leads, as a hint; and `raft transfer-leader`: another voter leads from now
  *  on, without a pause. */
 
-import { addressText } from "../../base/hosts.ts";
+import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/text.ts";
 import { leaderJson } from "../../client/json.ts";
 import type { LeaderAnswer } from "../../client/types.ts";
@@ -106,5 +106,5 @@ export const transferCommand: RaftCommand = {
 
 /** "2  term 7, 10.0.0.5:7402" */
 function renderLeader({ id, address, term }: LeaderAnswer): string {
-  return `${id}  term ${term}${address === null ? "" : `, ${addressText(address)}`}`;
+  return `${id}  term ${term}${address === null ? "" : `, ${formatAddress(address)}`}`;
 }

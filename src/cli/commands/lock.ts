@@ -2,7 +2,7 @@
  *  key, or for every entry. Without a command each lists what there is. */
 
 import { parseDuration } from "../../base/text.ts";
-import type { FoundingRecord, LogIndex, WallMs } from "../../base/types.ts";
+import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, dayAndTime, labeled, momentOf, shellQuote } from "../../diagnostics/format.ts";
@@ -17,7 +17,7 @@ import {
   PERIOD_MS,
   PERIOD_MS_MAX,
 } from "../../protocol/leases.ts";
-import { entriesBetween } from "../../storage/directory/successor.ts";
+import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
@@ -310,7 +310,7 @@ interface Shown {
   /** Index of the last users' entry; 0: there is none. */
   readonly lastEntry: LogIndex;
   /** The log that the cluster was restored or recovered from, which determines its index gaps. */
-  readonly parent: FoundingRecord["parent"];
+  readonly parent: BootstrapRecord["parent"];
 }
 
 const NAME = left<Shown>("NAME", ({ row }) => row.name);
@@ -346,7 +346,7 @@ const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
 
 function lagOf(shown: Shown): number {
   const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
-  return Math.max(0, entriesBetween(shown.parent, after, shown.lastEntry));
+  return Math.max(0, countEntriesBetween(shown.parent, after, shown.lastEntry));
 }
 
 /** Behind the last entry lie only the cluster's own. */

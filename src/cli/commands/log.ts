@@ -120,7 +120,7 @@ async function print(
     text = "";
     // A file takes everything at once: without this the network has no turn, and nodes say again
     // what has arrived.
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await new Promise<void>((resolve) => clock.defer(resolve));
   };
   try {
     for await (const page of pages) {

@@ -1,6 +1,6 @@
 /** `raft members`: who belongs to the cluster, and changes of it, one voter at a time. */
 
-import { addressText } from "../../base/hosts.ts";
+import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { STANDSTILL_MS } from "../../client/admin.ts";
 import { publicRole } from "../../client/json.ts";
@@ -145,7 +145,7 @@ function membersJson(status: ClusterStatus): string {
     member,
     role: publicRole(role),
     stopped,
-    address: address === null ? null : addressText(address),
+    address: address === null ? null : formatAddress(address),
     host,
   }));
   return JSON.stringify({ cluster: status.cluster, members: rows });

@@ -22,7 +22,7 @@ import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
 import type { NodeReport } from "../../protocol/requests.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf, type Identity } from "../../storage/directory/identity.ts";
-import { childStart } from "../../storage/directory/successor.ts";
+import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { recover } from "../../storage/offline/backup.ts";
 import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
@@ -416,5 +416,5 @@ function whatIsLeft(
 function recoveredText({ cluster, id, founding }: Identity): string {
   const now = founding === null ? "" : shortId(clusterIdOf(founding));
   const index = founding?.parent?.index ?? 0;
-  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${now}). New entries start at index ${childStart(index)}.`;
+  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${now}). New entries start at index ${successorStartIndex(index)}.`;
 }

@@ -20,8 +20,8 @@ import { readClusterName } from "../../storage/backup-name.ts";
 import {
   clusterIdOf,
   finishWipe,
-  isVoid,
-  othersFile,
+  hasNoNodeData,
+  findUnrelatedFile,
   wipeDisk,
   type Identity,
 } from "../../storage/directory/identity.ts";
@@ -119,7 +119,7 @@ async function restoreHere(
   try {
     const disk = openRealDisk(directory, false);
     finishWipe(disk);
-    if (!isVoid(directory) || othersFile(disk) !== undefined)
+    if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
       throw notEmptyError(directory, disk, cluster, node, hints);
     identity = await copyHere(from, disk, { cluster, id }, context);
   } catch (error) {
@@ -199,7 +199,7 @@ function notEmptyError(
   const { identity, entries } = dataOf(directory) ?? {};
   const isOwn = identity?.cluster === cluster && identity.id === node.id;
   const next =
-    isOwn && entries === 0 && othersFile(disk) === undefined
+    isOwn && entries === 0 && findUnrelatedFile(disk) === undefined
       ? advice(
           `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
           hints.wipe(node),
@@ -273,7 +273,7 @@ async function copyHere(
       const step = orPlace(source.directory, () => steps.next());
       if (step.done === true) return step.value;
       terminal.progress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     }
   } catch (thrown) {

@@ -1,7 +1,7 @@
 /** `raft resume`: ends the wait of nodes whose cluster was replaced by a restored or recovered
  *  cluster that no longer exists. */
 
-import { listOf, nodesText } from "../../base/lists.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { RaftError } from "../../client/types.ts";
@@ -72,8 +72,8 @@ async function resume(
     );
     return 0;
   }
-  const names = listOf(successors.map(shortId));
-  const nodes = nodesText(waiting.map(({ hello }) => hello.id));
+  const names = formatList(successors.map(shortId));
+  const nodes = formatNodes(waiting.map(({ hello }) => hello.id));
   terminal.say(
     `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${names}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
   );

@@ -1,7 +1,7 @@
 /** `raft retention`: shows or sets the retention policy. It asks before it deletes any entries. */
 
-import { wrong, type Parsed } from "../../base/text.ts";
-import type { KeepRule } from "../../base/types.ts";
+import { parseFailure, type Parsed } from "../../base/text.ts";
+import type { RetentionPolicy } from "../../base/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
@@ -17,7 +17,7 @@ import {
 } from "../output/retained-log.ts";
 import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
-const ALL: KeepRule = { bytes: null, ageMs: null };
+const ALL: RetentionPolicy = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
 const AGES: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 
@@ -74,7 +74,7 @@ export const keepCommand: RaftCommand = {
 };
 
 /** Returns a message if setting one limit removes the other one, which is easy to overlook. */
-function formatDroppedLimit(before: KeepRule, after: KeepRule): string | null {
+function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): string | null {
   const message = (limit: string): string =>
     `the new policy removes the current ${limit}\nTo keep both limits, give a size and an age in the same command.`;
   if (before.bytes !== null && after.bytes === null && after.ageMs !== null)
@@ -85,7 +85,7 @@ function formatDroppedLimit(before: KeepRule, after: KeepRule): string | null {
 }
 
 /** null: nothing was typed. */
-function readRule(args: SettingsReader): KeepRule | null {
+function readRule(args: SettingsReader): RetentionPolicy | null {
   const parts = args.words.flatMap((word) => args.word(word, parseKept) ?? []);
   const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
   if (parts.length === 2 && kinds.size < 2)
@@ -93,11 +93,11 @@ function readRule(args: SettingsReader): KeepRule | null {
       `invalid retention policy "${args.words.join(" ")}": specify a size, an age, one of each, or "unlimited"`,
     );
   if (parts.length === 0) return null;
-  return parts.reduce<KeepRule>((rule, part) => ({ ...rule, ...part }), ALL);
+  return parts.reduce<RetentionPolicy>((rule, part) => ({ ...rule, ...part }), ALL);
 }
 
 /** `30GB`, `12h`, `unlimited`. */
-export function parseKept(text: string): Parsed<Partial<KeepRule>> {
+export function parseKept(text: string): Parsed<Partial<RetentionPolicy>> {
   if (text === "unlimited") return { ok: true, value: {} };
   const [, digits = "", typed = ""] = /^(\d{1,6}(?:\.\d{1,3})?)([a-z]+)$/i.exec(text) ?? [];
   const unit = typed.toUpperCase();
@@ -105,13 +105,13 @@ export function parseKept(text: string): Parsed<Partial<KeepRule>> {
   const ageMs = Math.round(Number(digits) * (AGES[unit] ?? 0));
   if (bytes > 0) return { ok: true, value: { bytes } };
   if (ageMs > 0) return { ok: true, value: { ageMs } };
-  return wrong(
+  return parseFailure(
     'expected a size (such as 500MB or 30GB), an age (such as 12h or 30d), or "unlimited"',
   );
 }
 
 /** Describes a retention policy in one sentence. */
-export function formatPolicy({ bytes, ageMs }: KeepRule): string {
+export function formatPolicy({ bytes, ageMs }: RetentionPolicy): string {
   const limits = [
     ...(bytes === null ? [] : [sizeText(bytes)]),
     ...(ageMs === null ? [] : [ageText(ageMs)]),

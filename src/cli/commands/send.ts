@@ -1,7 +1,7 @@
 /** `raft send`: adds entries, each argument one, or one a line from standard input. */
 
-import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
-import { parseWhole } from "../../base/text.ts";
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { parseInteger } from "../../base/text.ts";
 import { LOCK_LOST_ADVICE } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
@@ -103,7 +103,7 @@ function boundToLock(session: ClientSession, { environment }: Machine): InputSes
   const name = inheritedLock(session.cluster, environment);
   if (name === null) return session;
   const { RAFT_LOCK_TOKEN: text = "" } = environment;
-  const token = parseWhole(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
+  const token = parseInteger(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
   if (!token.ok)
     throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
   const lock = { name, token: token.value };
@@ -136,8 +136,8 @@ function entryProblems(entries: readonly string[], executable: string): readonly
         ),
       ];
     const bytes = Buffer.byteLength(entry);
-    if (bytes > ENTRY_BYTES_MAX)
-      return [`${which} has ${bytes} bytes, but the limit is ${ENTRY_BYTES_MAX} bytes`];
+    if (bytes > MAX_ENTRY_BYTES)
+      return [`${which} has ${bytes} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`];
     if (entry.includes(REPLACEMENT))
       return [
         advice(
@@ -190,7 +190,7 @@ async function sendEntries(
 /** `--file`: the file's bytes as they are. Throws a UsageError when it is no file, is empty, or is
  *  larger than an entry may be. */
 function readEntry(typed: string, machine: Machine): Uint8Array {
-  const file = readNamedFile("the file", absolutePath(machine, typed), ENTRY_BYTES_MAX);
+  const file = readNamedFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
   if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);
   if (file.bytes.length > 0) return file.bytes;
   throw new UsageError(`the file "${typed}" is empty, so there is nothing to append`, false);

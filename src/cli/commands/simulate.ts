@@ -65,7 +65,7 @@ export const simulateCommand: RaftCommand = {
         const lines = waiting.splice(0);
         if (json) trail.push(...lines);
         else await terminal.out(lines.map((line) => `${line}\n`).join(""));
-        await new Promise<void>((resolve) => context.clock.soon(resolve));
+        await new Promise<void>((resolve) => context.clock.defer(resolve));
       },
       isOver: () => signal.aborted,
     });

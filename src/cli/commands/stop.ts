@@ -1,7 +1,7 @@
 /** `raft stop`: ends a node, after handing over if it leads; --kill ends it at once, as a crash
  *  would. */
 
-import { nodesText } from "../../base/lists.ts";
+import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { nameOf, statusFacts } from "../../client/status.ts";
 import { type ClusterStatus, RaftError } from "../../client/types.ts";
@@ -201,7 +201,7 @@ function idsMeant(
   const commands = [...running, "all"].map((word) => hints.command(`stop ${word}`));
   throw new UsageError(
     advice(
-      `${nodesText(running)} of cluster "${cluster}" are running on this machine\nChoose which to stop with one of these commands:`,
+      `${formatNodes(running)} of cluster "${cluster}" are running on this machine\nChoose which to stop with one of these commands:`,
       ...commands,
     ),
     false,
@@ -209,7 +209,7 @@ function idsMeant(
 }
 
 function stoppedText(ids: readonly NodeId[], led: boolean, kill: boolean): string {
-  return `${kill ? "Killed" : "Stopped"} ${nodesText(ids)}${led ? " (the leader)" : ""}.`;
+  return `${kill ? "Killed" : "Stopped"} ${formatNodes(ids)}${led ? " (the leader)" : ""}.`;
 }
 
 /** What a cluster is left with when nodes of it stop, for programs; nulls: it was not founded, or

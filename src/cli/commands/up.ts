@@ -2,7 +2,7 @@
  *  with --local. */
 
 import { spawn } from "node:child_process";
-import { addressText } from "../../base/hosts.ts";
+import { formatAddress } from "../../base/hosts.ts";
 import { printable, shellQuote } from "../../base/text.ts";
 import { Hints, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { reasonAt, unusableSentence } from "../../diagnostics/directory-errors.ts";
@@ -13,12 +13,12 @@ import { type NodeOptions, type RunningNode, StartError } from "../../node/types
 import { sleep, systemClock } from "../../os/clock.ts";
 import {
   checkAccess,
-  checkRoom,
+  checkFreeSpace,
   closeDescriptor,
-  fileBytes,
+  fileSize,
   makeDirectory,
   openAppend,
-  readEnd,
+  readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
@@ -204,7 +204,7 @@ async function runNode(
   const node = await startOrExplain({ ...options, onEvent, beforeStop }, context);
   if (gatewayArgs !== null) {
     const { peers, listen, loopbackOnly } = options;
-    const own = addressText({ host: listen ?? "127.0.0.1", port: node.address.port });
+    const own = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
     const args = [...gatewayArgs, `--peers=${[own, ...peers].join(",")}`];
     gateway = new GatewayProcess({ args, loopbackOnly, logLevel }, node, context, log);
   }
@@ -304,7 +304,7 @@ async function detach(
       .then(() => "running" as const),
     sleep(systemClock, START_MS).then(() => "running" as const),
   ]);
-  for (const line of lastWords(readEnd(logFile, before, LAST_WORDS_BYTES)))
+  for (const line of lastWords(readTail(logFile, before, LAST_WORDS_BYTES)))
     terminal.writeLine(terminal.talkIsTerminal ? shortenPlainLine(line) : line);
   const location = `Log file: ${shellQuote(logFile, machine.platform)}`;
   if (early !== "running") {
@@ -333,7 +333,7 @@ function openLog(
     makeDirectory(directory);
     checkAccess(directory, true);
     // Else nothing that it says would be in the log.
-    checkRoom(directory);
+    checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
       `${unusableSentence(directory, error)}${asOwnerText(error, context)}`,
@@ -341,7 +341,7 @@ function openLog(
     );
   }
   try {
-    return { before: fileBytes(log), file: openAppend(log) };
+    return { before: fileSize(log), file: openAppend(log) };
   } catch (error) {
     const text = `cannot write the log file ${log}`;
     throw new CommandError(`${text}: ${reasonAt(log, error)}${asOwnerText(error, context)}`, 8);

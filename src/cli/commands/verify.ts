@@ -6,7 +6,7 @@ import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
 import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { DAMAGE_FILE } from "../../storage/directory/hard-state.ts";
+import { CORRUPTION_MARKER_FILE } from "../../storage/directory/hard-state.ts";
 import {
   type DirectoryReport,
   type FileReport,
@@ -166,7 +166,7 @@ function damagedText(
     ({ file, verdict, firstIndex, isHeaderRepairable }) =>
       verdict === "damaged" &&
       firstIndex === null &&
-      file !== DAMAGE_FILE &&
+      file !== CORRUPTION_MARKER_FILE &&
       isHeaderRepairable !== true,
   );
   const up = hints.command(`up --id ${id}`, flag);

@@ -1,7 +1,7 @@
 /** `raft wipe`: makes stopped nodes of this machine new again. It asks, and shows what would be
  *  lost. */
 
-import { listOf, nodesText } from "../../base/lists.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
@@ -67,7 +67,7 @@ export const wipeCommand: RaftCommand = {
       if (ids.length < 2) throw runningError("wipe the data", running, context.executable);
       const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
       throw new CommandError(
-        `cannot wipe: ${nodesText(ids)} are running on this machine\n${advice("Stop them first:", stop)}`,
+        `cannot wipe: ${formatNodes(ids)} are running on this machine\n${advice("Stop them first:", stop)}`,
         8,
       );
     }
@@ -118,7 +118,7 @@ export function chooseNodes(
     const which = id === null ? "any node" : `node ${id}`;
     const meant = cluster === null ? which : `${which} of cluster "${cluster}"`;
     const others = here.map((node) => `node ${node.id} of cluster "${node.cluster}"`);
-    const found = others.length === 0 ? "" : `\nThis machine has data for ${listOf(others)}.`;
+    const found = others.length === 0 ? "" : `\nThis machine has data for ${formatList(others)}.`;
     throw new CommandError(
       `no data for ${meant} was found on this machine${found}\nIf the data is not in the default location, add --data-dir DIR.`,
       2,

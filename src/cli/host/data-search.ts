@@ -19,7 +19,7 @@ export function nodesWithData(
   const found = place === null ? nodesHere(machine, cluster) : nodesUnder(place, cluster);
   const nodes = found.filter((node) => (cluster ?? node.cluster) === node.cluster);
   for (const { directory } of nodes) {
-    const need = dataOf(directory)?.need ?? null;
+    const need = dataOf(directory)?.unsupportedReason ?? null;
     if (need !== null)
       throw new CommandError(`cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
   }

@@ -7,7 +7,7 @@ import {
   isDirectory,
   listDirectories,
   readSmallFile,
-  strangerAt,
+  untrustedOwnerOf,
 } from "../../os/file-system.ts";
 import { parseKeyFile } from "../../transport/key-file.ts";
 import type { ClusterKey } from "../../transport/key.ts";
@@ -47,7 +47,7 @@ export function findKey(typedPath: string | null, machine: Machine): FoundKey | 
   }
   for (const path of usualKeyPaths(machine)) {
     if (!isDirectory(dirname(path))) continue;
-    const stranger = strangerAt(path);
+    const stranger = untrustedOwnerOf(path);
     if (stranger !== null) throw new CommandError(strangersText(path, stranger), 8);
     const key = readKeyFile(path, machine);
     if (key !== null) return { key, path };

@@ -1,7 +1,7 @@
 /** The nodes whose data lies on this machine: whether they run, and what they hold. */
 
 import { join } from "node:path";
-import { type Address, parseAddress, userAndHost } from "../../base/hosts.ts";
+import { type Address, parseAddress, splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, Hints } from "../../diagnostics/command-suggestions.ts";
 import {
@@ -11,7 +11,7 @@ import {
   suspendedText,
 } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { type Clock, hourAndMinute, sleep, systemClock } from "../../os/clock.ts";
+import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
 import { orNull, toDiskError } from "../../os/disk.ts";
 import {
   checkAccess,
@@ -24,8 +24,8 @@ import {
 import { userAtHost } from "../../os/host.ts";
 import {
   IDENTITY_FILE,
-  identityIn,
-  isVoid,
+  tryReadIdentity,
+  hasNoNodeData,
   type Identity,
 } from "../../storage/directory/identity.ts";
 import {
@@ -70,7 +70,9 @@ export function nodesSeen(machine: Machine): readonly NodeHere[] {
   return [
     ...own.filter(({ directory }) => !includesDirectory(services, directory)),
     ...services.filter(({ directory }) => isReadable(directory)),
-  ].filter(({ held, directory }) => held !== null || orNull(() => isVoid(directory)) !== true);
+  ].filter(
+    ({ held, directory }) => held !== null || orNull(() => hasNoNodeData(directory)) !== true,
+  );
 }
 
 /** Returns the nodes that are installed as services, whether or not this user may read them. */
@@ -235,14 +237,15 @@ export function suspendedHere(
 /** Takes the lock on a directory for this command. Throws a CommandError (exit 8) or
  *  DiskFailure. */
 export function lockOn(directory: string, clock: Clock): DirectoryLock {
-  const own = { ...userAndHost(userAtHost()), pid: process.pid, address: "" };
+  const own = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
   const now = { machineBootId: machineBootId(), sinceMs: clock.wallMs() };
   const taken = acquireLock(directory, { ...own, ...now });
   if (taken.ok) return taken.lock;
   const { holder } = taken;
   const pid = holder?.pid ?? null;
   const by = pid === null ? "another process" : `PID ${pid}`;
-  const where = holder === null ? "" : ` on ${holder.host}, since ${hourAndMinute(holder.sinceMs)}`;
+  const where =
+    holder === null ? "" : ` on ${holder.host}, since ${formatHourAndMinute(holder.sinceMs)}`;
   throw new CommandError(
     `data directory ${directory} is in use by ${by}${where}\nStop that process, or wait until it has exited, and try again.`,
     8,
@@ -307,5 +310,5 @@ export function foundersIn(directory: string): readonly NodeId[] | null {
 
 /** Who a directory says that it is; null: nothing of ours, or unreadable. */
 export function identityOf(directory: string): Identity | null {
-  return orNull(() => identityIn(openRealDisk(directory, false)));
+  return orNull(() => tryReadIdentity(openRealDisk(directory, false)));
 }

@@ -5,7 +5,7 @@ import { readLog, type Records } from "../../client/reader.ts";
 import type { LogOptions, LogPage } from "../../client/types.ts";
 import { corruptionText } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { StorageDamage } from "../../os/disk.ts";
+import { CorruptionError } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/file-system.ts";
 import type { ReadRequest } from "../../protocol/requests.ts";
 import { OfflineLog } from "../../storage/offline/backup.ts";
@@ -62,11 +62,11 @@ export function orPlace<T>(directory: string, read: () => T, next?: string): T {
   try {
     return read();
   } catch (thrown) {
-    throw thrown instanceof StorageDamage ? damagedError(directory, thrown, next) : thrown;
+    throw thrown instanceof CorruptionError ? damagedError(directory, thrown, next) : thrown;
   }
 }
 
-function damagedError(directory: string, damage: StorageDamage, next?: string): CommandError {
+function damagedError(directory: string, damage: CorruptionError, next?: string): CommandError {
   const corruption = corruptionText(directory, damage, damage.message);
   return new CommandError(next === undefined ? corruption : `${corruption}\n${next}`, 7);
 }
@@ -78,7 +78,7 @@ export async function* readOffline(
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOffline(typed, context, options.from);
-  const { firstIndex, lastIndex, damage } = log;
+  const { firstIndex, lastIndex, corruption: damage } = log;
   // Answers as a node would that has committed all it holds.
   const ask = async ({ from, bytesMax }: ReadRequest): Promise<Records> => {
     const read =

@@ -2,7 +2,7 @@
 
 import type { RaftError } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { timeOfDay } from "../../os/clock.ts";
+import { formatTimeOfDay } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import type { ClientSession } from "../with-client.ts";
 import { sayByDay } from "./terminal.ts";
@@ -22,6 +22,6 @@ export function silenceTeller(
       explained instanceof Error
         ? labeled("warning", `waiting for the cluster: ${explained.message}`)
         : "The cluster is available again.";
-    say(`${timeOfDay(clock.wallMs())}  ${text}`);
+    say(`${formatTimeOfDay(clock.wallMs())}  ${text}`);
   };
 }

@@ -1,8 +1,14 @@
 /** Turns the events of a node into log records: a stable name, a message and structured fields. */
 
-import { addressText, isLoopback } from "../../base/hosts.ts";
-import { listOf, nodesText } from "../../base/lists.ts";
-import type { ClusterId, FoundingRecord, KeepRule, NodeId, WallMs } from "../../base/types.ts";
+import { formatAddress, isLoopback } from "../../base/hosts.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
+import type {
+  ClusterId,
+  BootstrapRecord,
+  RetentionPolicy,
+  NodeId,
+  WallMs,
+} from "../../base/types.ts";
 import { publicAuth } from "../../client/json.ts";
 import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
 import {
@@ -26,7 +32,7 @@ import {
 } from "../../diagnostics/format.ts";
 import type { Caller, NodeEvent, NoteTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
-import { childStart } from "../../storage/directory/successor.ts";
+import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogRecord } from "./logger.ts";
 
@@ -179,7 +185,7 @@ function describeLeadership(
     case "leads": {
       const { leader, votes } = event;
       const elected =
-        votes.length === 0 ? "" : ` (elected by ${nodesText(votes.toSorted((a, b) => a - b))})`;
+        votes.length === 0 ? "" : ` (elected by ${formatNodes(votes.toSorted((a, b) => a - b))})`;
       const fields = { term, leader, ...(votes.length > 0 && { votes }) };
       return record(
         votes.length > 0 ? "leader.elected" : "leader.following",
@@ -261,7 +267,7 @@ function describeDiagnosticEnd(fact: Fact, voice: Voice): LogRecord | null {
 }
 
 function peerFields({ id, address }: PeerName): LogRecord["fields"] {
-  return { peer: id, peerAddress: address === null ? null : addressText(address) };
+  return { peer: id, peerAddress: address === null ? null : formatAddress(address) };
 }
 
 function formatTime(wallMs: WallMs): string | null {
@@ -274,7 +280,7 @@ function formatTime(wallMs: WallMs): string | null {
 
 function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogRecord[] {
   const { version, id, cluster, clusterId, parent, dataDir, past, portTaken } = event;
-  const address = addressText(event.address);
+  const address = formatAddress(event.address);
   // The nodes of `--local` produce identical text, so that their terminal shows it once.
   const [subject, directory] =
     hints.local === null
@@ -311,7 +317,7 @@ function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogReco
 
 function describeOrigin(
   clusterId: ClusterId,
-  parent: NonNullable<FoundingRecord["parent"]>,
+  parent: NonNullable<BootstrapRecord["parent"]>,
 ): LogRecord {
   const original = `cluster ${shortId(parent.clusterId)}`;
   // Only the ID of the first cluster is stored, not those of the clusters in between.
@@ -319,7 +325,7 @@ function describeOrigin(
     parent.earlier.length === 0 ? original : `an earlier restored or recovered copy of ${original}`;
   return record(
     "cluster.origin",
-    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${parent.index}\nNew entries start at index ${childStart(parent.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
+    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${parent.index}\nNew entries start at index ${successorStartIndex(parent.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
     { clusterId, originalClusterId: parent.clusterId, lastInheritedIndex: parent.index },
   );
 }
@@ -365,7 +371,7 @@ function describeBootstrap(event: EventOf<"founded">, { hints, self }: Voice): L
   const fields = { clusterId, members: voters };
   if (event.mixed) {
     const message = advice(
-      `${heading} nodes that were started by different users: ${listOf(founders.map((peer) => peerText(peer)))}\n` +
+      `${heading} nodes that were started by different users: ${formatList(founders.map((peer) => peerText(peer)))}\n` +
         "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
       hints.upInCluster(self, "NAME"),
     );
@@ -375,7 +381,7 @@ function describeBootstrap(event: EventOf<"founded">, { hints, self }: Voice): L
     canLose === 0
       ? "it cannot tolerate the failure of any node"
       : `it tolerates the failure of any ${numberWord(canLose)} ${canLose === 1 ? "node" : "nodes"}`;
-  return record("bootstrap.completed", `${heading} ${nodesText(voters)}; ${tolerance}`, fields);
+  return record("bootstrap.completed", `${heading} ${formatNodes(voters)}; ${tolerance}`, fields);
 }
 
 /** Scripts wait for a message that starts with "ready:". */
@@ -404,7 +410,7 @@ function describeMembers({
   configuration: { index, members },
 }: EventOf<"members changed">): LogRecord {
   const named = members.map(({ id, role }) => `node ${id} (${role})`);
-  return record("member.list_changed", `the members of the cluster are now ${listOf(named)}`, {
+  return record("member.list_changed", `the members of the cluster are now ${formatList(named)}`, {
     index,
     members: members.map(({ id, role }) => ({ id, role })),
   });
@@ -464,7 +470,7 @@ const MEMBER_ACTIONS = {
   replace: ["member.replaced", "replace", "replaced", " with a new node that has the same ID"],
 } as const;
 
-function describeAction(action: AdminRequest, previousRule?: KeepRule): ActionText {
+function describeAction(action: AdminRequest, previousRule?: RetentionPolicy): ActionText {
   const text = (event: EventName, verb: string, past: string, rest: string, fields = {}) => ({
     event,
     fields,
@@ -502,7 +508,7 @@ function describeAction(action: AdminRequest, previousRule?: KeepRule): ActionTe
       });
     }
     case "resume": {
-      const rest = `this cluster back into service after it had been replaced by ${listOf(action.successors.map((id) => `cluster ${shortId(id)}`))}`;
+      const rest = `this cluster back into service after it had been replaced by ${formatList(action.successors.map((id) => `cluster ${shortId(id)}`))}`;
       return text("cluster.resumed", "put", "put", rest, { replacedBy: action.successors });
     }
     case "stop":
@@ -522,7 +528,7 @@ function formatCaller({ userHost, address, via }: Caller): string {
 function callerFields({ userHost, address, via }: Caller): LogRecord["fields"] {
   return {
     by: userHost,
-    byAddress: address === null ? null : addressText(address),
+    byAddress: address === null ? null : formatAddress(address),
     ...(via !== null && { via }),
   };
 }

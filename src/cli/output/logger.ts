@@ -11,11 +11,11 @@
  */
 
 import { type ConsolaReporter, createConsola, LogLevels, type LogObject } from "consola/core";
-import { listOf } from "../../base/lists.ts";
-import { type Parsed, wrong } from "../../base/text.ts";
+import { formatList } from "../../base/lists.ts";
+import { type Parsed, parseFailure } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { timeOfDay } from "../../os/clock.ts";
+import { formatTimeOfDay } from "../../os/clock.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import {
@@ -70,7 +70,7 @@ function parseChoice<Word extends string>(words: readonly Word[]): (text: string
   return (text) => {
     const word = words.find((each) => each === text);
     return word === undefined
-      ? wrong(`expected ${listOf(words, "or")}`)
+      ? parseFailure(`expected ${formatList(words, "or")}`)
       : { ok: true, value: word };
   };
 }
@@ -174,7 +174,7 @@ const formatPlain: Format = (line, options) => {
 
 const formatForTerminal: Format = (line, options) => {
   const { level, message } = line;
-  const prefix = `${nodeLabel(line, options)}${timeOfDay(line.timeMs)}  `;
+  const prefix = `${nodeLabel(line, options)}${formatTimeOfDay(line.timeMs)}  `;
   const label = level === "warn" ? "warning" : level === "error" ? level : null;
   const text = label === null ? message.replaceAll("\n", "\n  ") : labeled(label, message);
   return prefix + text.replaceAll("\n", `\n${" ".repeat(prefix.length)}`);

@@ -1,9 +1,9 @@
 /** Compares running clusters that have the same name, and explains how to keep only one of them.
  *  Performs no I/O. */
 
-import { outerAddress } from "../../base/hosts.ts";
-import { listOf } from "../../base/lists.ts";
-import type { ClusterId, FoundingRecord, LogIndex, NodeId } from "../../base/types.ts";
+import { externalAddress } from "../../base/hosts.ts";
+import { formatList } from "../../base/lists.ts";
+import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../../base/types.ts";
 import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
 import type { SurveyedNode } from "../../client/survey.ts";
 import { clusterFlag, type Hints } from "../../diagnostics/command-suggestions.ts";
@@ -11,13 +11,13 @@ import { hostText, type PeerName, shellQuote, shortId } from "../../diagnostics/
 import type { NodeReport } from "../../protocol/requests.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../storage/directory/identity.ts";
-import { isChildOf } from "../../storage/directory/successor.ts";
+import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { type Column, left, renderTable, right } from "./table.ts";
 
 /** What the running nodes of one cluster report about it. */
 export interface ClusterSummary {
   readonly clusterId: ClusterId;
-  readonly founding: FoundingRecord;
+  readonly founding: BootstrapRecord;
   readonly voters: readonly NodeId[];
   /** The IDs of all members, including learners. */
   readonly members: readonly NodeId[];
@@ -37,7 +37,7 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
     const reports = group
       .map(({ report, hello, connection }) => {
         // A node that started without a network may still report its loopback address.
-        return { ...report, address: outerAddress(connection.remote.address, hello.addresses) };
+        return { ...report, address: externalAddress(connection.remote.address, hello.addresses) };
       })
       .toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
     const { configuration, lastIndex } = reports[0]!;
@@ -110,7 +110,7 @@ function formatOrigin(
   const id = shortId(clusterId);
   if (isSuperseded) lines.push(`Cluster ${id} has been replaced, so its nodes do not vote.`);
   if (founding.parent === null) return lines;
-  const source = all.findLast((other) => isChildOf(founding, other.founding));
+  const source = all.findLast((other) => isSuccessorOf(founding, other.founding));
   const from = source === undefined ? "" : ` from cluster ${shortId(source.clusterId)}`;
   return [
     ...lines,
@@ -125,7 +125,7 @@ function formatRemoval(
   hints: Hints,
 ): readonly string[] {
   const keptId = shortId(kept.clusterId);
-  const removedIds = listOf(removed.map(({ clusterId }) => shortId(clusterId)));
+  const removedIds = formatList(removed.map(({ clusterId }) => shortId(clusterId)));
   const lines = [
     `To keep cluster ${keptId} and permanently delete ${removed.length === 1 ? "cluster" : "clusters"} ${removedIds}:`,
   ];

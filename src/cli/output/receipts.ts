@@ -1,12 +1,12 @@
 /** What `send` and `log` print: receipts, the summary of a long input, entries. Pure. */
 
-import { nodesText } from "../../base/lists.ts";
+import { formatNodes } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import { textOf } from "../../client/json.ts";
 import type { LogEntry, Receipt } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts";
-import { releaseText } from "../../protocol/format.ts";
+import { formatToVersion } from "../../protocol/format.ts";
 import { type NameChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
 /** How much of an entry a receipt repeats. */
@@ -40,7 +40,7 @@ export function placelessReceipt(asJson: boolean): string {
 }
 
 function holdersText({ holders }: Receipt): string {
-  return holders.length === 0 ? "a quorum of voters" : nodesText(holders);
+  return holders.length === 0 ? "a quorum of voters" : formatNodes(holders);
 }
 
 /** Formats the result of `send -`. Other clients' entries may lie between the two indexes. */
@@ -75,7 +75,7 @@ function entryBody(entry: LogEntry): string {
     case "position":
       return `(${entry.change === undefined ? "lease change" : changeText(entry.change)})`;
     case "format":
-      return `(log format: later entries require raft ${releaseText(entry.format ?? 0)} or newer)`;
+      return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "entry": {
       const text = textOf(entry.bytes);
       return text === null ? escapedBytes(entry.bytes) : printable(text);

@@ -1,7 +1,7 @@
 /** `raft status`: one row per configured member, always; then strangers; then the verdict; then
  *  what is amiss, and what to do. Pure. */
 
-import { addressText, isLoopback } from "../../base/hosts.ts";
+import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { publicRole } from "../../client/json.ts";
 import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts";
@@ -107,7 +107,7 @@ const COLUMNS: readonly Column<StatusRow>[] = [
   right("RTT", (row) => dash(row.rttMs, (ms) => formatLatency(ms, "compact")), { givesWay: 2 }),
   right("FSYNC", (row) => dash(row.fsyncMs, (ms) => formatLatency(ms, "compact")), { givesWay: 1 }),
   left("VERSION", (row) => row.version ?? "-", { givesWay: 4 }),
-  left("ADDRESS", ({ address }) => (address ? addressText(address) : "-"), { givesWay: 7 }),
+  left("ADDRESS", ({ address }) => (address ? formatAddress(address) : "-"), { givesWay: 7 }),
   left("HOST", (row) => row.host ?? "-"),
 ];
 

@@ -2,14 +2,14 @@
  *  when nothing of them is left. lease-deadlines.ts has the times, command-runner.ts the processes. */
 
 import { constants } from "node:os";
-import { listOf } from "../../base/lists.ts";
+import { formatList } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import type { Claimed, ClaimOptions } from "../../client/leases.ts";
 import { type LogEntry, RaftError } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
-import { type Clock, hourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
+import { type Clock, formatHourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../protocol/leases.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -445,7 +445,7 @@ export async function moveReader(
     const others =
       readers.length === 0
         ? "The cluster has no consumers."
-        : `Existing consumers: ${listOf(readers.map((other) => `"${other}"`))}.`;
+        : `Existing consumers: ${formatList(readers.map((other) => `"${other}"`))}.`;
     throw new CommandError(`there is no consumer named "${name}"\n${others}`, 8);
   }
   const claimant = {
@@ -597,7 +597,7 @@ function formatLock(row: NameRow): string {
 
 /** Returns "ana@lab-07 has held since 14:02 (fencing token 4711)". */
 function formatHolder({ holder, sinceMs, token }: NameRow): string {
-  return `${holder?.userHost} has held since ${hourAndMinute(sinceMs)} (fencing token ${token})`;
+  return `${holder?.userHost} has held since ${formatHourAndMinute(sinceMs)} (fencing token ${token})`;
 }
 
 /** By these `raft send` knows for whom it sends. */

@@ -3,7 +3,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { nodesText } from "../../base/lists.ts";
+import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { Clock } from "../../os/clock.ts";
@@ -35,7 +35,7 @@ export async function runLocal(
   if (missing.length === 0) {
     const ids = nodes.map(({ id }) => id);
     const message = advice(
-      `${nodesText(ids)} of cluster "${key.cluster}" ${ids.length === 1 ? "is" : "are"} already running on this machine\nTo check the cluster:`,
+      `${formatNodes(ids)} of cluster "${key.cluster}" ${ids.length === 1 ? "is" : "are"} already running on this machine\nTo check the cluster:`,
       hints.command("status"),
     );
     log({ event: "node.already_running", message });
@@ -79,7 +79,7 @@ function refuseOtherSize({ nodes, hints }: UpSettings): void {
     const deleteCommands =
       dataDirTyped === null ? [hints.command("wipe all")] : founders.map((id) => hints.wipe(id));
     const lines = [
-      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${nodesText(founders)}`,
+      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(founders)}`,
       ...(isLocal ? [advice("To start the existing cluster:", hints.forLocal(size).up(1))] : []),
       advice(
         "To start a second cluster under another name:",

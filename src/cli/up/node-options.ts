@@ -1,7 +1,7 @@
 /** Everything that was typed after `raft up`, checked as a whole. */
 
-import { type Address, addressText, isLoopback } from "../../base/hosts.ts";
-import { MEMBERS_MAX } from "../../base/limits.ts";
+import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
+import { MAX_MEMBERS } from "../../base/limits.ts";
 import { shellQuote, parseDuration } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
@@ -102,7 +102,7 @@ export function readUpSettings(
   const isChild = isLocalChild(machine);
   const isLocal = reader.typed("local");
   const isParent = isLocal && !isChild;
-  const local = reader.whole("local", "a number of nodes", 1, MEMBERS_MAX);
+  const local = reader.whole("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
   if (!isLocal && !reader.typed("id"))
     reader.problems.push(
@@ -184,7 +184,7 @@ function readGatewayArgs(
 ): readonly string[] {
   const tokenFile = readTokenFile(reader, machine);
   return [
-    addressText(address),
+    formatAddress(address),
     `--cluster=${cluster}`,
     // Overrides RAFT_TIMEOUT, which `raft up` does not use.
     `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
@@ -221,7 +221,7 @@ function readNodeFlags(reader: SettingsReader) {
 function readFounders(reader: SettingsReader): readonly NodeId[] {
   if (reader.typed("size") && reader.typed("voters"))
     reader.problems.push("--size cannot be used with --voters");
-  const size = reader.whole("size", "a number of voters", 1, MEMBERS_MAX);
+  const size = reader.whole("size", "a number of voters", 1, MAX_MEMBERS);
   return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_SIZE));
 }
 

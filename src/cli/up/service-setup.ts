@@ -5,14 +5,14 @@ import { dirname, join } from "node:path/posix";
 import { printable, shellQuote } from "../../base/text.ts";
 import { orNull } from "../../os/disk.ts";
 import {
-  closedParentOf,
+  inaccessibleParentOf,
   fileIdentity,
   isPublicExecutable,
   isSameFile,
   openRealDisk,
   realPath,
 } from "../../os/file-system.ts";
-import { othersFile } from "../../storage/directory/identity.ts";
+import { findUnrelatedFile } from "../../storage/directory/identity.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import {
   type FlagDefinition,
@@ -95,7 +95,7 @@ export async function printUnit(
       const value = machine.environment[name] ?? "";
       return value === "" ? [] : `${name}=${value}`;
     }),
-    closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : closedParentOf(dataDirectory),
+    closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : inaccessibleParentOf(dataDirectory),
     hasPrivilegedPort: [node.port, args.read("http", parseHttp, null)?.port].some(
       (port) => (port ?? Infinity) < UNPRIVILEGED_PORT_MIN,
     ),
@@ -146,7 +146,7 @@ function chooseDataDirectory(node: NodeSettings, isSpecified: boolean, machine: 
 function checkContents(directory: string, { id, key }: NodeSettings): void {
   const owner = identityOf(directory);
   if (owner?.id === id && owner.cluster === key.cluster) return;
-  const otherFile = orNull(() => othersFile(openRealDisk(directory, false))) ?? null;
+  const otherFile = orNull(() => findUnrelatedFile(openRealDisk(directory, false))) ?? null;
   if (owner === null && otherFile === null) return;
   const reason =
     owner === null

@@ -1,7 +1,7 @@
 /** What a person is told about a formation: for whom it waits, and everything that stands in its
  *  way. Pure. */
 
-import type { ClusterId, FoundingRecord, NodeId } from "../../base/types.ts";
+import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { foundersSaid, networkFacts } from "../../diagnostics/findings.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
@@ -9,7 +9,7 @@ import type { Hint } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import type { Member, RaftTimings } from "../../raft/types.ts";
-import { newerOf } from "../../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
 import { timingsText } from "../types.ts";
 import { type Founder, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
@@ -187,7 +187,7 @@ function strangers(
 }
 
 /** Those who decide now; the founders, where nothing later is known. */
-function votersOf(founding: FoundingRecord, cluster: PresentCluster | null): readonly Founder[] {
+function votersOf(founding: BootstrapRecord, cluster: PresentCluster | null): readonly Founder[] {
   return cluster?.members.filter(({ role }) => role === "voter") ?? founding.founders;
 }
 
@@ -231,7 +231,7 @@ function newFounders(
   if (peers.length > 0) found.push(twoFoundings(peers, members, true));
   else if (other !== undefined) {
     const self = { id, userHost: null, address: null, dataDir: null };
-    const newer = newerOf(record, other.founding);
+    const newer = whichIsSuccessor(record, other.founding);
     found.push({ type: "two clusters", peers: [self, nameOf(other)], newer });
   }
   const voters = votersOf(record, cluster);

@@ -2,17 +2,17 @@
  *  that were founded on its log. Pure. */
 
 import { assert } from "../../base/assert.ts";
-import { MEMBERS_MAX } from "../../base/limits.ts";
-import type { FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
-import { foundingText } from "../../storage/directory/identity.ts";
+import { MAX_MEMBERS } from "../../base/limits.ts";
+import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
+import { canonicalBootstrapText } from "../../storage/directory/identity.ts";
 
 /** One founder as the record names it. */
-export type Founder = FoundingRecord["founders"][number];
+export type Founder = BootstrapRecord["founders"][number];
 
 /** The record of a first founding. Every founder makes the same one by itself: it is sorted by
  *  id and holds nothing local. */
-export function foundingRecord(cluster: string, founders: readonly Founder[]): FoundingRecord {
-  assert(founders.length > 0 && founders.length <= MEMBERS_MAX, "a record has 1 to 16 founders");
+export function foundingRecord(cluster: string, founders: readonly Founder[]): BootstrapRecord {
+  assert(founders.length > 0 && founders.length <= MAX_MEMBERS, "a record has 1 to 16 founders");
   const sorted = founders
     .map(({ id, incarnation }) => ({ id, incarnation }))
     .sort((a, b) => a.id - b.id);
@@ -21,12 +21,12 @@ export function foundingRecord(cluster: string, founders: readonly Founder[]): F
 }
 
 /** True when both are one founding: name, pairs and parent. */
-export function sameRecord(a: FoundingRecord, b: FoundingRecord): boolean {
-  return foundingText(a) === foundingText(b);
+export function sameRecord(a: BootstrapRecord, b: BootstrapRecord): boolean {
+  return canonicalBootstrapText(a) === canonicalBootstrapText(b);
 }
 
 /** The incarnation under which a record names `id`, or null when it does not name it. */
-export function namedIncarnation(record: FoundingRecord, id: NodeId): Incarnation | null {
+export function namedIncarnation(record: BootstrapRecord, id: NodeId): Incarnation | null {
   return record.founders.find((founder) => founder.id === id)?.incarnation ?? null;
 }
 

@@ -11,7 +11,7 @@
  *  record holds it. So two records that share one founder's directory can never both have
  *  members. */
 
-import type { FoundingRecord, Incarnation, NodeId } from "../../base/types.ts";
+import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
 
@@ -22,7 +22,7 @@ export interface FormationOptions {
   /** Ids that this node was told to found with; sorted. Counts only while there is no record. */
   readonly founders: readonly NodeId[];
   /** What the data directory holds. */
-  readonly record: FoundingRecord | null;
+  readonly record: BootstrapRecord | null;
   /** True when the directory has ever been a member's: it never founds again. */
   readonly member: boolean;
 }
@@ -39,7 +39,7 @@ export class Formation {
   readonly founders: readonly NodeId[];
   /** Signed: whoever asked makes it durable before anything is said (bootstrapper.ts). It never
    *  changes. */
-  record: FoundingRecord | null;
+  record: BootstrapRecord | null;
   /** From then on it votes, leads, counts and answers clients. */
   member: boolean;
   /** What each process that is met says. */
@@ -70,12 +70,12 @@ export class Formation {
 
   /** Whether a member's committed configuration may let this directory in under `record`: nothing
    *  was founded here, or this very admission was cut off between the record and the log. */
-  admits(record: FoundingRecord): boolean {
+  admits(record: BootstrapRecord): boolean {
     return !this.member && (this.record === null || sameRecord(this.record, record));
   }
 
   /** By an operator: the record is the cluster's, whether it names this node or not. */
-  admitted(record: FoundingRecord): void {
+  admitted(record: BootstrapRecord): void {
     this.record = record;
     this.member = true;
   }
@@ -116,7 +116,7 @@ export class Formation {
   }
 
   /** A record that names this very directory, shown by somebody who is met. */
-  #shownRecord(): FoundingRecord | null {
+  #shownRecord(): BootstrapRecord | null {
     for (const { founding } of this.processes) {
       if (founding === null || founding.cluster !== this.cluster) continue;
       if (namedIncarnation(founding, this.id) === this.incarnation) return founding;
@@ -128,7 +128,7 @@ export class Formation {
    *  on the founders, none with a record (one that names this node was taken above, any other
    *  forbids). Each has met this one, and no second process of anybody: of two that start under
    *  one id some founders hear the one first and some the other, and would sign two records. */
-  #ownRecord(): FoundingRecord | null {
+  #ownRecord(): BootstrapRecord | null {
     if (!this.founders.includes(this.id)) return null;
     const peers: NodeHello[] = [];
     for (const id of this.founders) {
@@ -151,7 +151,7 @@ export class Formation {
   /** True when every founder is known to hold this record: each has shown it, or a member says
    *  so. Another record shown by one who claims a founder's id forbids the first way, not the
    *  second. */
-  #recordIsComplete(record: FoundingRecord): boolean {
+  #recordIsComplete(record: BootstrapRecord): boolean {
     let rival = false;
     for (const hello of this.processes) {
       if (hello.founding === null) continue;

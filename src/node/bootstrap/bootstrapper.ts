@@ -2,8 +2,8 @@
  *  people here. */
 
 import { assert } from "../../base/assert.ts";
-import { isLoopback, userAndHost } from "../../base/hosts.ts";
-import type { ClusterId, FoundingRecord, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import { isLoopback, splitUserHost } from "../../base/hosts.ts";
+import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { Hint } from "../../discovery/discovered-nodes.ts";
@@ -59,14 +59,14 @@ export class Founding {
   }
 
   /** Call it when a member that was one before has begun. It listens before it votes. */
-  start(): FoundingRecord | null {
+  start(): BootstrapRecord | null {
     this.#listensUntilMs = this.#parts.clock.monotonicMs() + LISTEN_MS;
     this.#heedChildren();
     return this.proceed();
   }
 
   /** A met node's hello, first or changed. */
-  heard(hello: NodeHello): FoundingRecord | null {
+  heard(hello: NodeHello): BootstrapRecord | null {
     const { formation, emit } = this.#parts;
     // At once: all may have signed before this node looks around.
     if (this.#waits && formation.founderIds.includes(hello.id) && !this.#met.has(hello.id)) {
@@ -84,7 +84,7 @@ export class Founding {
   /** A member's committed configuration. It admits this node when it names this very incarnation
    *  and no other founding is known here; else this node stands outside: wiped, doubled, removed or
    *  never let in. */
-  takeFence(hello: NodeHello, fence: Extract<Frame, { type: "fence" }>): FoundingRecord | null {
+  takeFence(hello: NodeHello, fence: Extract<Frame, { type: "fence" }>): BootstrapRecord | null {
     const { directory, formation, peers, self, emit } = this.#parts;
     const core = peers.membership?.core;
     const { clusterId, configuration } = fence;
@@ -249,7 +249,7 @@ export class Founding {
   /** Goes by who is met now. Whose connection has ended is met no more, for a process that was
    *  killed says no goodbye. The others hear of it: they sign with nobody who has met two of one
    *  id. */
-  proceed(): FoundingRecord | null {
+  proceed(): BootstrapRecord | null {
     const { formation, endpoint, clock } = this.#parts;
     const before = formation.processes.length;
     formation.look(endpoint.nodes().map(({ remote }) => remote.hello));
@@ -261,7 +261,7 @@ export class Founding {
 
   /** What the formation has decided: before anybody hears of it, and once each. `foundedMs`: when
    *  the cluster was founded, as the member has it that admits this node; null: now. */
-  #makeDurable(foundedMs: WallMs | null): FoundingRecord | null {
+  #makeDurable(foundedMs: WallMs | null): BootstrapRecord | null {
     const { formation, directory, endpoint, clock } = this.#parts;
     const { record, member } = formation;
     const { identity } = directory;
@@ -273,10 +273,10 @@ export class Founding {
     return becomesMember ? record : null;
   }
 
-  #sayFounded(record: FoundingRecord): void {
+  #sayFounded(record: BootstrapRecord): void {
     const { peers, directory, emit } = this.#parts;
     const founders = record.founders.map(({ id }) => peers.nameOf(id));
-    const users = new Set(founders.map(({ userHost }) => userAndHost(userHost ?? "").user));
+    const users = new Set(founders.map(({ userHost }) => splitUserHost(userHost ?? "").user));
     assert(directory.clusterId !== null, "founded with a cluster id");
     emit({
       type: "founded",

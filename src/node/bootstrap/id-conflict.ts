@@ -1,9 +1,9 @@
 /** Decides which of two running processes keeps a node ID that both use. */
 
 import { assert } from "../../base/assert.ts";
-import type { child } from "../../base/schema.ts";
+import type { successorCluster } from "../../base/schema.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import { newerOf } from "../../storage/directory/successor.ts";
+import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { sameRecord, namedIncarnation } from "./bootstrap-record.ts";
 
 /** Uptimes that differ by less count as equal: each side compares its own uptime now with the
@@ -50,7 +50,7 @@ export function claimOfId(mine: Claim, theirs: Claim): ClaimOutcome {
  *  one must end. */
 function areOfParentAndChild(mine: Claim, theirs: Claim): boolean {
   const records = [mine.founding, theirs.founding] as const;
-  const newer = newerOf(...records);
+  const newer = whichIsSuccessor(...records);
   if (!mine.member || !theirs.member || newer === null) return false;
   const child = records[newer];
   return child !== null && namedIncarnation(child, mine.id) === null;

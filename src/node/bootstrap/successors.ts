@@ -13,20 +13,20 @@
  * started again; unless its leader dies in the very moment in which the child is first heard.
  */
 
-import { type child, CHILDREN_MAX, type ValueOf } from "../../base/schema.ts";
-import type { ClusterId, FoundingRecord } from "../../base/types.ts";
+import { type successorCluster, MAX_SUCCESSOR_CLUSTERS, type ValueOf } from "../../base/schema.ts";
+import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
-import { isChildOf } from "../../storage/directory/successor.ts";
+import { isSuccessorOf } from "../../storage/directory/successor.ts";
 import { sameRecord } from "./bootstrap-record.ts";
 
-export type Child = ValueOf<typeof child>;
+export type Child = ValueOf<typeof successorCluster>;
 
 /** All children that a member of the cluster `own` knows of, `known` those before. `leads`: it does
  *  so now. */
 export function childrenHeard(
   known: readonly Child[],
-  own: FoundingRecord,
+  own: BootstrapRecord,
   leads: boolean,
   hellos: Iterable<Pick<NodeHello, "founding" | "children">>,
 ): readonly Child[] {
@@ -34,7 +34,7 @@ export function childrenHeard(
   for (const { founding, children } of hellos) {
     if (founding === null) continue;
     if (sameRecord(founding, own)) all.push(...children);
-    else if (isChildOf(founding, own))
+    else if (isSuccessorOf(founding, own))
       all.push({ clusterId: clusterIdOf(founding), outlived: false });
   }
   const outlived = new Map<ClusterId, boolean>();
@@ -47,7 +47,7 @@ export function childrenHeard(
   return [...outlived]
     .map(([clusterId, outlived]) => ({ clusterId, outlived }))
     .sort((a, b) => Number(a.outlived) - Number(b.outlived))
-    .slice(0, CHILDREN_MAX);
+    .slice(0, MAX_SUCCESSOR_CLUSTERS);
 }
 
 /** The child because of which a member waits; undefined: it does not. */

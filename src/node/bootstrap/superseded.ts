@@ -5,7 +5,7 @@
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { readHead } from "../../protocol/record.ts";
+import { readRecordHeader } from "../../protocol/record.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import type { Asker } from "../outgoing-requests.ts";
 import type { NodeEdges } from "../types.ts";
@@ -56,7 +56,7 @@ export class LeftBehind {
       this.#askAtMs = nowMs + ASK_AGAIN_MS;
       const asker: Asker = (response) => {
         if (response?.type !== "records" || response.bytes.length === 0) return;
-        const there = readHead(response.bytes, 0);
+        const there = readRecordHeader(response.bytes, 0);
         this.#isCompared = true;
         if (typeof there !== "string" && there.chain === here.chain) this.#sharedTo = from;
       };

@@ -20,18 +20,18 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
-import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
-import { placeIn } from "../../base/lists.ts";
+import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type HeldLock, holderText } from "../../protocol/leases.ts";
 import {
   checkPayloads,
   encodePayloads,
-  headsOf,
+  recordHeadersOf,
   PAYLOADS_OFFSET,
   payloadsOf,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
 } from "../../protocol/record.ts";
 import type { AppendRequest, Response } from "../../protocol/requests.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
@@ -61,7 +61,7 @@ const PIECE_BYTES = 32_768;
 type Parts = Pick<MemberParts, "core" | "log" | "reads" | "machines" | "clock" | "turns">;
 
 /** A record in this leader's log that is not known to be committed. */
-interface Waiter extends Pick<RecordHead, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
+interface Waiter extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
   readonly requesters: {
     readonly answer: Answer;
     readonly offset: number;
@@ -93,7 +93,7 @@ export class AppendQueue {
 
   /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
   offer(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
-    const count = checkPayloads(request.payloads, ENTRY_BYTES_MAX);
+    const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
     if (typeof count === "string")
       return answer(refused("bad request", `the request is malformed (${count})`));
     if (count !== request.count)
@@ -334,11 +334,11 @@ export class AppendQueue {
   /** The record that holds all of the request's sequences, looked for from the client's last one
    *  backwards. Each entry has an index of its own: what lies between two sequences of a client is
    *  passed over, for a record that is no longer in memory is slow to read. */
-  #find(request: AppendRequest): RecordHead | undefined {
+  #find(request: AppendRequest): RecordHeader | undefined {
     const lastWanted = request.firstSequence + request.count - 1;
     const row = this.#parts.log.session(request.clientId);
     let index = row === undefined ? 0 : row.lastIndex - (row.lastSequence - lastWanted);
-    let piece: readonly RecordHead[] = [];
+    let piece: readonly RecordHeader[] = [];
     for (let pieces = 0, records = 0; index > 0;) {
       let head = piece.findLast(({ firstIndex }) => firstIndex <= index);
       if (head === undefined) {
@@ -361,13 +361,13 @@ export class AppendQueue {
 
   /** The heads of a piece of the log, `entries` long at most, that ends with the record that
    *  contains `index`. Empty: it cannot be read. */
-  #recordsTo(index: LogIndex, entries: number): readonly RecordHead[] {
+  #recordsTo(index: LogIndex, entries: number): readonly RecordHeader[] {
     const { log } = this.#parts;
     for (let before = entries - 1; ;) {
       const from = Math.max(index - before, log.baseIndex + 1);
       const read = log.read(from, PIECE_BYTES);
       const lastIndex = read?.lastIndex ?? from;
-      if (read !== null && lastIndex >= index) return headsOf(read.bytes, index);
+      if (read !== null && lastIndex >= index) return recordHeadersOf(read.bytes, index);
       if (read === null && (from === index || log.isSought(from))) return [];
       // As many as were in this one, if they are alike.
       before = Math.min(before >>> 1, lastIndex - from);
@@ -375,7 +375,7 @@ export class AppendQueue {
   }
 
   /** Whether the payloads of that record from `offset` on are those of the request. */
-  #isIn(head: RecordHead, offset: number, { count, payloads }: AppendRequest): boolean {
+  #isIn(head: RecordHeader, offset: number, { count, payloads }: AppendRequest): boolean {
     const read = this.#parts.log.read(head.firstIndex, 0);
     const all = read === null ? null : payloadsOf(read.bytes, 0);
     const held = all?.slice(offset, offset + count) ?? [];
@@ -386,9 +386,9 @@ export class AppendQueue {
 
   /** The waiter of a record that is in the log: this leader's own, or one inherited from an earlier
    *  term. */
-  #waiterFor(head: RecordHead): Waiter {
+  #waiterFor(head: RecordHeader): Waiter {
     const isBefore = (waiter: Waiter) => waiter.firstIndex < head.firstIndex;
-    const at = Math.max(this.#waitersFrom, placeIn(this.#waiters, isBefore));
+    const at = Math.max(this.#waitersFrom, partitionPoint(this.#waiters, isBefore));
     const found = this.#waiters[at];
     if (found?.firstIndex === head.firstIndex && found.term === head.term) return found;
     const { firstIndex, lastIndex, term, timeMs } = head;

@@ -1,7 +1,7 @@
 /** Finds the entries that an age limit has expired in a segment that cannot be deleted whole. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import { headsOf, RECORD_KIND } from "../../protocol/record.ts";
+import { recordHeadersOf, RECORD_KIND } from "../../protocol/record.ts";
 import { STEP_BYTES, type Steps } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
@@ -96,7 +96,7 @@ function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogInde
   for (let next = from; next <= committedIndex;) {
     const page = log.read(next, STEP_BYTES);
     if (page === null && !log.isSought(next)) break;
-    for (const { kind, lastIndex, timeMs } of page === null ? [] : headsOf(page.bytes)) {
+    for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
       if (lastIndex > committedIndex || timeMs >= cutoffMs) return first;
       if (kind === RECORD_KIND.user) first = lastIndex + 1;
       next = lastIndex + 1;

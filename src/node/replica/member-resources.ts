@@ -1,7 +1,7 @@
 /** What members tell each other of their machines, when they meet and once a second, and what a
  *  leader concludes.
  *
- *  A node has room while a part of its disk stays free (`reserveOf`). How far the log may grow
+ *  A node has room while a part of its disk stays free (`diskReserveBytes`). How far the log may grow
  *  there it says as a size of the log itself, so its word stays right however old it is, and
  *  whatever it still lacks of the log counts as written.
  *

@@ -10,7 +10,7 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { eachPayload, readHead, RECORD_KIND } from "../../protocol/record.ts";
+import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
 import type { ReadRequest, Response } from "../../protocol/requests.ts";
 import type { LogRead } from "../../storage/types.ts";
 import type { Asker } from "../outgoing-requests.ts";
@@ -251,11 +251,11 @@ export class Reads {
 /** Returns the payloads for the leading `indexes` that `record` holds, or `[null]` if it has no
  *  user entry at the first one. */
 function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint8Array | null)[] {
-  const head = readHead(record, 0);
+  const head = readRecordHeader(record, 0);
   if (typeof head === "string" || head.kind !== RECORD_KIND.user) return [null];
   const payloads: Uint8Array[] = [];
   let index = head.firstIndex;
-  eachPayload(record, 0, (from, to) => {
+  forEachPayload(record, 0, (from, to) => {
     if (index++ === indexes[payloads.length]) payloads.push(record.subarray(from, to));
   });
   return payloads.length > 0 ? payloads : [null];
@@ -268,7 +268,7 @@ function upTo(read: LogRead, commitIndex: LogIndex): Pick<LogRead, "bytes" | "la
   let offset = 0;
   let lastIndex = read.firstIndex - 1;
   while (offset < bytes.length) {
-    const head = readHead(bytes, offset);
+    const head = readRecordHeader(bytes, offset);
     if (typeof head === "string" || head.lastIndex > commitIndex) break;
     lastIndex = head.lastIndex;
     offset += head.bytes;

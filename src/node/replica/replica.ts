@@ -6,7 +6,7 @@ import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
-import { FORMAT, formatOf } from "../../protocol/format.ts";
+import { CURRENT_FORMAT, versionToFormat } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { NameAsk } from "../../protocol/leases.ts";
 import {
@@ -19,7 +19,7 @@ import {
   RECORD_KIND,
   type RecordKind,
 } from "../../protocol/record.ts";
-import type { KeepRequest, NodeHealth } from "../../protocol/requests.ts";
+import type { RetentionRequest, NodeHealth } from "../../protocol/requests.ts";
 import { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type {
@@ -31,7 +31,7 @@ import type {
   Ready,
   SendOrder,
 } from "../../raft/types.ts";
-import { entriesBetween } from "../../storage/directory/successor.ts";
+import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenStore } from "../../storage/open.ts";
 import type { Connection } from "../../transport/types.ts";
@@ -211,7 +211,7 @@ export class Member {
 
   /** An operator's wish about what is kept of the log. Answered once it is committed, or
    *  refused. */
-  offerKeep(request: KeepRequest, answer: Answer): void {
+  offerKeep(request: RetentionRequest, answer: Answer): void {
     const pending = this.#keeping.offer(request);
     const isTrial = request.type === "keep" && request.after === null;
     if (isTrial) answer(pending.response);
@@ -361,21 +361,21 @@ export class Member {
   /** What this release has brought is written once all members are here and know it. Until then
    *  each can go back to the release before. */
   #maybeRaiseFormat(nowMs: MonotonicMs): void {
-    if (this.log.summary.format >= FORMAT) return;
+    if (this.log.summary.format >= CURRENT_FORMAT) return;
     const { self, peers } = this.#parts;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
       const met = peers.connectionTo(id, incarnation);
       if (met?.remote.kind !== "node" || nowMs - met.lastHeardMs > SECOND_MS) return id === self.id;
-      return formatOf(met.remote.hello.version) >= FORMAT;
+      return versionToFormat(met.remote.hello.version) >= CURRENT_FORMAT;
     });
-    if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(FORMAT));
+    if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
   /** Counts the entries in an inclusive range, without the index gaps of restores and recoveries. A
    *  range that only covers a gap counts as the one record that spans it. */
   #countEntries(from: LogIndex, to: LogIndex): number {
     const parent = this.#parts.directory.identity.founding?.parent ?? null;
-    return Math.max(1, entriesBetween(parent, from - 1, to));
+    return Math.max(1, countEntriesBetween(parent, from - 1, to));
   }
 
   /** What people should know of this member's disk and clock. */

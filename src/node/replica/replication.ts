@@ -6,7 +6,12 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
 import type { Frame } from "../../protocol/frames.ts";
-import { decisionAt, termOf, verifyRecords, type RecordHead } from "../../protocol/record.ts";
+import {
+  readControlCommand,
+  termOf,
+  verifyRecords,
+  type RecordHeader,
+} from "../../protocol/record.ts";
 import type { Append, Core, RecordOutline, SendOrder } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
@@ -115,7 +120,7 @@ export class Replication {
     const { core, log } = this.#parts;
     const { bytes = EMPTY, prevChain = 0 } = frame;
     const { prevIndex } = message;
-    let heads: readonly RecordHead[] = [];
+    let heads: readonly RecordHeader[] = [];
     if (bytes.length > 0) {
       const verified = verifyRecords(bytes, prevChain, prevIndex + 1);
       if ("reason" in verified) return verified.reason;
@@ -193,11 +198,11 @@ export class Replication {
 const EMPTY = new Uint8Array(0);
 
 /** What the core sees of the records: their heads, and the members that they bring. */
-function outlineOf(heads: readonly RecordHead[], bytes: Uint8Array): RecordOutline[] | string {
+function outlineOf(heads: readonly RecordHeader[], bytes: Uint8Array): RecordOutline[] | string {
   const outlines: RecordOutline[] = [];
   let offset = 0;
   for (const head of heads) {
-    const decision = decisionAt(head.kind, bytes, offset);
+    const decision = readControlCommand(head.kind, bytes, offset);
     if (typeof decision === "string") return decision;
     const { members } = decision;
     outlines.push(members === undefined ? head : { ...head, members });
@@ -206,7 +211,7 @@ function outlineOf(heads: readonly RecordHead[], bytes: Uint8Array): RecordOutli
   return outlines;
 }
 
-function offsetOf(heads: readonly RecordHead[], firstIndex: LogIndex): number {
+function offsetOf(heads: readonly RecordHeader[], firstIndex: LogIndex): number {
   let offset = 0;
   for (const head of heads) {
     if (head.firstIndex >= firstIndex) return offset;
@@ -224,7 +229,7 @@ function chainDiffersAt(
   log: LogStore,
   message: Append,
   prevChain: number,
-  heads: readonly RecordHead[],
+  heads: readonly RecordHeader[],
 ): LogIndex | null {
   let index = message.prevIndex;
   let chain = prevChain;

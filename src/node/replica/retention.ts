@@ -6,10 +6,15 @@
  *      trim --before 5000 ────────────────────────────────────────────────────────────────┴─> trim
  */
 
-import type { KeepRule, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
+import type { RetentionPolicy, LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { encodeKeep, encodeTrim, RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
-import type { KeepRequest, Response } from "../../protocol/requests.ts";
+import {
+  encodeRetention,
+  encodeTrim,
+  RECORD_KIND,
+  type RecordKind,
+} from "../../protocol/record.ts";
+import type { RetentionRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { refused } from "../responses.ts";
@@ -38,7 +43,7 @@ export class Keeping {
   }
 
   /** An operator's wish. A copy of an earlier one is answered as that one is. */
-  offer(request: KeepRequest): Pending {
+  offer(request: RetentionRequest): Pending {
     const { log, machines } = this.#parts;
     // Until then nobody knows which of the inherited records stay.
     if (!this.#isSettled()) return refusal("busy", UNSETTLED);
@@ -58,7 +63,7 @@ export class Keeping {
       );
     const policy = isRepeated
       ? { index: before.index, response }
-      : this.#append(RECORD_KIND.keep, encodeKeep(rule), response);
+      : this.#append(RECORD_KIND.keep, encodeRetention(rule), response);
     if (policy.response.type === "refused") return policy;
     // The operator has confirmed what is deleted, so this trim does not wait for a steady clock.
     const trim = this.#letGo(firstEntry);
@@ -105,7 +110,7 @@ export class Keeping {
 
   /** Returns the first index that a policy retains, or null while that is being determined. If
    *  `wallMs` is null, only the size limit applies. */
-  #firstRetained(rule: KeepRule, wallMs: WallMs | null): LogIndex | null {
+  #firstRetained(rule: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#parts;
     const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
     if (rule.ageMs === null || wallMs === null) return bySize;
@@ -185,7 +190,7 @@ const UNSETTLED = "the new leader has not yet committed an entry in its term";
  *  entry that is stays, unless the segment still stores deleted entries. If `wallMs` is null, the
  *  age limit is ignored. */
 export function firstKept(
-  { bytes, ageMs }: KeepRule,
+  { bytes, ageMs }: RetentionPolicy,
   {
     closedSegments,
     recordBytes,
@@ -211,7 +216,7 @@ export function firstKept(
   return firstEntry;
 }
 
-function isSame(one: KeepRule, other: KeepRule): boolean {
+function isSame(one: RetentionPolicy, other: RetentionPolicy): boolean {
   return one.bytes === other.bytes && one.ageMs === other.ageMs;
 }
 

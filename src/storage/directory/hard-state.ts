@@ -8,11 +8,11 @@
  *  it, and to the other before the next change: at rest both are equal, so either alone may rot. */
 
 import { assert } from "../../base/assert.ts";
-import { idAt, writeId } from "../../base/ids.ts";
+import { readId, writeId } from "../../base/ids.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
 import {
-  checksum,
+  textChecksum,
   crc32,
   readU16,
   readU32,
@@ -26,10 +26,10 @@ import type { HardState } from "../../raft/types.ts";
 export const HARD_STATE_FILE = "hardstate";
 
 /** What is said when one slot rotted, or a write of it was cut off. */
-export const ONE_SLOT =
+export const ONE_INVALID_SLOT_REASON =
   "one of the two copies of the term and vote is invalid, but the other is intact";
 /** The reason to report if the file is missing or neither slot is valid. */
-export const NO_SLOT = "the stored term and vote are missing or unreadable";
+export const NO_VALID_SLOT_REASON = "the stored term and vote are missing or unreadable";
 
 const BLOCK_BYTES = 4_096;
 const SLOT_BYTES = 60;
@@ -88,7 +88,7 @@ export class HardStateStore {
       for (const offset of [0, BLOCK_BYTES]) {
         if (Buffer.compare(this.file.readSync(offset, SLOT_BYTES), bytes) === 0) continue;
         this.file.writeSync(offset, bytes);
-        this.file.syncNow();
+        this.file.fsyncSync();
       }
     } catch (thrown) {
       this.fail(toDiskError(thrown, HARD_STATE_FILE));
@@ -122,7 +122,7 @@ export class HardStateStore {
       this.fail(toDiskError(thrown, HARD_STATE_FILE));
       return;
     }
-    this.file.sync((error) => {
+    this.file.fsyncAsync((error) => {
       if (error === null) done();
       else this.fail(error);
     });
@@ -150,7 +150,7 @@ export function openHardState(
   termMin: number,
   onFatal: (error: DiskError) => void,
 ): HardStateStore | null {
-  const [newest] = slotsOf(disk);
+  const [newest] = loadSlots(disk);
   if (newest === undefined) return null;
   const { hardState } = newest;
   const current = hardState.term >= termMin ? hardState : { term: termMin, votedFor: null };
@@ -160,23 +160,23 @@ export function openHardState(
   const file = disk.open(HARD_STATE_FILE, false);
   for (const offset of [BLOCK_BYTES - newest.offset, newest.offset]) {
     file.writeSync(offset, bytes);
-    file.syncNow();
+    file.fsyncSync();
   }
   return new HardStateStore(file, current, counter, onFatal);
 }
 
 /** The slots that can be read, the newer first. One is enough; that it is only one is worth
  *  saying. */
-export function slotsOf(disk: Disk): readonly Slot[] {
+export function loadSlots(disk: Disk): readonly Slot[] {
   if (!disk.exists(HARD_STATE_FILE)) return [];
   const file = disk.open(HARD_STATE_FILE, false);
   const bytes = file.readSync(0, 2 * BLOCK_BYTES);
   file.close();
-  return readSlots(bytes);
+  return decodeSlots(bytes);
 }
 
 /** The same of the bytes of a whole file. */
-export function readSlots(bytes: Uint8Array): readonly Slot[] {
+export function decodeSlots(bytes: Uint8Array): readonly Slot[] {
   return [0, BLOCK_BYTES]
     .flatMap((offset) => decodeSlot(bytes, offset) ?? [])
     .sort((a, b) => b.counter - a.counter);
@@ -206,8 +206,8 @@ function decodeSlot(file: Uint8Array, offset: number): Slot | null {
   if (!Number.isSafeInteger(counter) || !Number.isSafeInteger(term)) return null;
   const vote = {
     id: readU16(bytes, 26),
-    incarnation: idAt(bytes, 28),
-    bootId: idAt(bytes, 44),
+    incarnation: readId(bytes, 28),
+    bootId: readId(bytes, 44),
   };
   const votedFor = readU16(bytes, 24) === 0 ? null : vote;
   return { offset, counter, hardState: { term, votedFor } };
@@ -223,9 +223,9 @@ function decodeSlot(file: Uint8Array, offset: number): Slot | null {
 // to elect a leader that lacks what was committed. So the note is durable before the node says a
 // word, and goes once the log is durable again up to there, and whole or known to be committed.
 
-export const DAMAGE_FILE = "damaged";
+export const CORRUPTION_MARKER_FILE = "damaged";
 
-export class DamageNote {
+export class CorruptionMarker {
   readonly #disk: Disk;
   /** 0: nothing is noted. */
   index: LogIndex;
@@ -237,12 +237,12 @@ export class DamageNote {
 
   /** At a start over a log that ends at `lastIndex` and is damaged, or not. A log that is whole up
    *  to what an earlier start noted has got all of it from leaders since. Throws DiskError. */
-  static begin(disk: Disk, isDamaged: boolean, lastIndex: LogIndex): DamageNote {
-    const noted = readNote(disk);
-    const note = new DamageNote(disk, noted ?? 0);
+  static begin(disk: Disk, isDamaged: boolean, lastIndex: LogIndex): CorruptionMarker {
+    const noted = readCorruptionMarker(disk);
+    const note = new CorruptionMarker(disk, noted ?? 0);
     // One that cannot be read stands for what is here at least.
     if (isDamaged || noted === null || noted > lastIndex) note.raise(lastIndex);
-    else note.forget();
+    else note.clear();
     return note;
   }
 
@@ -250,30 +250,32 @@ export class DamageNote {
   raise(index: LogIndex): void {
     if (index <= this.index) return;
     try {
-      replaceFile(this.#disk, DAMAGE_FILE, () => new TextEncoder().encode(textOf(index)));
+      replaceFile(this.#disk, CORRUPTION_MARKER_FILE, () =>
+        new TextEncoder().encode(textOf(index)),
+      );
     } catch (thrown) {
-      throw toDiskError(thrown, DAMAGE_FILE);
+      throw toDiskError(thrown, CORRUPTION_MARKER_FILE);
     }
     this.index = index;
   }
 
   /** Need not be durable, nor succeed: a note that comes back does no harm. */
-  forget(): void {
+  clear(): void {
     if (this.index === 0) return;
     this.index = 0;
     try {
-      this.#disk.remove(DAMAGE_FILE);
+      this.#disk.remove(CORRUPTION_MARKER_FILE);
     } catch (thrown) {
       // Whatever the disk refuses is harmless here; anything else is a bug and is thrown on.
-      toDiskError(thrown, DAMAGE_FILE);
+      toDiskError(thrown, CORRUPTION_MARKER_FILE);
     }
   }
 }
 
 /** The index; 0: there is no note; null: it cannot be read. */
-export function readNote(disk: Disk): LogIndex | null {
-  if (!disk.exists(DAMAGE_FILE)) return 0;
-  const file = disk.open(DAMAGE_FILE, false);
+export function readCorruptionMarker(disk: Disk): LogIndex | null {
+  if (!disk.exists(CORRUPTION_MARKER_FILE)) return 0;
+  const file = disk.open(CORRUPTION_MARKER_FILE, false);
   const text = new TextDecoder().decode(file.readSync(0, file.size()));
   file.close();
   const index = Number.parseInt(text, 10);
@@ -281,7 +283,7 @@ export function readNote(disk: Disk): LogIndex | null {
 }
 
 function textOf(index: LogIndex): string {
-  return `${index}\n${checksum(String(index))}\n`;
+  return `${index}\n${textChecksum(String(index))}\n`;
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -289,16 +291,16 @@ function textOf(index: LogIndex): string {
 
 /** Durable on return. `contents` may ask about the file that they are for. Throws DiskError. */
 export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array): void {
-  const file = openBeside(disk, name);
+  const file = openReplacement(disk, name);
   file.writeSync(0, contents());
-  file.syncNow();
+  file.fsyncSync();
   file.close();
   disk.rename(file.path, name);
   disk.syncDirectory();
 }
 
 /** An empty file that is to take that name. */
-export function openBeside(disk: Disk, name: string): DiskFile {
+export function openReplacement(disk: Disk, name: string): DiskFile {
   const beside = `${name}.new`;
   if (disk.exists(beside)) disk.remove(beside);
   return disk.open(beside, true);

@@ -6,39 +6,44 @@
  *  its first start on, under a new incarnation, until the members give it the original's place. */
 
 import { createHash } from "node:crypto";
-import { DISCOVERY_PORT, usualPort } from "../../base/hosts.ts";
-import { MEMBERS_MAX } from "../../base/limits.ts";
+import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
+import { MAX_MEMBERS } from "../../base/limits.ts";
 import {
-  child,
-  CHILDREN_MAX,
+  successorCluster,
+  MAX_SUCCESSOR_CLUSTERS,
   clusterName,
-  count,
-  finite,
-  flag,
-  founding,
+  uint,
+  finiteNumber,
+  bool,
+  bootstrapRecord,
   fromJson,
   id16,
-  type Kind,
+  type Schema,
   list,
-  maybe,
+  nullable,
   nodeId,
   rawText,
-  record,
-  Refusal,
-  since,
+  struct,
+  DecodeError,
+  withDefault,
   type ValueOf,
 } from "../../base/schema.ts";
-import type { ClusterId, FoundingRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
+import type { ClusterId, BootstrapRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
 import type { Disk, DiskError } from "../../os/disk.ts";
 import { openRealDisk } from "../../os/file-system.ts";
-import { checksum } from "../../protocol/bytes.ts";
-import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
+import { textChecksum } from "../../protocol/bytes.ts";
+import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import type { Member } from "../../raft/types.ts";
 import { NO_NAMES } from "../../state/lease-table.ts";
 import type { DerivedHead } from "../../state/replicated-state.ts";
 import { KEEPS_ALL } from "../../state/retention.ts";
 import { creationOf, creationOfHeaderCopy } from "../log/file-names.ts";
-import { DAMAGE_FILE, HARD_STATE_FILE, openBeside, replaceFile } from "./hard-state.ts";
+import {
+  CORRUPTION_MARKER_FILE,
+  HARD_STATE_FILE,
+  openReplacement,
+  replaceFile,
+} from "./hard-state.ts";
 import { removeLock } from "./lock.ts";
 
 export const IDENTITY_FILE = "identity";
@@ -47,47 +52,50 @@ const WIPING_FILE = "wiping";
 const IDENTITY_BYTES_MAX = 262_144;
 
 /** Texts by names that are free; in files only. */
-const texts: Kind<Readonly<Record<string, string>>> = {
+const texts: Schema<Readonly<Record<string, string>>> = {
   write: () => null,
   read: (given) =>
     Object.values(given ?? [0]).every((value) => typeof value === "string")
       ? { ...(given as Readonly<Record<string, string>>) }
-      : new Refusal("expected an object with string values"),
+      : new DecodeError("expected an object with string values"),
 };
 
 /** A member whose node ID was last used by a node of the successor cluster `clusterId`. */
-const successor = record({
+const successor = struct({
   id: nodeId,
   /** The member's incarnation. The entry does not apply to a node that replaces the member. */
   incarnation: id16,
   clusterId: id16,
   userHost: rawText(1_024),
-  dataDir: maybe(rawText(1_024)),
+  dataDir: nullable(rawText(1_024)),
 });
-export type Successor = ValueOf<typeof successor>;
+export type SuccessorMember = ValueOf<typeof successor>;
 
-const identityFields = record({
+const identityFields = struct({
   cluster: clusterName,
   id: nodeId,
   incarnation: id16,
   /** The one under which the log was begun, which seeds its checksums. */
   logIncarnation: id16,
   /** Rises at every start; the hello says it, so that copied directories are detected. */
-  bootCount: count,
-  founding: maybe(founding),
+  bootCount: uint,
+  founding: nullable(bootstrapRecord),
   /** When this directory learned of the founding. */
-  foundedMs: maybe(finite),
+  foundedMs: nullable(finiteNumber),
   /** True once this node has been a member (signed by all, or admitted): it never founds again. */
-  member: flag,
+  member: bool,
   /** Clusters that were founded on this one's log (src/node/bootstrap/bootstrap-record.ts). */
-  children: list(child, CHILDREN_MAX),
+  children: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
   /** Used only for advice in `raft status`. Omitted if there are none. */
-  successors: since<readonly Successor[] | undefined>(list(successor, MEMBERS_MAX), undefined),
+  successors: withDefault<readonly SuccessorMember[] | undefined>(
+    list(successor, MAX_MEMBERS),
+    undefined,
+  ),
   /** Last good addresses of others: "host:port" by node id. Hints. */
   addresses: texts,
   /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
-  port: maybe(count),
-  lastUsedMs: finite,
+  port: nullable(uint),
+  lastUsedMs: finiteNumber,
 });
 export type Identity = ValueOf<typeof identityFields>;
 
@@ -99,7 +107,7 @@ export type IdentityProblem = {
 };
 
 /** `file`: its own inode and time of birth. */
-const identityFile = record({ file: rawText(64), identity: identityFields });
+const identityFile = struct({ file: rawText(64), identity: identityFields });
 
 /** What `raft up` was told, and what a fresh directory becomes. */
 interface IdentityWanted {
@@ -121,11 +129,11 @@ export function openIdentity(
   finishWipe(disk);
   const found = readIdentity(disk);
   if (found === null) {
-    if (disk.list().some(holdsLog)) {
+    if (disk.list().some(isRaftStateFile)) {
       const reason = "the directory contains a log, but its identity file is missing";
       return { ok: false, problem: "unreadable", found: null, reason };
     }
-    const stranger = othersFile(disk);
+    const stranger = findUnrelatedFile(disk);
     if (stranger !== undefined) {
       const reason = `it contains unrelated files, such as ${stranger}`;
       return { ok: false, problem: "other files", found: null, reason };
@@ -163,7 +171,7 @@ export function openIdentity(
 export function syncFiles(disk: Disk): void {
   for (const name of disk.list().filter(isOurs)) {
     const file = disk.open(name, false);
-    file.syncNow();
+    file.fsyncSync();
     file.close();
   }
   disk.syncDirectory();
@@ -183,7 +191,7 @@ export function freshIdentity(wanted: IdentityWanted): Identity {
     children: [],
     successors: undefined,
     addresses: {},
-    port: usualPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : usualPort(wanted.id),
+    port: defaultPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : defaultPort(wanted.id),
     lastUsedMs: wanted.nowMs,
   };
 }
@@ -205,7 +213,7 @@ export function readIdentity(
 }
 
 /** Whose directory it is by its own word, also of a copy; null when it does not say. */
-export function identityIn(disk: Disk): Identity | null {
+export function tryReadIdentity(disk: Disk): Identity | null {
   const read = readIdentity(disk);
   return read?.ok === true ? read.identity : null;
 }
@@ -221,21 +229,21 @@ export function writeIdentity(disk: Disk, identity: Identity): void {
 
 /** The same, off the loop. One that is written meanwhile by `writeIdentity` is newer, and stays.
  *  Throws DiskError, as the end of the write does. */
-export function writeIdentitySoon(
+export function writeIdentityAsync(
   disk: Disk,
   identity: Identity,
   done: (error: DiskError | null) => void,
 ): void {
   const before = parseFile(disk);
   const birth = typeof before === "object" && before.file.includes(":");
-  const file = openBeside(disk, IDENTITY_FILE);
+  const file = openReplacement(disk, IDENTITY_FILE);
   const written = disk.fileId(file.path, false);
-  file.writeSoon(0, contentsOf(disk, identity, birth), (error) => {
+  file.writeDurablyAsync(0, contentsOf(disk, identity, birth), (error) => {
     const isNewest = disk.fileId(file.path, false) === written;
     file.close();
     if (error !== null || !isNewest) return done(error);
     disk.rename(file.path, IDENTITY_FILE);
-    disk.syncDirectorySoon(done);
+    disk.syncDirectoryAsync(done);
   });
 }
 
@@ -243,7 +251,7 @@ export function writeIdentitySoon(
 function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array {
   const file = disk.fileId(`${IDENTITY_FILE}.new`, birth);
   const body = JSON.stringify({ format: FIRST_FORMAT, file, identity });
-  return new TextEncoder().encode(`${body}\n${checksum(body)}\n`);
+  return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 
 function parseFile(disk: Disk): { readonly file: string; readonly identity: Identity } | string {
@@ -253,21 +261,21 @@ function parseFile(disk: Disk): { readonly file: string; readonly identity: Iden
   );
   held.close();
   const [body = "", sum = ""] = text.split("\n");
-  if (checksum(body) !== sum) return "checksum mismatch in the identity file";
+  if (textChecksum(body) !== sum) return "checksum mismatch in the identity file";
   const bytes = new TextEncoder().encode(body);
-  const { format } = fromJson(record({ format: count }), bytes) ?? { format: 0 };
-  if (!isKnown(format)) return needText(format);
+  const { format } = fromJson(struct({ format: uint }), bytes) ?? { format: 0 };
+  if (!isSupportedFormat(format)) return unsupportedFormatReason(format);
   return fromJson(identityFile, bytes) ?? "a field of the identity file is missing or invalid";
 }
 
-export function holdsLog(name: string): boolean {
+export function isRaftStateFile(name: string): boolean {
   return creationOf(name) !== null || name === HARD_STATE_FILE;
 }
 
 /** The files that this program makes, the lock's apart. Others' files in the directory are never
  *  touched. */
 function isOurs(name: string): boolean {
-  const plain = [IDENTITY_FILE, HARD_STATE_FILE, DAMAGE_FILE];
+  const plain = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
   return (
     plain.includes(name.replace(/\.new$/, "")) ||
     /^\d{10}\.(log|preparing|log\.healing)$/.test(name)
@@ -278,7 +286,7 @@ function isOurs(name: string): boolean {
 const MAY_BE_THERE = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
 
 /** A file of somebody else's, where nothing of a node may begin. Throws DiskError. */
-export function othersFile(disk: Disk): string | undefined {
+export function findUnrelatedFile(disk: Disk): string | undefined {
   return disk.list().find((name) => !isOurs(name) && !MAY_BE_THERE.test(name));
 }
 
@@ -291,7 +299,7 @@ export function wipeDirectory(directory: string): void {
 }
 
 /** True when a directory holds nothing of a node, at most the lock's files. Throws DiskError. */
-export function isVoid(directory: string): boolean {
+export function hasNoNodeData(directory: string): boolean {
   const names = openRealDisk(directory, false).list();
   return !names.some((name) => isOurs(name) || name === WIPING_FILE);
 }
@@ -309,7 +317,7 @@ export function wipeDisk(disk: Disk): void {
  *  being made there and means nothing before it is whole. Durable on return. */
 export function beginWipe(disk: Disk): void {
   const marker = disk.open(WIPING_FILE, true);
-  marker.syncNow();
+  marker.fsyncSync();
   marker.close();
   disk.syncDirectory();
 }
@@ -335,7 +343,7 @@ export function endWipe(disk: Disk): void {
  *      parent none\n               or: parent CLUSTERID INDEX TERM CHAIN\n   (decimal numbers)
  *
  *  An INDEX of each earlier founding on that log, oldest first, stands in front of the last one. */
-export function foundingText(record: FoundingRecord): string {
+export function canonicalBootstrapText(record: BootstrapRecord): string {
   const founders = [...record.founders].sort((a, b) => a.id - b.id);
   const lines = founders.map((founder) => `${founder.id} ${founder.incarnation}\n`).join("");
   const from = record.parent;
@@ -347,23 +355,24 @@ export function foundingText(record: FoundingRecord): string {
 }
 
 /** Each hello and each beacon says one. */
-const clusterIds = new WeakMap<FoundingRecord, ClusterId>();
+const clusterIds = new WeakMap<BootstrapRecord, ClusterId>();
 
 /** The first 16 bytes of SHA-256 over name and record, as hex. */
-export function clusterIdOf(record: FoundingRecord): ClusterId {
-  const hash = () => createHash("sha256").update(foundingText(record)).digest("hex").slice(0, 32);
+export function clusterIdOf(record: BootstrapRecord): ClusterId {
+  const hash = () =>
+    createHash("sha256").update(canonicalBootstrapText(record)).digest("hex").slice(0, 32);
   if (!clusterIds.has(record)) clusterIds.set(record, hash());
   return clusterIds.get(record)!;
 }
 
 /** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the
  *  log of another. */
-export function logIdOf(record: FoundingRecord): ClusterId {
+export function logIdOf(record: BootstrapRecord): ClusterId {
   return record.parent?.clusterId ?? clusterIdOf(record);
 }
 
 /** What lies before the first entry. */
-export function foundingHead(record: FoundingRecord): DerivedHead {
+export function initialStateOf(record: BootstrapRecord): DerivedHead {
   // The configuration that a founding record puts in force: every founder a voter.
   const founders = record.founders.toSorted((a, b) => a.id - b.id);
   const members = founders.map(({ id, incarnation }): Member => ({

@@ -6,8 +6,16 @@
 import { Database } from "bun:sqlite";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { count, finite, fromJson, maybe, record, text, type ValueOf } from "../../base/schema.ts";
-import { type Disk, DiskFailure, isFull, orNull } from "../../os/disk.ts";
+import {
+  uint,
+  finiteNumber,
+  fromJson,
+  nullable,
+  struct,
+  text,
+  type ValueOf,
+} from "../../base/schema.ts";
+import { type Disk, DiskFailure, isDiskFull, orNull } from "../../os/disk.ts";
 import {
   checkAccess,
   fileIdentity,
@@ -38,17 +46,17 @@ const LOOKS_MAX = 20;
 const FILES_MAX = 10;
 
 /** A description of the process that holds a directory. */
-const holderFields = record({
+const holderFields = struct({
   user: text(HOLDER_BYTES_MAX),
   host: text(HOLDER_BYTES_MAX),
   /** In the file, the holder's PID in its own PID namespace. In values that this module returns,
    *  its PID in the caller's namespace, or null if the caller cannot address the process. */
-  pid: maybe(count),
+  pid: nullable(uint),
   /** "10.0.0.7:7401", or "" before it is known. */
   address: text(HOLDER_BYTES_MAX),
   /** The machine's, not the process's; null where the system has none. */
-  machineBootId: maybe(text(HOLDER_BYTES_MAX)),
-  sinceMs: finite,
+  machineBootId: nullable(text(HOLDER_BYTES_MAX)),
+  sinceMs: finiteNumber,
 });
 export type LockHolder = ValueOf<typeof holderFields>;
 
@@ -57,7 +65,7 @@ export interface DirectoryLock {
   /** The previous holder, if it ended without releasing the lock. */
   readonly crashedHolder?: CrashedHolder | undefined;
   /** Says more about the holder, such as the address once it is known. */
-  describe(more: Partial<LockHolder>): void;
+  updateHolder(more: Partial<LockHolder>): void;
   /** `isVoid`: the lock's own files go too, and the directory, if it was made for this lock and
    *  nothing is in it. */
   release(isVoid?: boolean): void;
@@ -101,7 +109,7 @@ export function acquireLock(
   const lock = {
     crashedHolder,
     abandon,
-    describe: (more: Partial<LockHolder>) => writeHolder(directory, { ...holder, ...more }),
+    updateHolder: (more: Partial<LockHolder>) => writeHolder(directory, { ...holder, ...more }),
     release: (isVoid = false) => {
       removeHolder(directory);
       // Otherwise a power loss could bring the file back, and it would be taken for a crash.
@@ -208,7 +216,7 @@ function writeHolder(directory: string, holder: LockHolder): void {
   try {
     writeFileAtomically(join(directory, HOLDER_FILE), new TextEncoder().encode(text));
   } catch (thrown) {
-    if (!(thrown instanceof DiskFailure && isFull(thrown))) throw thrown;
+    if (!(thrown instanceof DiskFailure && isDiskFull(thrown))) throw thrown;
   }
 }
 

@@ -8,8 +8,8 @@
  *  something else here, however far the parent went on. What the parent had decided about keeping
  *  its log ends there. */
 
-import type { FoundingRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
-import { StorageDamage } from "../../os/disk.ts";
+import type { BootstrapRecord, LogIndex, Term, WallMs } from "../../base/types.ts";
+import { CorruptionError } from "../../os/disk.ts";
 import {
   encodeMembers,
   encodePayloads,
@@ -18,28 +18,28 @@ import {
   RECORD_KIND,
 } from "../../protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
-import { foundingHead, logIdOf } from "./identity.ts";
+import { initialStateOf, logIdOf } from "./identity.ts";
 
 /** The child's first term is so far above the parent's last. */
 const TERMS = 1_000;
 
 /** Where the own entries of a child begin whose parent's log ended at `index`: behind a multiple of
  *  a thousand million. */
-export function childStart(index: LogIndex): LogIndex {
+export function successorStartIndex(index: LogIndex): LogIndex {
   return (Math.floor(index / 1_000_000_000) + 1) * 1_000_000_000 + 1;
 }
 
 /** Returns the ranges of indexes that restores and recoveries have skipped, oldest first. */
 export function indexGaps(
-  parent: FoundingRecord["parent"],
+  parent: BootstrapRecord["parent"],
 ): readonly { readonly from: LogIndex; readonly to: LogIndex }[] {
   const ends = parent === null ? [] : [...parent.earlier, parent.index];
-  return ends.map((end) => ({ from: end + 1, to: childStart(end) - 1 }));
+  return ends.map((end) => ({ from: end + 1, to: successorStartIndex(end) - 1 }));
 }
 
 /** How many entries there are behind `after`, up to `to`: none has an index of a gap. */
-export function entriesBetween(
-  parent: FoundingRecord["parent"],
+export function countEntriesBetween(
+  parent: BootstrapRecord["parent"],
   after: LogIndex,
   to: LogIndex,
 ): number {
@@ -50,23 +50,26 @@ export function entriesBetween(
 
 /** Whether a cluster was founded on what another one had added to its log, be it by way of a third.
  *  Two that were founded on the same are none of each other's. */
-export function isChildOf({ cluster, parent }: FoundingRecord, of: FoundingRecord): boolean {
+export function isSuccessorOf({ cluster, parent }: BootstrapRecord, of: BootstrapRecord): boolean {
   if (parent === null || cluster !== of.cluster || parent.clusterId !== logIdOf(of)) return false;
   return of.parent === null || parent.earlier.includes(of.parent.index);
 }
 
 /** Which of two clusters is a child of the other; null: neither. */
-export function newerOf(one: FoundingRecord | null, two: FoundingRecord | null): 0 | 1 | null {
+export function whichIsSuccessor(
+  one: BootstrapRecord | null,
+  two: BootstrapRecord | null,
+): 0 | 1 | null {
   if (one === null || two === null) return null;
-  if (isChildOf(one, two)) return 0;
-  return isChildOf(two, one) ? 1 : null;
+  if (isSuccessorOf(one, two)) return 0;
+  return isSuccessorOf(two, one) ? 1 : null;
 }
 
 /** Appends a child's first record where its founder has none yet. `term`: that of the hard state;
  *  `timeMs`: of the newest record. Throws StorageDamage where the parent's log is not whole. */
-export function beginChild(
+export function maybeAppendSuccessorRecord(
   log: LogStore,
-  founding: FoundingRecord,
+  founding: BootstrapRecord,
   term: Term,
   timeMs: WallMs,
 ): void {
@@ -74,16 +77,16 @@ export function beginChild(
   if (parent === null || log.lastIndex > parent.index) return;
   if (log.lastChain !== parent.chain) {
     const reason = `the log ends at index ${log.lastIndex}, but entries up to ${parent.index} had been synced to disk`;
-    throw new StorageDamage(reason, log.currentFile, 0);
+    throw new CorruptionError(reason, log.currentFile, 0);
   }
-  const { members = [] } = foundingHead(founding).configurations[0] ?? {};
+  const { members = [] } = initialStateOf(founding).configurations[0] ?? {};
   const head = {
     firstIndex: parent.index + 1,
     term: Math.max(term, parent.term) + TERMS,
     kind: RECORD_KIND.configuration,
     timeMs,
     clientId: NO_CLIENT,
-    firstSequence: childStart(parent.index) - 1,
+    firstSequence: successorStartIndex(parent.index) - 1,
   };
   log.append(encodeRecord(head, encodePayloads([encodeMembers(members)]), parent.chain));
 }

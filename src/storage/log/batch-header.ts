@@ -1,7 +1,14 @@
 /** The batch header. */
 
 import type { ClusterId, Incarnation } from "../../base/types.ts";
-import { crc32, endOfBytes, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
+import {
+  crc32,
+  endOfNonZeroBytes,
+  readU32,
+  readU64,
+  writeU32,
+  writeU64,
+} from "../../protocol/bytes.ts";
 
 /** The head of a batch: what one fdatasync makes durable. Local to this disk, never on the wire.
  *
@@ -79,7 +86,7 @@ export function findBatchHead(
   seed: number,
   after: Pick<BatchHead, "number" | "firstIndex"> = { number: 0, firstIndex: 0 },
 ): number {
-  const end = Math.min(bytes.length, endOfBytes(bytes, from) + NEXT_MAGIC_BYTES.length);
+  const end = Math.min(bytes.length, endOfNonZeroBytes(bytes, from) + NEXT_MAGIC_BYTES.length);
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, end);
   // In a segment that was written anew the number alone does not tell.
   const isLater = (at: number): boolean => {

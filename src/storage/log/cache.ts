@@ -1,13 +1,13 @@
 /** The log's recent records in memory: pages that only grow, so a view that was handed out does not
  *  change before the page is used again, two syncs after it fell out of memory. */
 
-import { placeIn } from "../../base/lists.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { readU32 } from "../../protocol/bytes.ts";
 import {
   PAYLOADS_OFFSET,
   type RecordFields,
-  type RecordHead,
+  type RecordHeader,
   writeRecord,
 } from "../../protocol/record.ts";
 import type { LogLimits, LogRead } from "../types.ts";
@@ -63,7 +63,7 @@ export class LogCache {
   }
 
   /** Copies whole records that follow; `heads` describe them. */
-  push(records: Uint8Array, heads: readonly RecordHead[]): void {
+  push(records: Uint8Array, heads: readonly RecordHeader[]): void {
     let from = 0;
     let at = 0;
     while (at < heads.length) {
@@ -86,7 +86,7 @@ export class LogCache {
   }
 
   /** Makes the record that follows, in place: its bytes are copied here and nowhere before. */
-  make(fields: RecordFields, payloads: Uint8Array): RecordHead {
+  make(fields: RecordFields, payloads: Uint8Array): RecordHeader {
     const page = this.pageFor(PAYLOADS_OFFSET + payloads.length);
     const offset = page.used;
     const head = writeRecord(page.bytes, offset, fields, payloads, this.chain);
@@ -130,7 +130,7 @@ export class LogCache {
       page = this.pages.at(-1);
     }
     if (page !== undefined) {
-      const row = placeIn(page.firstIndexes, (first) => first < index);
+      const row = partitionPoint(page.firstIndexes, (first) => first < index);
       if (row < page.firstIndexes.length) {
         const used = page.offsets[row] ?? 0;
         this.bytes -= page.used - used;
@@ -224,10 +224,10 @@ export class LogCache {
 
   private find(index: LogIndex): { readonly page: Page; readonly row: number } | null {
     if (index > this.last || index < this.firstIndex) return null;
-    const at = placeIn(this.pages, (page) => (page.firstIndexes[0] ?? 0) <= index);
+    const at = partitionPoint(this.pages, (page) => (page.firstIndexes[0] ?? 0) <= index);
     const page = this.pages[at - 1];
     if (page === undefined) return null;
-    return { page, row: placeIn(page.firstIndexes, (first) => first <= index) - 1 };
+    return { page, row: partitionPoint(page.firstIndexes, (first) => first <= index) - 1 };
   }
 
   private lastOf(page: Page, row: number): LogIndex {

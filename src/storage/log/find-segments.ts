@@ -1,9 +1,9 @@
 /** Finds the segments. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { StorageDamage } from "../../os/disk.ts";
-import { endOfBytes } from "../../protocol/bytes.ts";
-import { isNeed } from "../../protocol/format.ts";
+import { CorruptionError } from "../../os/disk.ts";
+import { endOfNonZeroBytes } from "../../protocol/bytes.ts";
+import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import type { LogOptions } from "../types.ts";
 import { BACKUP_INCARNATION, batchSeed, findBatchHead } from "./batch-header.ts";
 import { creationOf, segmentName } from "./file-names.ts";
@@ -20,7 +20,7 @@ export type ScanOptions = Pick<LogOptions, "disk" | "clusterId" | "incarnation" 
 /** What a file with the name of a segment is: *blank* is full of zeros, *torn* was used, but the
  *  write that begins it never finished. A head that was good once is damage, if the log needs
  *  it. */
-type Found = SegmentFile | StorageDamage | "blank" | "torn";
+type Found = SegmentFile | CorruptionError | "blank" | "torn";
 
 /** By creation, sorted. */
 type Files = Map<number, Found>;
@@ -42,8 +42,8 @@ export function lookAt(
 ): Found {
   const name = segmentName(creation);
   const seed = batchSeed(clusterId, incarnation, creation);
-  const damage = (reason: string, offset: number): StorageDamage =>
-    new StorageDamage(reason, name, offset);
+  const damage = (reason: string, offset: number): CorruptionError =>
+    new CorruptionError(reason, name, offset);
   const file = disk.open(name, false);
   try {
     const head = readSegmentHead(file, isNewest);
@@ -56,9 +56,9 @@ export function lookAt(
       segment.endOffset = size;
       return segment;
     }
-    if (isNeed(head)) return damage(head, 8);
+    if (isUnsupportedFormatReason(head)) return damage(head, 8);
     const bytes = file.readSync(0, size);
-    const isBlank = endOfBytes(bytes, 0) === 0;
+    const isBlank = endOfNonZeroBytes(bytes, 0) === 0;
     // The segments of a backup are as large as what is in them.
     const isCut = incarnation !== BACKUP_INCARNATION && size < limits.segmentBytesMin;
     if (isCut) return damage(isBlank ? ZEROS : "the file is truncated", size);
@@ -72,7 +72,7 @@ export function lookAt(
 
 /** Hears of what no crash leaves behind. A start ends with it; whoever only reads takes what is
  *  left. */
-type Refuse = (damage: StorageDamage) => void;
+type Refuse = (damage: CorruptionError) => void;
 
 const endStart: Refuse = (damage) => {
   throw damage;
@@ -88,7 +88,7 @@ export function settleLast(
   let begun: SegmentFile | null = null;
   for (const [creation, last] of [...files].toReversed()) {
     if (typeof last === "string") continue;
-    if (last instanceof StorageDamage) {
+    if (last instanceof CorruptionError) {
       refuse(last);
       files.delete(creation);
       continue;
@@ -98,13 +98,13 @@ export function settleLast(
     const isBegun = scan.nextBatch > last.head.firstBatch;
     if (isBegun) checkBehind(files, creation, refuse);
     if (size < last.head.segmentBytes)
-      refuse(new StorageDamage("the file is truncated", last.name, size));
+      refuse(new CorruptionError("the file is truncated", last.name, size));
     if (isBegun) {
       // All but an installed snapshot was begun after everything before it was durable.
       if (begun !== null && begun.head.previous !== 0 && scan.lastIndex < begun.firstIndex - 1) {
         const durable = begun.firstIndex - 1;
         const reason = `the log ends at index ${scan.lastIndex}, but entries up to ${durable} had been synced to disk`;
-        refuse(new StorageDamage(reason, last.name, scan.endOffset));
+        refuse(new CorruptionError(reason, last.name, scan.endOffset));
       }
       for (const [each, found] of files) {
         const what = `discarded an incomplete write at the start of log segment ${segmentName(each)}`;
@@ -114,7 +114,7 @@ export function settleLast(
     }
     if (notBegun(files, creation).length > 0)
       refuse(
-        new StorageDamage(
+        new CorruptionError(
           "there is no valid data after the segment header",
           last.name,
           last.head.headBytes,
@@ -124,7 +124,7 @@ export function settleLast(
     files.set(creation, "torn");
     last.close();
   }
-  throw new StorageDamage("no log segment has a valid header", ".", 0);
+  throw new CorruptionError("no log segment has a valid header", ".", 0);
 }
 
 /** Prepared or torn, and newer than `last`. */
@@ -141,7 +141,7 @@ function checkBehind(files: Files, last: number, refuse = endStart): void {
   if (first === undefined || (first === last + 1 && second === undefined)) return;
   const what = whatIsLost(files, last + 1);
   refuse(
-    new StorageDamage(`${what}, although a later log segment exists`, segmentName(last + 1), 0),
+    new CorruptionError(`${what}, although a later log segment exists`, segmentName(last + 1), 0),
   );
 }
 
@@ -164,10 +164,10 @@ export function reachedSegments(
   for (let next = last; next.firstIndex > start && next.head.previous !== 0;) {
     const { previous } = next.head;
     const segment = files.get(previous);
-    if (segment instanceof StorageDamage) throw segment;
+    if (segment instanceof CorruptionError) throw segment;
     if (segment === undefined || typeof segment === "string") {
       const reason = `${whatIsLost(files, previous)}, but log segment ${next.name} depends on it`;
-      throw new StorageDamage(reason, segmentName(previous), 0);
+      throw new CorruptionError(reason, segmentName(previous), 0);
     }
     segment.endBefore(next.firstIndex, next.head.chainBefore);
     reached.unshift(segment);
@@ -189,8 +189,9 @@ export function findLog(
   const isBackup = options.incarnation === BACKUP_INCARNATION;
   const [begun] = notBegun(files, last.head.creation);
   if (isBackup && scan.endOffset < last.head.segmentBytes)
-    refuse(new StorageDamage(NOT_WHOLE, last.name, scan.endOffset));
-  if (isBackup && begun !== undefined) refuse(new StorageDamage(NOT_WHOLE, segmentName(begun), 0));
+    refuse(new CorruptionError(NOT_WHOLE, last.name, scan.endOffset));
+  if (isBackup && begun !== undefined)
+    refuse(new CorruptionError(NOT_WHOLE, segmentName(begun), 0));
   // Whoever keeps a backup may delete its oldest files.
   const [oldest] = isBackup ? files.values() : [];
   const begin = oldest instanceof SegmentFile ? oldest.firstIndex : 1;

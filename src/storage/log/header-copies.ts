@@ -15,9 +15,9 @@
  * before, so an interrupted repair changes no intact byte and is repeated at the next start.
  */
 
-import { type Disk, type DiskFile, isFull, orNull, toDiskError } from "../../os/disk.ts";
-import { crc32, endOfBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
-import { isNeed } from "../../protocol/format.ts";
+import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../os/disk.ts";
+import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
+import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import type { LogOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
 import { creationOf, headerCopyName, segmentName } from "./file-names.ts";
@@ -41,10 +41,11 @@ export function restoreUnreadableHeaders({
   const restore = (creation: number): boolean =>
     withFile(disk.open(segmentName(creation), false), (file) => {
       const problem = readSegmentHead(file, creation === creations.at(-1));
-      if (typeof problem !== "string" || isNeed(problem)) return false;
+      if (typeof problem !== "string" || isUnsupportedFormatReason(problem)) return false;
       const header = readCopy(disk, creation, batchSeed(clusterId, incarnation, creation));
       // A file that holds only zeros has lost more than its header.
-      if (header === null || endOfBytes(file.readSync(0, file.size()), 0) === 0) return false;
+      if (header === null || endOfNonZeroBytes(file.readSync(0, file.size()), 0) === 0)
+        return false;
       overwriteHeader(file, header);
       return true;
     });
@@ -75,7 +76,7 @@ export function isHeaderRepairable(
   return withFile(disk.open(segmentName(creation), false), (file) => {
     const bytes = file.readSync(0, file.size());
     if (typeof decodeSegmentHead(bytes) !== "string") return false;
-    return bytes.length > header.length && endOfBytes(bytes, 0) > 0;
+    return bytes.length > header.length && endOfNonZeroBytes(bytes, 0) > 0;
   });
 }
 
@@ -97,7 +98,7 @@ export function maybeWriteHeaderCopy(
     withFile(disk.open(name, true), (file) => file.writeSync(0, bytes));
   } catch (thrown) {
     // On a full disk, the next check of this segment tries again.
-    if (!isFull(toDiskError(thrown, name))) throw thrown;
+    if (!isDiskFull(toDiskError(thrown, name))) throw thrown;
   }
 }
 
@@ -116,7 +117,7 @@ export function restoreHeader(disk: Disk, segment: SegmentFile): Uint8Array | nu
 
 function overwriteHeader(file: DiskFile, header: Uint8Array): void {
   file.writeSync(0, header);
-  file.syncNow();
+  file.fsyncSync();
 }
 
 /** Returns the header in a copy, or null if the copy is missing, unreadable or corrupt. */

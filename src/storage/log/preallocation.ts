@@ -3,7 +3,13 @@
  *  risk, and one that would leave too little for others counts as full. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { type Disk, type DiskError, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
+import {
+  type Disk,
+  type DiskError,
+  type DiskFile,
+  isDiskFull,
+  toDiskError,
+} from "../../os/disk.ts";
 import { preparingName, segmentName } from "./file-names.ts";
 
 const CHUNK_BYTES = 262_144;
@@ -134,7 +140,7 @@ export class Preallocator {
       this.filledTo = segment.bytes;
     const from = this.filledTo;
     const to = Math.min(from + (isOvertaken ? LATE_CHUNK_BYTES : CHUNK_BYTES), segment.bytes);
-    segment.file.writeSoon(from, ZEROS.subarray(0, to - from), (error) => {
+    segment.file.writeDurablyAsync(from, ZEROS.subarray(0, to - from), (error) => {
       this.guarded(error, () => {
         this.filledTo = to;
         if (to >= segment.bytes) this.publish(segment);
@@ -151,7 +157,7 @@ export class Preallocator {
 
   private publish(segment: PreparedSegment): void {
     this.disk.rename(preparingName(segment.creation), segmentName(segment.creation));
-    this.disk.syncDirectorySoon((error) => {
+    this.disk.syncDirectoryAsync((error) => {
       this.guarded(error, () => {
         this.nextCreation = segment.creation + 1;
         this.ready = segment;
@@ -173,7 +179,7 @@ export class Preallocator {
   }
 
   private failed(error: DiskError): void {
-    if (!isFull(error)) {
+    if (!isDiskFull(error)) {
       this.events.fatal(error);
       return;
     }

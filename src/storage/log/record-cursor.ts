@@ -3,11 +3,11 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
 import {
-  chainOf,
-  readHead,
-  RECORD_BYTES_MAX,
+  computeChecksum,
+  readRecordHeader,
+  MAX_RECORD_BYTES,
   recordBytesAt,
-  type RecordHead,
+  type RecordHeader,
 } from "../../protocol/record.ts";
 import { BATCH_HEAD_BYTES, readBatchHead } from "./batch-header.ts";
 import { type ReadMemory, WINDOW_BYTES } from "./read-buffers.ts";
@@ -24,7 +24,7 @@ export type ReadAt = (position: number, length: number, into: Uint8Array) => Uin
 
 export interface WalkedRecord {
   readonly bytes: Uint8Array;
-  readonly head: RecordHead;
+  readonly head: RecordHeader;
 }
 
 /** Steps from record to record through the batches of a segment, reading the file in windows. */
@@ -61,11 +61,14 @@ export class Walk {
     }
     let window = this.load(8);
     const size = recordBytesAt(window, this.offset - this.windowAt);
-    if (size === 0 || size > Math.min(bytesMax, RECORD_BYTES_MAX)) return null;
+    if (size === 0 || size > Math.min(bytesMax, MAX_RECORD_BYTES)) return null;
     window = this.load(size);
     const at = this.offset - this.windowAt;
-    const head = readHead(window, at);
-    if (typeof head === "string" || chainOf(window, at, head.bytes, this.chain) !== head.chain)
+    const head = readRecordHeader(window, at);
+    if (
+      typeof head === "string" ||
+      computeChecksum(window, at, head.bytes, this.chain) !== head.chain
+    )
       return null;
     this.chain = head.chain;
     this.offset += head.bytes;

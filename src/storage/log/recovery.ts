@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../os/disk.ts";
-import { chainSeed } from "../../protocol/record.ts";
+import { checksumSeed } from "../../protocol/record.ts";
 import { termInRuns } from "../../state/terms.ts";
 import type { LogOptions } from "../types.ts";
 import { BATCH_HEAD_BYTES, batchSeed, encodeBatchHead } from "./batch-header.ts";
@@ -160,7 +160,7 @@ function beginSegment(
   const batch = { first: true, length: records.length, number, firstIndex, chainBefore };
   const first = [encodeSegmentHead(head), encodeBatchHead(batch, seed), records];
   prepared.file.writeSync(0, Buffer.concat(first));
-  prepared.file.syncNow();
+  prepared.file.fsyncSync();
   return new SegmentFile(disk, head, seed, isReady ? blank.file : nameNow(disk, prepared));
 }
 
@@ -187,7 +187,7 @@ export function createLog(options: LogOptions, founding: SegmentHead["derived"])
     clusterId,
     firstIndex,
     termBefore: 0,
-    chainBefore: chainSeed(clusterId),
+    chainBefore: checksumSeed(clusterId),
     firstBatch: 1,
     logStart: firstIndex,
     firstEntry: firstIndex,

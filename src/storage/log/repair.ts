@@ -6,8 +6,8 @@
  *  instead, and then this log begins there, too. */
 
 import type { ClusterId, LogIndex } from "../../base/types.ts";
-import { type Disk, type DiskFile, isFull, toDiskError } from "../../os/disk.ts";
-import { readHead, verifyRecords } from "../../protocol/record.ts";
+import { type Disk, type DiskFile, isDiskFull, toDiskError } from "../../os/disk.ts";
+import { readRecordHeader, verifyRecords } from "../../protocol/record.ts";
 import type { DamagedRange, LogRead } from "../types.ts";
 import { encodeBatchHead } from "./batch-header.ts";
 import type { HeaderScrubber } from "./header-scrubber.ts";
@@ -104,7 +104,7 @@ export class Repair {
     }
     const verified = verifyRecords(bytes, chainBefore, firstIndex);
     if ("reason" in verified) {
-      const first = readHead(bytes, 0);
+      const first = readRecordHeader(bytes, 0);
       // A late answer to an earlier question says nothing of what is here.
       const isNext = typeof first !== "string" && first.lastIndex >= firstIndex;
       return (isNext ? filling.before : null) ?? filling;
@@ -183,22 +183,22 @@ export class Repair {
     try {
       file = this.disk.open(path, true);
     } catch (thrown) {
-      if (isFull(toDiskError(thrown, path))) return;
+      if (isDiskFull(toDiskError(thrown, path))) return;
       throw thrown;
     }
     this.isWriting = true;
-    file.writeSoon(0, bytes, (error) => {
+    file.writeDurablyAsync(0, bytes, (error) => {
       this.isWriting = false;
       file.close();
       if (this.writer.stopped) return;
       if (error !== null || !this.segments.all.includes(segment)) {
         this.disk.remove(path);
-        if (error !== null && !isFull(error)) this.writer.fail(error);
+        if (error !== null && !isDiskFull(error)) this.writer.fail(error);
         return;
       }
       const renewed = this.segments.renew(segment, head, bytes.length);
       this.disk.rename(path, segment.name);
-      this.disk.syncDirectorySoon((failed) => {
+      this.disk.syncDirectoryAsync((failed) => {
         if (failed === null) done(renewed);
         else this.writer.fail(failed);
       });

@@ -2,10 +2,10 @@
  *  find old records again; those that make up the log now are a list. */
 
 import { buggify } from "../../base/buggify.ts";
-import { placeIn } from "../../base/lists.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { type Disk, type DiskFile, StorageDamage, toDiskError } from "../../os/disk.ts";
-import { RECORD_BYTES_MAX } from "../../protocol/record.ts";
+import { type Disk, type DiskFile, CorruptionError, toDiskError } from "../../os/disk.ts";
+import { MAX_RECORD_BYTES } from "../../protocol/record.ts";
 import type { LogRead } from "../types.ts";
 import { BATCH_HEAD_BYTES } from "./batch-header.ts";
 import { segmentName } from "./file-names.ts";
@@ -91,7 +91,7 @@ export class SegmentFile {
   /** The head with its sessions, from the disk. Throws StorageDamage, or DiskError. */
   wholeHead(): SegmentHead {
     const head = decodeSegmentHead(this.headOnDisk());
-    if (typeof head === "string") throw new StorageDamage(head, this.name, 0);
+    if (typeof head === "string") throw new CorruptionError(head, this.name, 0);
     return head;
   }
 
@@ -137,7 +137,7 @@ export class SegmentFile {
 
   /** Gives the room behind the last batch back to the disk, once the next segment is durable. */
   giveBackRest(): void {
-    this.opened().cutSoon(this.endOffset);
+    this.opened().truncateAsync(this.endOffset);
   }
 
   /** Notes where a record begins, unless the index knows a place close before it. */
@@ -204,7 +204,7 @@ export class SegmentFile {
     let prevChain = start.chainBefore;
     for (;;) {
       const before = walk.chain;
-      const next = walk.next(found.length === 0 ? RECORD_BYTES_MAX : bytesMax - size);
+      const next = walk.next(found.length === 0 ? MAX_RECORD_BYTES : bytesMax - size);
       if (next === null || next.head.firstIndex >= this.untilIndex) break;
       if (next.head.lastIndex < index) {
         skippedBytes += next.head.bytes;
@@ -262,7 +262,7 @@ export class SegmentFile {
 
   /** How many places lie at or before `index`. */
   private placesUpTo(index: LogIndex): number {
-    return placeIn(this.places, (place) => place.firstIndex <= index);
+    return partitionPoint(this.places, (place) => place.firstIndex <= index);
   }
 
   /** Right behind the head, in front of the first batch. */

@@ -30,10 +30,10 @@
  *  neither. The format (format.ts) is that of the log in front: what no executable can go on behind
  *  shows in the newest head, and where the first 20 bytes and the last 4 stand never changes. */
 
-import { idAt, writeId } from "../../base/ids.ts";
+import { readId, writeId } from "../../base/ids.ts";
 import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
 import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
-import { FIRST_FORMAT, isKnown, needText } from "../../protocol/format.ts";
+import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { decodeRows, encodeRows } from "../../protocol/leases.ts";
 import { decodeMembers, encodeMembers } from "../../protocol/record.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
@@ -193,7 +193,7 @@ export function isHeaderOf(bytes: Uint8Array, head: BriefHead): boolean {
 export function briefHeadBytes(start: Uint8Array): number {
   const size = segmentHeadBytes(start);
   const at = sessionsAt(start, size);
-  const isBrief = isKnown(readU32(start, 8)) && readU32(start, DERIVED_AT) !== 0;
+  const isBrief = isSupportedFormat(readU32(start, 8)) && readU32(start, DERIVED_AT) !== 0;
   return isBrief && at >= FIXED_BYTES ? at : size;
 }
 
@@ -222,11 +222,11 @@ function namesAt(bytes: Uint8Array, size: number): number {
 
 function decodeFields(bytes: Uint8Array, size: number): BriefHead | string {
   const format = readU32(bytes, 8);
-  if (!isKnown(format)) return needText(format);
+  if (!isSupportedFormat(format)) return unsupportedFormatReason(format);
   const head = {
     segmentBytes: readU64(bytes, 16),
     creation: readU64(bytes, 24),
-    clusterId: idAt(bytes, 32),
+    clusterId: readId(bytes, 32),
     firstIndex: readU64(bytes, 48),
     termBefore: readU64(bytes, 56),
     chainBefore: readU32(bytes, 64),

@@ -1,7 +1,7 @@
 /** The segment list. */
 
 import { assert } from "../../base/assert.ts";
-import { placeIn } from "../../base/lists.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import type { BriefHead } from "./segment-header.ts";
@@ -43,7 +43,7 @@ export class SegmentList {
 
   /** The one that holds `index`, if the log does. */
   of(index: LogIndex): SegmentFile | undefined {
-    return this.items[placeIn(this.items, ({ firstIndex }) => firstIndex <= index) - 1];
+    return this.items[partitionPoint(this.items, ({ firstIndex }) => firstIndex <= index) - 1];
   }
 
   /** Makes `segment` the one in use; gives back those that it replaces, to be deleted once it is
@@ -73,7 +73,7 @@ export class SegmentList {
   trim(logStart: LogIndex): readonly SegmentFile[] {
     return this.items.splice(
       0,
-      placeIn(this.items, ({ firstIndex }) => firstIndex < logStart),
+      partitionPoint(this.items, ({ firstIndex }) => firstIndex < logStart),
     );
   }
 

@@ -3,16 +3,16 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { StorageDamage } from "../../os/disk.ts";
-import { endOfBytes, readU32 } from "../../protocol/bytes.ts";
-import { strangeText } from "../../protocol/format.ts";
+import { CorruptionError } from "../../os/disk.ts";
+import { endOfNonZeroBytes, readU32 } from "../../protocol/bytes.ts";
+import { unknownFormatReason } from "../../protocol/format.ts";
 import {
-  chainOf,
-  decisionAt,
-  readHead,
+  computeChecksum,
+  readControlCommand,
+  readRecordHeader,
   RECORD_KIND,
   recordBytesAt,
-  type RecordHead,
+  type RecordHeader,
 } from "../../protocol/record.ts";
 import { BATCH_HEAD_BYTES, type BatchHead, findBatchHead, readBatchHead } from "./batch-header.ts";
 import type { BriefHead } from "./segment-header.ts";
@@ -29,7 +29,7 @@ interface ScanInput extends BriefHead {
 }
 
 interface ScannedRecord {
-  readonly head: RecordHead;
+  readonly head: RecordHeader;
   readonly offset: number;
   readonly chainBefore: number;
   /** Where its batch ends. */
@@ -171,23 +171,23 @@ function recordAt(
   batchEnd: number,
   index: LogIndex,
   chain: number,
-): RecordHead | string {
-  const head = readHead(bytes, offset);
+): RecordHeader | string {
+  const head = readRecordHeader(bytes, offset);
   const size = recordBytesAt(bytes, offset);
   const isWhole =
     size > 0 &&
     offset + size <= Math.min(batchEnd, bytes.length) &&
-    chainOf(bytes, offset, size, chain) === readU32(bytes, offset);
+    computeChecksum(bytes, offset, size, chain) === readU32(bytes, offset);
   if (!isWhole) return typeof head === "string" ? head : "checksum mismatch";
-  if (typeof head === "string") throw new StorageDamage(strangeText(head), name, offset);
+  if (typeof head === "string") throw new CorruptionError(unknownFormatReason(head), name, offset);
   if (head.firstIndex !== index) return `expected index ${index}, but found ${head.firstIndex}`;
-  const decision = head.kind === RECORD_KIND.format && decisionAt(head.kind, bytes, offset);
-  if (typeof decision === "string") throw new StorageDamage(decision, name, offset);
+  const decision = head.kind === RECORD_KIND.format && readControlCommand(head.kind, bytes, offset);
+  if (typeof decision === "string") throw new CorruptionError(decision, name, offset);
   return head;
 }
 
 /** What is not zero behind the last good batch was being written when the node died. */
 function tornAt(bytes: Uint8Array, offset: number): Scan["torn"] {
-  const end = endOfBytes(bytes, offset);
+  const end = endOfNonZeroBytes(bytes, offset);
   return end === offset ? null : { offset, bytes: end - offset };
 }

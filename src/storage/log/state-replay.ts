@@ -1,7 +1,7 @@
 /** Rebuilds the state. */
 
-import { StorageDamage } from "../../os/disk.ts";
-import { decisionAt, NO_DECISION, RECORD_KIND } from "../../protocol/record.ts";
+import { CorruptionError } from "../../os/disk.ts";
+import { readControlCommand, NO_COMMAND, RECORD_KIND } from "../../protocol/record.ts";
 import { Derived } from "../../state/replicated-state.ts";
 import { termInRuns } from "../../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";
@@ -23,7 +23,7 @@ export function replayDerived(
   const from = segments.findLastIndex((segment) => segment.head.derived !== null);
   const head = segments[from]?.wholeHead().derived;
   if (head === undefined || head === null)
-    throw new StorageDamage(
+    throw new CorruptionError(
       "no segment header contains a snapshot of the earlier state",
       last.name,
       68,
@@ -49,9 +49,9 @@ export function replayDerived(
     for (const { head: record, offset } of scan.records) {
       const decides = record.kind !== RECORD_KIND.user && record.kind !== RECORD_KIND.noop;
       const decision = decides
-        ? decisionAt(record.kind, segment.opened().readSync(offset, record.bytes), 0)
-        : NO_DECISION;
-      if (typeof decision === "string") throw new StorageDamage(decision, segment.name, offset);
+        ? readControlCommand(record.kind, segment.opened().readSync(offset, record.bytes), 0)
+        : NO_COMMAND;
+      if (typeof decision === "string") throw new CorruptionError(decision, segment.name, offset);
       derived.advance(record, decision);
     }
     if (segment !== last) segment.close();
@@ -59,7 +59,7 @@ export function replayDerived(
   checkHeads(segments, derived.runs);
   const first = derived.runs[0]?.firstIndex ?? lastScan.lastIndex + 1;
   if (derivedKnown && first > base)
-    throw new StorageDamage(
+    throw new CorruptionError(
       `${CONTRADICTION}: none records the term of entry ${base}`,
       last.name,
       0,
@@ -81,6 +81,6 @@ function checkHeads(segments: readonly SegmentFile[], runs: Derived["runs"]): vo
     if (head.derived === null || told === head.termBefore) continue;
     const entry = `entry ${head.firstIndex - 1} has term ${head.termBefore}`;
     const reason = `${CONTRADICTION}: ${entry} in this header, but term ${told} in earlier ones`;
-    throw new StorageDamage(reason, name, 0);
+    throw new CorruptionError(reason, name, 0);
   }
 }

@@ -6,7 +6,12 @@ import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
-import { headsOf, NO_DECISION, readHead, type RecordFields } from "../../protocol/record.ts";
+import {
+  recordHeadersOf,
+  NO_COMMAND,
+  readRecordHeader,
+  type RecordFields,
+} from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import type { NameTable } from "../../state/lease-table.ts";
 import { advance, decisionIn, Derived, type DerivedHead } from "../../state/replicated-state.ts";
@@ -39,7 +44,7 @@ interface LostEntries {
   /** The last index that the log had when corruption was found, or 0 if there is no marker. */
   readonly index: LogIndex;
   raise(index: LogIndex): void;
-  forget(): void;
+  clear(): void;
 }
 
 /** What recovery (or a fresh log) hands over. */
@@ -129,7 +134,7 @@ export class LogStore {
   /** Appends one or more whole records that follow lastIndex; the chain has been verified by the
    *  caller against lastChain. The bytes are copied: their memory may be written to again on
    *  return. `heads`: theirs, where the caller has read them already. */
-  append(records: Uint8Array, heads = headsOf(records)): void {
+  append(records: Uint8Array, heads = recordHeadersOf(records)): void {
     let offset = 0;
     for (const head of heads) {
       assert(
@@ -155,7 +160,7 @@ export class LogStore {
       () => `cannot append index ${firstIndex} after index ${this.lastIndex}`,
     );
     const head = this.cache.make(fields, payloads);
-    this.derived.advance(head, NO_DECISION);
+    this.derived.advance(head, NO_COMMAND);
     this.lastIndex = head.lastIndex;
     this.lastChain = head.chain;
     this.appendedBytes += head.bytes;
@@ -251,14 +256,14 @@ export class LogStore {
   private maybeForgetDamage(): void {
     if (this.writer.installing || this.syncedIndex < this.damagedTo) return;
     const isWhole = this.derivedKnown && this.damage.length === 0;
-    if (isWhole || this.committedIndex >= this.damagedTo) this.note.forget();
+    if (isWhole || this.committedIndex >= this.damagedTo) this.note.clear();
   }
 
   /** Removes the note of how far the corrupt log reached. The caller must know that this log now
    *  holds, durably, every lost entry that was or may still be committed. */
   forgetLostEntries(): void {
     this.heldTo = 0;
-    this.note.forget();
+    this.note.clear();
   }
 
   private pendingBytes(): number {
@@ -439,7 +444,7 @@ export class LogStore {
     if (recent !== undefined) return recent;
     const old = this.read(index, 1);
     if (old === null) return undefined;
-    const head = readHead(old.bytes, 0);
+    const head = readRecordHeader(old.bytes, 0);
     return typeof head === "string" ? undefined : { chain: head.chain, lastIndex: head.lastIndex };
   }
 

@@ -317,7 +317,7 @@ export class LogWriter {
     this.inflight = inflight;
     const startedMs = this.options.clock?.() ?? 0;
     const file = segment.opened();
-    file.sync((error) => {
+    file.fsyncAsync((error) => {
       if (error === null) this.synced(inflight, startedMs);
       else this.fail(error);
     });
@@ -439,7 +439,7 @@ export class LogWriter {
     const { current } = this.segments;
     try {
       this.write(current, null, null);
-      current.opened().syncNow();
+      current.opened().fsyncSync();
     } catch (thrown) {
       this.options.onFatal(toDiskError(thrown, current.name));
     }

@@ -2,10 +2,10 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../../base/assert.ts";
-import { FOUNDINGS_MAX } from "../../base/schema.ts";
+import { MAX_EARLIER_INDEXES } from "../../base/schema.ts";
 import type {
   ClusterId,
-  FoundingRecord,
+  BootstrapRecord,
   Incarnation,
   LogIndex,
   NodeId,
@@ -18,26 +18,31 @@ import {
   DiskFailure,
   type DiskFile,
   orNull,
-  StorageDamage,
+  CorruptionError,
 } from "../../os/disk.ts";
 import type { NameRow } from "../../protocol/leases.ts";
-import { decisionAt, headsOf, isChildsFirst, verifyRecords } from "../../protocol/record.ts";
+import {
+  readControlCommand,
+  recordHeadersOf,
+  startsSuccessorCluster,
+  verifyRecords,
+} from "../../protocol/record.ts";
 import { Derived, type DerivedHead, advance } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { CLUSTER_NAME_FILE } from "../backup-name.ts";
 import {
   createHardState,
-  DAMAGE_FILE,
+  CORRUPTION_MARKER_FILE,
   HARD_STATE_FILE,
-  readNote,
+  readCorruptionMarker,
 } from "../directory/hard-state.ts";
 import {
   beginWipe,
   endWipe,
-  foundingHead,
+  initialStateOf,
   freshIdentity,
   IDENTITY_FILE,
-  identityIn,
+  tryReadIdentity,
   logIdOf,
   syncFiles,
   writeIdentity,
@@ -72,11 +77,11 @@ const MISSING = "the log lost entries to corruption and has not been repaired ye
 
 /** Returns an error if a node's log had entries after `lastIndex` before corruption was found, and
  *  null otherwise. */
-export function missingEntries(disk: Disk, lastIndex: LogIndex): StorageDamage | null {
+export function findMissingEntries(disk: Disk, lastIndex: LogIndex): CorruptionError | null {
   // A note that cannot be read may have named any index.
-  if ((readNote(disk) ?? Infinity) <= lastIndex) return null;
+  if ((readCorruptionMarker(disk) ?? Infinity) <= lastIndex) return null;
   const reason = `${MISSING}; to restore only the remaining entries, use a copy of the directory without this marker file`;
-  return new StorageDamage(reason, DAMAGE_FILE, 0);
+  return new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
 }
 
 /** Reports whether a directory has the files of a backup, even if none of them can be read. */
@@ -96,7 +101,10 @@ export function ownerlessReason(disk: Disk): string {
 export type LogOwner = Pick<LogOptions, "clusterId" | "incarnation">;
 
 /** Whose log lies there; null: there is none, or nobody can tell. */
-export function ownerOf(disk: Disk, identity: Identity | null = identityIn(disk)): LogOwner | null {
+export function logOwnerOf(
+  disk: Disk,
+  identity: Identity | null = tryReadIdentity(disk),
+): LogOwner | null {
   if (identity !== null) {
     const { founding, logIncarnation: incarnation } = identity;
     return founding === null ? null : { clusterId: logIdOf(founding), incarnation };
@@ -119,7 +127,7 @@ export class OfflineLog {
   /** The last entries of a node may never have been committed. */
   readonly lastIndex: LogIndex;
   /** Why there may have been more behind it; null: there was not. */
-  readonly damage: StorageDamage | null;
+  readonly corruption: CorruptionError | null;
   readonly #segments: SegmentList;
   /** No turn ends here, so what was read stays as it is. */
   readonly #memory = new ReadMemory();
@@ -130,10 +138,10 @@ export class OfflineLog {
     clusterId: ClusterId,
     segments: SegmentList,
     lastIndex: LogIndex,
-    damage: StorageDamage | null,
+    damage: CorruptionError | null,
   ) {
     this.clusterId = clusterId;
-    this.damage = damage;
+    this.corruption = damage;
     this.#segments = segments;
     this.firstIndex = Math.max(segments.first.firstIndex, segments.current.head.firstEntry);
     this.lastIndex = lastIndex;
@@ -142,21 +150,21 @@ export class OfflineLog {
   /** Null: there is none, or no entry in it. With `from` it may begin behind what is damaged in
    *  front of that entry. Throws StorageDamage, or DiskError. */
   static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
-    const owner = ownerOf(disk);
+    const owner = logOwnerOf(disk);
     const [oldest] = segmentNames(disk);
     if (oldest === undefined) return null;
-    if (owner === null) throw new StorageDamage(ownerlessReason(disk), oldest, 0);
-    const lost: StorageDamage[] = [];
-    const note = (damage: StorageDamage): void => void lost.push(damage);
+    if (owner === null) throw new CorruptionError(ownerlessReason(disk), oldest, 0);
+    const lost: CorruptionError[] = [];
+    const note = (damage: CorruptionError): void => void lost.push(damage);
     const { segments, scan } = findLog({ disk, ...owner, limits }, from, note);
-    const missing = missingEntries(disk, scan.lastIndex);
+    const missing = findMissingEntries(disk, scan.lastIndex);
     if (missing !== null) note(missing);
     const list = new SegmentList(segments);
     // `read` never reaches the last segment if that one holds no entry.
     if (list.current.firstIndex > scan.lastIndex && !list.current.isHeaderIntact())
-      note(new StorageDamage(CORRUPT_HEADER, list.current.name, 0));
+      note(new CorruptionError(CORRUPT_HEADER, list.current.name, 0));
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
-    return log.lastIndex < log.firstIndex && log.damage === null ? null : log;
+    return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
 
   /** Whole records from the one that contains `index`, at least one, at most `bytesMax` beyond the
@@ -165,7 +173,7 @@ export class OfflineLog {
     const segment = this.#segments.of(index);
     assert(segment !== undefined, () => `entry ${index} is not in the log`);
     if (segment !== this.#verified && !segment.isHeaderIntact())
-      throw new StorageDamage(CORRUPT_HEADER, segment.name, 0);
+      throw new CorruptionError(CORRUPT_HEADER, segment.name, 0);
     this.#verified = segment;
     const read = (): LogRead | null => segment.read(index, bytesMax, this.#memory);
     let found = read();
@@ -177,12 +185,12 @@ export class OfflineLog {
     if (found !== null) return found;
     const gap = segment.gaps.find(({ from, to }) => from <= index && index <= to);
     const reason = gap === undefined ? `entry ${index} cannot be read` : gapText(gap);
-    throw new StorageDamage(reason, segment.name, gap?.offset ?? 0);
+    throw new CorruptionError(reason, segment.name, gap?.offset ?? 0);
   }
 
   /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
    *  StorageDamage, or DiskError. */
-  headBefore(): DerivedHead {
+  stateBeforeFirstEntry(): DerivedHead {
     const { first } = this.#segments;
     const derived = new Derived(first.wholeHead().derived!);
     const { firstIndex } = this.read(this.firstIndex, 0);
@@ -238,9 +246,9 @@ const HARMLESS = [
 ];
 
 /** The reason that `BackupWriter.open` returns for the backup of an unrelated cluster. */
-export const OTHER_CLUSTER = "the directory contains a backup of another cluster";
+export const OTHER_CLUSTER_REASON = "the directory contains a backup of another cluster";
 /** The reason that `BackupWriter.open` returns for the backup of this cluster's predecessor. */
-export const PREDECESSOR =
+export const PREDECESSOR_REASON =
   "the directory contains a backup of the older cluster from which this cluster was restored or recovered";
 
 /** Another run of `raft backup` writes to the same directory, so this run must stop. */
@@ -305,30 +313,30 @@ export class BackupWriter {
   /** Goes on with that cluster's backup, or begins one. A string is the reason why the directory
    *  cannot be one. `runId`: random hex digits, required if other runs may write to the directory
    *  concurrently. Throws StorageDamage, or DiskError. */
-  static open(disk: Disk, founding: FoundingRecord, runId = ""): BackupWriter | string {
+  static open(disk: Disk, founding: BootstrapRecord, runId = ""): BackupWriter | string {
     const owner = { clusterId: logIdOf(founding), incarnation: BACKUP_INCARNATION };
     const names = disk.list();
     if (segmentNames(disk).length === 0) {
       const other = names.find((name) => !HARMLESS.some((known) => known.test(name)));
       if (other !== undefined) return `the directory contains unrelated files, such as "${other}"`;
-      const derived = new Derived(foundingHead(founding), SESSIONS_MAX);
+      const derived = new Derived(initialStateOf(founding), SESSIONS_MAX);
       return BackupWriter.begin(disk, owner, derived, runId);
     }
-    const there = ownerOf(disk);
+    const there = logOwnerOf(disk);
     if (there?.incarnation !== BACKUP_INCARNATION) return "it is the data directory of a node";
-    if (there.clusterId !== owner.clusterId) return OTHER_CLUSTER;
+    if (there.clusterId !== owner.clusterId) return OTHER_CLUSTER_REASON;
     const held = heldBy(disk, owner);
     // A successor shares its predecessor's entries, so matching checksums do not prove that a
     // backup of only those entries is its own.
     const isInherited = held.lastIndex <= (founding.parent?.index ?? 0);
-    if (isInherited && !wasStartedBy(disk, founding)) return PREDECESSOR;
+    if (isInherited && !wasStartedBy(disk, founding)) return PREDECESSOR_REASON;
     return new BackupWriter(disk, owner, held, runId);
   }
 
   /** Reports whether `page`, which starts with the record that contains `lastIndex`, shows the same
    *  history as this backup. */
   matches({ bytes }: LogRead): boolean {
-    return headsOf(bytes)[0]?.chain === this.#held.lastChain;
+    return recordHeadersOf(bytes)[0]?.chain === this.#held.lastChain;
   }
 
   get firstIndex(): LogIndex {
@@ -347,7 +355,7 @@ export class BackupWriter {
    * @param rows - The cluster's encoded session table; empty if it is not available.
    * @param firstIndex - The index at which the backup starts.
    */
-  keepTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
+  setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
     const head = this.#held.derived.headAt(firstIndex, 0);
     // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
     // must reject its retries instead of appending them again.
@@ -380,7 +388,7 @@ export class BackupWriter {
     if ("reason" in verified) return verified.reason;
     let offset = 0;
     for (const { kind, bytes: size } of verified.heads) {
-      const decision = decisionAt(kind, bytes, offset);
+      const decision = readControlCommand(kind, bytes, offset);
       if (typeof decision === "string") return decision;
       offset += size;
     }
@@ -408,7 +416,7 @@ export class BackupWriter {
     this.#put(this.#begun, NOTHING);
     const segmentBytes = this.#begun.offset;
     file.writeSync(0, encodeSegmentHead({ ...head, segmentBytes }));
-    file.syncNow();
+    file.fsyncSync();
     // Some shares cannot rename an open file.
     file.close();
     try {
@@ -495,7 +503,7 @@ export class BackupWriter {
 
 /** Reports whether the given cluster wrote the first segment of a backup. That segment's header
  *  records the initial members of the cluster, whose incarnations are unique. */
-function wasStartedBy(disk: Disk, { founders }: FoundingRecord): boolean {
+function wasStartedBy(disk: Disk, { founders }: BootstrapRecord): boolean {
   const file = disk.open(segmentNames(disk)[0]!, false);
   const head = readSegmentHead(file, true);
   file.close();
@@ -516,10 +524,10 @@ function heldBy(disk: Disk, owner: LogOwner): Held {
   const list = new SegmentList(segments);
   const { first, current: last } = list;
   const [gap] = scan.gaps;
-  if (gap !== undefined) throw new StorageDamage(gapText(gap), last.name, gap.offset);
+  if (gap !== undefined) throw new CorruptionError(gapText(gap), last.name, gap.offset);
   const reached = segments.map(({ name }) => name);
   const other = names.find((name) => !reached.includes(name));
-  if (other !== undefined) throw new StorageDamage(NOT_WHOLE, other, 0);
+  if (other !== undefined) throw new CorruptionError(NOT_WHOLE, other, 0);
   const { derived } = replayDerived(segments, last, scan, SESSIONS_MAX);
   list.close();
   return {
@@ -557,18 +565,18 @@ export function* restore(
   disk: Disk,
   founder: Founder,
 ): Generator<LogIndex, Identity, void> {
-  if (source.damage !== null) throw source.damage;
+  if (source.corruption !== null) throw source.corruption;
   beginWipe(disk);
   const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
   // The old configuration is kept, as in `recover`, so that status knows how many voters the old
   // cluster had. The new cluster's first record replaces it before the node starts.
-  const copy = BackupWriter.begin(disk, owner, new Derived(source.headBefore()));
+  const copy = BackupWriter.begin(disk, owner, new Derived(source.stateBeforeFirstEntry()));
   const earlier: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);
     const problem = copy.add(read, [], source.firstIndex);
-    if (problem !== null) throw new StorageDamage(problem, ".", 0);
-    const foundings = headsOf(read.bytes).filter(isChildsFirst);
+    if (problem !== null) throw new CorruptionError(problem, ".", 0);
+    const foundings = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
     earlier.push(...foundings.map(({ firstIndex }) => firstIndex - 1));
     yield copy.lastIndex;
   }
@@ -594,7 +602,7 @@ export function recover(
   assert(founding !== null, "cannot recover a node that was never bootstrapped");
   const clusterId = logIdOf(founding);
   const onFatal = ({ message }: DiskError): void => {
-    throw new StorageDamage(message, ".", 0);
+    throw new CorruptionError(message, ".", 0);
   };
   const options = { disk, clusterId, incarnation: logIncarnation, founding, limits, nowMs: 0 };
   // It may be a copy. A start makes durable only what else it reads.
@@ -606,10 +614,11 @@ export function recover(
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "the log is empty after it was opened");
   // What the note says is told below, with all that the start has found.
-  if (log.damage !== null && log.damage.file !== DAMAGE_FILE) throw log.damage;
+  if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
+    throw log.corruption;
   if (store.voteFromCommitIndex > 0) {
     const reason = [MISSING, ...store.notes].join("; ");
-    throw new StorageDamage(reason, DAMAGE_FILE, 0);
+    throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
   const { earlier, index } = founding.parent ?? { earlier: [], index: 0 };
   const ends = [...earlier, index].filter((end) => end > 0 && end < log.lastIndex);
@@ -625,17 +634,17 @@ function foundingOn(
   log: OfflineLog,
   earlier: readonly LogIndex[],
   { cluster, id, incarnation }: Founder,
-): FoundingRecord {
+): BootstrapRecord {
   const { clusterId, lastIndex: index } = log;
-  const last = headsOf(log.read(index, 0).bytes).at(-1);
+  const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
   assert(last?.lastIndex === index, "the log ends in the middle of a record");
   const { term, chain } = last;
-  const parent = { clusterId, index, term, chain, earlier: earlier.slice(-FOUNDINGS_MAX) };
+  const parent = { clusterId, index, term, chain, earlier: earlier.slice(-MAX_EARLIER_INDEXES) };
   return { cluster, founders: [{ id, incarnation }], parent };
 }
 
 function identityOf(
-  founding: FoundingRecord,
+  founding: BootstrapRecord,
   logIncarnation: Incarnation,
   { incarnation: freshIncarnation, ...node }: Founder,
 ): Identity {

@@ -1,19 +1,24 @@
 /** Looking at a data directory without opening it: for `raft status`, `raft wipe` and `raft
  *  verify`. Nothing is written. */
 
-import type { FoundingRecord, WallMs } from "../../base/types.ts";
-import { type Disk, DiskFailure, StorageDamage, toDiskError } from "../../os/disk.ts";
+import type { BootstrapRecord, WallMs } from "../../base/types.ts";
+import { type Disk, DiskFailure, CorruptionError, toDiskError } from "../../os/disk.ts";
 import { isDirectory, openOfflineDisk } from "../../os/file-system.ts";
-import { isNeed } from "../../protocol/format.ts";
-import { HARD_STATE_FILE, NO_SLOT, ONE_SLOT, slotsOf } from "../directory/hard-state.ts";
+import { isUnsupportedFormatReason } from "../../protocol/format.ts";
+import {
+  HARD_STATE_FILE,
+  NO_VALID_SLOT_REASON,
+  ONE_INVALID_SLOT_REASON,
+  loadSlots,
+} from "../directory/hard-state.ts";
 import {
   IDENTITY_FILE,
   readIdentity,
-  holdsLog,
+  isRaftStateFile,
   type Identity,
   type IdentityProblem,
 } from "../directory/identity.ts";
-import { entriesBetween } from "../directory/successor.ts";
+import { countEntriesBetween } from "../directory/successor.ts";
 import { segmentNames, creationOf, segmentName } from "../log/file-names.ts";
 import {
   findLog,
@@ -30,9 +35,9 @@ import { LOG_LIMITS } from "../types.ts";
 import {
   isBackupDirectory,
   type LogOwner,
-  missingEntries,
+  findMissingEntries,
   ownerlessReason,
-  ownerOf,
+  logOwnerOf,
 } from "./backup.ts";
 
 /** How often a directory is looked at whose files go away meanwhile. */
@@ -42,7 +47,7 @@ const LOOKS_MAX = 10;
 export interface Inspection {
   readonly identity: Identity | null;
   /** Why this executable leaves it alone: another release wrote it. Null: it need not. */
-  readonly need: string | null;
+  readonly unsupportedReason: string | null;
   /** It is no node's. */
   readonly isBackup: boolean;
   /** Entries that can be read; null when that is not known. */
@@ -66,9 +71,10 @@ export function inspectDisk(disk: Disk): Inspection | null {
   if (!disk.exists(IDENTITY_FILE) && segmentNames(disk).length === 0) return null;
   const read = readIdentity(disk);
   const identity = read === null ? null : read.ok ? read.identity : read.found;
-  const owner = ownerOf(disk, identity);
+  const owner = logOwnerOf(disk, identity);
   const about = {
-    need: read?.ok === false && isNeed(read.reason) ? read.reason : null,
+    unsupportedReason:
+      read?.ok === false && isUnsupportedFormatReason(read.reason) ? read.reason : null,
     identity,
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
@@ -81,7 +87,7 @@ const NOTHING = { entries: 0, lastIndex: 0, lastTerm: 0 };
 const UNKNOWN = { entries: null, lastIndex: null, lastTerm: null };
 
 function lastUseOf(disk: Disk, identity: Identity): WallMs {
-  const files = disk.list().filter(holdsLog);
+  const files = disk.list().filter(isRaftStateFile);
   return Math.max(identity.lastUsedMs, ...files.map((name) => disk.modifiedMs(name) ?? 0));
 }
 
@@ -90,21 +96,28 @@ function lastUseOf(disk: Disk, identity: Identity): WallMs {
 function endOfLog(
   disk: Disk,
   owner: LogOwner,
-  parent: FoundingRecord["parent"],
-): Pick<Inspection, "entries" | "lastIndex" | "lastTerm"> & { readonly need?: string } {
+  parent: BootstrapRecord["parent"],
+): Pick<Inspection, "entries" | "lastIndex" | "lastTerm"> & {
+  readonly unsupportedReason?: string;
+} {
   const options = { disk, ...owner, limits: LOG_LIMITS };
   return whileFilesGo(disk, (creations) => {
     for (const creation of creations.toReversed()) {
       const segment = lookAt(options, creation, creation === creations.at(-1));
-      const problem = segment instanceof StorageDamage ? segment.message : "";
+      const problem = segment instanceof CorruptionError ? segment.message : "";
       const scan = segment instanceof SegmentFile ? tryScan(segment) : problem;
-      if (typeof scan === "string" && isNeed(scan)) return { ...UNKNOWN, need: scan };
+      if (typeof scan === "string" && isUnsupportedFormatReason(scan))
+        return { ...UNKNOWN, unsupportedReason: scan };
       if (!(segment instanceof SegmentFile) || typeof scan === "string") continue;
       if (scan.nextBatch === segment.head.firstBatch) continue;
       const { lastIndex } = scan;
       const { firstEntry } = segment.head;
       const lastTerm = scan.records.at(-1)?.head.term ?? segment.head.termBefore;
-      return { entries: entriesBetween(parent, firstEntry - 1, lastIndex), lastIndex, lastTerm };
+      return {
+        entries: countEntriesBetween(parent, firstEntry - 1, lastIndex),
+        lastIndex,
+        lastTerm,
+      };
     }
     return UNKNOWN;
   });
@@ -180,7 +193,7 @@ export function verifyDirectory(directory: string, isRunning = false): Directory
 export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
   const read = readIdentity(disk);
   const identity = read?.ok === true ? read.identity : null;
-  const owner = ownerOf(disk, identity);
+  const owner = logOwnerOf(disk, identity);
   const isBackup = isBackupDirectory(disk);
   const files: FileReport[] = [];
   if (read?.ok === false) files.push(report(IDENTITY_FILE, "damaged", read.reason, 0));
@@ -227,9 +240,9 @@ function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
 }
 
 function verifyHardState(disk: Disk): FileReport {
-  const slots = slotsOf(disk).length;
-  if (slots === 0) return report(HARD_STATE_FILE, "damaged", NO_SLOT, 0);
-  return report(HARD_STATE_FILE, "good", slots === 2 ? null : ONE_SLOT);
+  const slots = loadSlots(disk).length;
+  if (slots === 0) return report(HARD_STATE_FILE, "damaged", NO_VALID_SLOT_REASON, 0);
+  return report(HARD_STATE_FILE, "good", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
 }
 
 /** What no file alone shows and a start refuses: a segment that others need and is missing, a head
@@ -245,13 +258,13 @@ function addStartDamage(files: FileReport[], options: ScanOptions): void {
 }
 
 /** Looks for the log as a start does, short of replaying it; null when it would be found. */
-function startDamage(options: ScanOptions): StorageDamage | null {
+function startDamage(options: ScanOptions): CorruptionError | null {
   try {
     const { segments, scan } = findLog(options);
     for (const segment of segments) segment.close();
-    return missingEntries(options.disk, scan.lastIndex);
+    return findMissingEntries(options.disk, scan.lastIndex);
   } catch (thrown) {
-    if (thrown instanceof StorageDamage) return thrown;
+    if (thrown instanceof CorruptionError) return thrown;
     throw thrown;
   }
 }
@@ -305,10 +318,10 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
 /** `isLost`: something newer says that it had a head. */
 function headless(
   name: string,
-  found: "blank" | "torn" | StorageDamage,
+  found: "blank" | "torn" | CorruptionError,
   isLost: boolean,
 ): FileReport {
-  if (found instanceof StorageDamage) return report(name, "damaged", found.message, found.offset);
+  if (found instanceof CorruptionError) return report(name, "damaged", found.message, found.offset);
   if (isLost)
     return report(name, "damaged", found === "blank" ? ZEROS : "the segment header is missing", 0);
   if (found === "blank") return report(name, "prepared");
@@ -338,7 +351,7 @@ function verifySegment(segment: SegmentFile): FileReport {
   } catch (thrown) {
     // A running node has deleted it since the list was made.
     if (isGone(thrown)) return { ...range, verdict: "replaced", reason: null, offset: null };
-    const known = thrown instanceof StorageDamage;
+    const known = thrown instanceof CorruptionError;
     const reason = known ? thrown.message : toDiskError(thrown, segment.name).message;
     return { ...range, verdict: "damaged", reason, offset: known ? thrown.offset : 0 };
   }

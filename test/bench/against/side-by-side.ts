@@ -25,7 +25,7 @@
  *  cannot be done, 130 after Ctrl-C or SIGTERM, which print what there is. */
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { ENTRY_BYTES_MAX } from "../../../src/base/limits.ts";
+import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
 import { ENTRY_BYTES_LEAST } from "../../../src/bench/entries.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
@@ -109,7 +109,7 @@ function typed(words: readonly string[], directory: string) {
     .map((word) => wholeOf("--outstanding", word, 1, BENCH.outstandingMax))
     .toSorted((a, b) => a - b);
   const clients = wholeOf("--clients", values.clients, 0, BENCH.clientsMax);
-  const size = wholeOf("--size", values.size, ENTRY_BYTES_LEAST, ENTRY_BYTES_MAX);
+  const size = wholeOf("--size", values.size, ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES);
   needRoom("--outstanding", outstanding.at(-1) ?? 1, size);
   needRoom("--clients", clients, size);
   const seconds = lengthOf("--seconds", values.seconds);

@@ -12,7 +12,7 @@ export class VirtualTime extends Schedule {
     monotonicMs: () => this.nowMs,
     wallMs: () => this.nowMs,
     after: (delayMs, run) => this.after(delayMs, run),
-    soon: (run) => void this.after(0, run),
+    defer: (run) => void this.after(0, run),
   };
 
   after(delayMs: number, run: () => void): () => void {

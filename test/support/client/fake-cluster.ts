@@ -27,7 +27,7 @@ import {
   type NodeReport,
   type PeerReport,
   type ReadRequest,
-  type RefusalCode,
+  type RejectionCode,
   type Request,
   type Response,
 } from "../../../src/protocol/requests.ts";
@@ -586,7 +586,7 @@ export function hintOf(id: number, fields: Partial<Beacon> = {}): Hint {
 }
 
 export function refusal(
-  code: RefusalCode,
+  code: RejectionCode,
   text = "",
   { leader = null, number = null }: Partial<Pick<Refusal, "leader" | "number">> = {},
 ): Refusal {

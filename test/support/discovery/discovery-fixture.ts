@@ -2,7 +2,7 @@
  *  loopback. */
 
 import { createCipheriv, createHash } from "node:crypto";
-import { pack, type Wire } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
 import {
@@ -36,7 +36,7 @@ export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
 }
 
 /** Bytes as a stranger who has read the source can make them. */
-export function forged(fields: readonly Wire[] | Uint8Array, kind: number): Uint8Array {
+export function forged(fields: readonly MsgpackValue[] | Uint8Array, kind: number): Uint8Array {
   const header = Buffer.alloc(16);
   header.set([0x72, 0x42, 2, kind]);
   const cipher = createCipheriv(

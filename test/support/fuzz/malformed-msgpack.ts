@@ -1,7 +1,7 @@
 /** MessagePack as an enemy writes it: every type there is, false lengths, deep nesting, numbers at
  *  every limit. */
 
-import { pack, type Wire } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import { DATAGRAM_BYTES_MAX } from "../../../src/protocol/frames.ts";
 import type { Rolls } from "./bytes.ts";
 
@@ -10,7 +10,10 @@ export interface Raw {
   readonly raw: Uint8Array;
 }
 
-export type HostileWire = Exclude<Wire, readonly Wire[]> | Raw | readonly HostileWire[];
+export type HostileWire =
+  | Exclude<MsgpackValue, readonly MsgpackValue[]>
+  | Raw
+  | readonly HostileWire[];
 
 /** Numbers at the edges of every width that is written or checked anywhere. */
 export const EDGES: readonly number[] = [
@@ -53,7 +56,7 @@ function strange(rolls: Rolls): HostileWire {
 }
 
 /** A valid array with 1 to 3 of its values, at any depth, replaced, removed or doubled. */
-export function disfigure(rolls: Rolls, value: readonly Wire[]): readonly HostileWire[] {
+export function disfigure(rolls: Rolls, value: readonly MsgpackValue[]): readonly HostileWire[] {
   let made: readonly HostileWire[] = value;
   const times = 1 + rolls.below(3);
   for (let i = 0; i < times; i++) made = disfigureOnce(rolls, made);

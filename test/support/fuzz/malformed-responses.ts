@@ -5,7 +5,7 @@
 import * as fc from "fast-check";
 import { unpack } from "msgpackr/unpack";
 import { expect } from "vitest";
-import type { Wire } from "../../../src/base/schema.ts";
+import type { MsgpackValue } from "../../../src/base/schema.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/network.ts";
 import { RaftError } from "../../../src/client/types.ts";
@@ -80,6 +80,9 @@ function spoilt(rolls: Rolls, frame: Frame): Frame {
     case 3:
       return { ...frame, body: body.subarray(0, rolls.below(body.length)) };
     default:
-      return { ...frame, body: packHostile(disfigure(rolls, unpack(body) as readonly Wire[])) };
+      return {
+        ...frame,
+        body: packHostile(disfigure(rolls, unpack(body) as readonly MsgpackValue[])),
+      };
   }
 }

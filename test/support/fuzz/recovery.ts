@@ -3,7 +3,7 @@
 
 import * as fc from "fast-check";
 import { expect } from "vitest";
-import { endOfBytes } from "../../../src/protocol/bytes.ts";
+import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
 import { encodeMembers, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import { BATCH_HEAD_BYTES } from "../../../src/storage/log/batch-header.ts";
@@ -46,7 +46,7 @@ async function directory() {
 /** What there is in front of prepared zeros. */
 function usedOf(disk: MemoryDisk, name: string): Uint8Array {
   const bytes = contentsOf(disk, name);
-  return bytes.subarray(0, endOfBytes(bytes, 0));
+  return bytes.subarray(0, endOfNonZeroBytes(bytes, 0));
 }
 
 const original = await directory();

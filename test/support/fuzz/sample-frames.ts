@@ -1,7 +1,7 @@
 /** One of everything that processes say to each other: frames, requests, answers, beacons. Their
  *  bytes stand in transport/golden.txt, and mutations start from them. */
 
-import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import type { Beacon, Query } from "../../../src/discovery/beacon.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
@@ -51,7 +51,7 @@ const messages: readonly RaftMessage[] = [
   { type: "timeoutNow", ...at },
   { type: "lostData", ...at, matchIndex: 5 },
 ];
-export const founding: FoundingRecord = {
+export const founding: BootstrapRecord = {
   cluster: "g4",
   founders: [
     { id: 1, incarnation: hex16(0x11) },

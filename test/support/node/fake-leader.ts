@@ -7,9 +7,9 @@ import {
   encodePayloads,
   encodeRecord,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
 } from "../../../src/protocol/record.ts";
-import type { RefusalCode } from "../../../src/protocol/requests.ts";
+import type { RejectionCode } from "../../../src/protocol/requests.ts";
 import type { Role } from "../../../src/raft/types.ts";
 import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
 import type { SessionRow } from "../../../src/state/session-table.ts";
@@ -22,13 +22,13 @@ export function payloadsOf(count: number): Uint8Array {
 
 /** A log of heads, as the real one derives sessions and the last user entry from its prefix. */
 export class FakeLeader {
-  heads: RecordHead[] = [];
+  heads: RecordHeader[] = [];
   commitIndex = 0;
   forgottenAt = 0;
   acceptsEntries = true;
   isShort = false;
   term = 1;
-  refuse: RefusalCode | null = null;
+  refuse: RejectionCode | null = null;
   /** Rounds that nobody has answered. */
   readonly rounds: Answer[] = [];
   role: Role = "leader";
@@ -87,7 +87,7 @@ export class FakeLeader {
       ? undefined
       : { lastSequence: last.firstSequence + last.count - 1, lastIndex: last.lastIndex };
   }
-  recordAt(index: number): RecordHead | undefined {
+  recordAt(index: number): RecordHeader | undefined {
     return this.heads.find((head) => head.firstIndex <= index && index <= head.lastIndex);
   }
   read(index: number, bytesMax: number): LogRead | null {
@@ -140,8 +140,8 @@ export class FakeLeader {
     clientId: string,
     firstSequence: number,
     count: number,
-    kind: RecordHead["kind"] = RECORD_KIND.user,
-  ): RecordHead {
+    kind: RecordHeader["kind"] = RECORD_KIND.user,
+  ): RecordHeader {
     const firstIndex = this.lastIndex + 1;
     const head = {
       firstIndex,

@@ -10,7 +10,7 @@ import { randomId } from "../../../src/os/clock.ts";
 import { CALM } from "../../../src/sim/network.ts";
 import { Properties } from "../../../src/sim/properties.ts";
 import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
-import { identityIn } from "../../../src/storage/directory/identity.ts";
+import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
 import { recover } from "../../../src/storage/offline/backup.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import type { Machine } from "./host.ts";
@@ -116,7 +116,7 @@ class WorstDay {
     source.kill();
     const heir = this.#addHeir(source.id);
     heir.copyDisk(source);
-    const before = identityIn(heir.disk)!;
+    const before = tryReadIdentity(heir.disk)!;
     const nowMs = heir.wallAheadMs;
     const born = { incarnation: randomId(entropyOf(this.#random)), nowMs };
     const made = recover(heir.disk, before, born, this.#cluster.plan.limits);
@@ -211,7 +211,7 @@ class WorstDay {
 const memberOf = ({ process }: Pick<Machine, "process">): Member | null => process?.member ?? null;
 
 function knowsChild({ disk }: Machine): boolean {
-  return (identityIn(disk)?.children.length ?? 0) > 0;
+  return (tryReadIdentity(disk)?.children.length ?? 0) > 0;
 }
 
 function leads(machines: readonly Machine[]): boolean {

@@ -8,19 +8,19 @@ import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/type
 import type { Member } from "../../../src/node/replica/replica.ts";
 import type { NameChange } from "../../../src/protocol/leases.ts";
 import {
-  chainOf,
-  decisionAt,
-  isChildsFirst,
-  NO_DECISION,
+  computeChecksum,
+  readControlCommand,
+  startsSuccessorCluster,
+  NO_COMMAND,
   payloadsOf,
-  readHead,
+  readRecordHeader,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
 } from "../../../src/protocol/record.ts";
 import type { Configuration, Core, Vote } from "../../../src/raft/types.ts";
 import {
   HARD_STATE_FILE,
-  readSlots,
+  decodeSlots,
   type Slot,
 } from "../../../src/storage/directory/hard-state.ts";
 import { IDENTITY_FILE } from "../../../src/storage/directory/identity.ts";
@@ -74,7 +74,7 @@ export class DurableDisk {
   }
 
   readHardState(): void {
-    for (const slot of readSlots(this.disk.durableBytes(HARD_STATE_FILE) ?? new Uint8Array(0))) {
+    for (const slot of decodeSlots(this.disk.durableBytes(HARD_STATE_FILE) ?? new Uint8Array(0))) {
       if (this.hardState === null || slot.counter > this.hardState.counter) this.hardState = slot;
       const { term, votedFor } = slot.hardState;
       if (votedFor === null) continue;
@@ -248,11 +248,11 @@ class DurableLog {
     let before = this.at(place.index - 1);
     let { chain, index } = place;
     for (let offset = from; offset < end;) {
-      const head = readHead(bytes, offset);
+      const head = readRecordHeader(bytes, offset);
       if (typeof head === "string" || head.firstIndex !== index) return false;
-      assert(!isChildsFirst(head), "nothing of a cluster's child comes to its own disks");
+      assert(!startsSuccessorCluster(head), "nothing of a cluster's child comes to its own disks");
       if (offset + head.bytes > end) return false;
-      if (chainOf(bytes, offset, head.bytes, chain) !== head.chain) return false;
+      if (computeChecksum(bytes, offset, head.bytes, chain) !== head.chain) return false;
       before = this.#tree.intern(bytes, offset, head, before, place.base);
       records.push(before);
       ({ chain } = head);
@@ -293,7 +293,7 @@ function isNext(bytes: Uint8Array, { offset, seed, number, index, chain }: Place
 
 /** One record as disks hold it. Equal records with equal pasts are the same object. */
 export interface DurableRecord {
-  readonly head: RecordHead;
+  readonly head: RecordHeader;
   /** Null: the log begins here, or damage hid what is before. */
   readonly before: DurableRecord | null;
   /** In force once this record is in the log; null while damage hides it. */
@@ -322,7 +322,7 @@ class RecordTree {
   intern(
     bytes: Uint8Array,
     offset: number,
-    head: RecordHead,
+    head: RecordHeader,
     before: DurableRecord | null,
     base: Configuration | null,
   ): DurableRecord {
@@ -357,7 +357,7 @@ class RecordTree {
   }
 }
 
-function isCopy(a: RecordHead, b: RecordHead): boolean {
+function isCopy(a: RecordHeader, b: RecordHeader): boolean {
   return (
     a.chain === b.chain &&
     a.term === b.term &&
@@ -366,21 +366,21 @@ function isCopy(a: RecordHead, b: RecordHead): boolean {
   );
 }
 
-function hasPast(before: DurableRecord | null, { firstIndex }: RecordHead): boolean {
+function hasPast(before: DurableRecord | null, { firstIndex }: RecordHeader): boolean {
   return before !== null || firstIndex === 1;
 }
 
 function makeRecord(
   bytes: Uint8Array,
   offset: number,
-  head: RecordHead,
+  head: RecordHeader,
   before: DurableRecord | null,
   base: Configuration | null,
 ): DurableRecord {
   const body = bytes.subarray(offset + 8, offset + head.bytes);
   const hashes = (payloadsOf(bytes, offset) ?? []).map((payload) => payloadHash(payload));
-  const read = decisionAt(head.kind, bytes, offset);
-  const decision = typeof read === "string" ? NO_DECISION : read;
+  const read = readControlCommand(head.kind, bytes, offset);
+  const decision = typeof read === "string" ? NO_COMMAND : read;
   const { members, firstEntry = null, change = null } = decision;
   return {
     head,

@@ -1,7 +1,7 @@
 /** The plan of a run, drawn from its seed, so that each seed leaves out another part of the faults
  *  (swarm testing). */
 
-import type { BuggifyPlace } from "../../../src/base/buggify.ts";
+import type { BuggifySite } from "../../../src/base/buggify.ts";
 import type { Random } from "../../../src/base/random.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
@@ -17,7 +17,7 @@ export interface Plan extends ClusterPlan {
   /** How long faults strike, ms of the world; healing comes after. */
   readonly faultsMs: number;
   /** Where production code is nasty now and then: base/buggify.ts. */
-  readonly buggified: readonly BuggifyPlace[];
+  readonly buggified: readonly BuggifySite[];
   /** Names of the nemeses that strike in this run. */
   readonly nemeses: readonly string[];
   /** How many times as often as they say of themselves. */
@@ -58,7 +58,7 @@ export const LIMITS: LogLimits = {
 /** Where half of all logs begin: the entries before are gone. */
 const LATE_START = 101;
 
-const BUGGIFY_PLACES: readonly BuggifyPlace[] = [
+const BUGGIFY_PLACES: readonly BuggifySite[] = [
   "small batch",
   "early segment",
   "short read",

@@ -131,7 +131,7 @@ export class MemoryDisk implements Disk {
     this.keepChanges(this.changes);
   }
 
-  syncDirectorySoon(done: (error: DiskError | null) => void): void {
+  syncDirectoryAsync(done: (error: DiskError | null) => void): void {
     const { generation, changes } = this;
     const begun = [...changes];
     this.schedule(() => {
@@ -293,9 +293,9 @@ export function processDisk(disk: MemoryDisk, { before, synced }: DiskWatcher): 
       disk.syncDirectory();
       synced(".");
     },
-    syncDirectorySoon: (done) => {
+    syncDirectoryAsync: (done) => {
       if (!before(".", false)) return;
-      disk.syncDirectorySoon((error) => {
+      disk.syncDirectoryAsync((error) => {
         if (error === null) synced(".");
         done(error);
       });
@@ -321,7 +321,7 @@ export function stoppedDisk(disk: MemoryDisk, onEnd: (left: MemoryDisk) => void)
 function withFailedSync(disk: MemoryDisk, path: string): MemoryDisk {
   disk.faults.push({ operation: "sync", path: "", code: "EIO", after: 0 });
   try {
-    disk.open(path, false).syncNow();
+    disk.open(path, false).fsyncSync();
   } catch (thrown) {
     if (!(thrown instanceof DiskFailure)) throw thrown;
   }
@@ -365,11 +365,15 @@ class MemoryFile implements DiskFile {
     if (error !== null) throw error;
   }
 
-  sync(done: (error: DiskError | null) => void): void {
+  fsyncAsync(done: (error: DiskError | null) => void): void {
     if (this.begins(true)) this.syncSoon(done);
   }
 
-  writeSoon(position: number, bytes: Uint8Array, done: (error: DiskError | null) => void): void {
+  writeDurablyAsync(
+    position: number,
+    bytes: Uint8Array,
+    done: (error: DiskError | null) => void,
+  ): void {
     if (!this.begins()) return;
     this.soon(
       () => this.put(position, bytes),
@@ -385,14 +389,14 @@ class MemoryFile implements DiskFile {
     return true;
   }
 
-  syncNow(): void {
+  fsyncSync(): void {
     if (!this.begins(true)) return;
     const error = this.complete([...this.inode.pending]);
     if (error !== null) throw error;
     this.watcher.synced(this.path);
   }
 
-  cutSoon(size: number): void {
+  truncateAsync(size: number): void {
     if (!this.begins()) return;
     this.soon(
       () => this.cut(size),

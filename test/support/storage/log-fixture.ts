@@ -8,9 +8,9 @@ import {
   encodeRecord,
   NO_CLIENT,
   payloadsOf,
-  readHead,
+  readRecordHeader,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
@@ -207,9 +207,9 @@ export async function heal(log: LogStore, records: Uint8Array): Promise<boolean>
 }
 
 /** The records of a page. */
-export function* recordsIn(page: Uint8Array): Generator<{ head: RecordHead; bytes: Uint8Array }> {
+export function* recordsIn(page: Uint8Array): Generator<{ head: RecordHeader; bytes: Uint8Array }> {
   for (let offset = 0; offset < page.length;) {
-    const head = readHead(page, offset);
+    const head = readRecordHeader(page, offset);
     if (typeof head === "string") throw new Error(head);
     const end = offset + head.bytes;
     yield { head, bytes: page.subarray(offset, end) };

@@ -7,14 +7,14 @@ import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import { type NameChange, nameChange, type NameRow } from "../../../src/protocol/leases.ts";
 import {
-  type Decision,
-  decisionAt,
-  encodeKeep,
+  type ControlCommand,
+  readControlCommand,
+  encodeRetention,
   encodeMembers,
   encodeTrim,
-  readHead,
+  readRecordHeader,
   RECORD_KIND,
-  type RecordHead,
+  type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
@@ -22,7 +22,7 @@ import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
 import { Derived } from "../../../src/state/replicated-state.ts";
 import type { SessionRow } from "../../../src/state/session-table.ts";
 import type { Summary } from "../../../src/state/summary.ts";
-import { foundingHead } from "../../../src/storage/directory/identity.ts";
+import { initialStateOf } from "../../../src/storage/directory/identity.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { OpenStore } from "../../../src/storage/open.ts";
@@ -42,7 +42,7 @@ import { MemoryDisk, stoppedDisk } from "./fake-disk.ts";
 
 /** One record as the model remembers it. */
 export interface Kept {
-  readonly head: RecordHead;
+  readonly head: RecordHeader;
   readonly hex: string;
 }
 
@@ -155,7 +155,7 @@ export class Model {
     const number = 1 + this.pick(this.commitIndex);
     if (turn === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
     const rule = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
-    return { kind: RECORD_KIND.keep, payload: encodeKeep(rule) };
+    return { kind: RECORD_KIND.keep, payload: encodeRetention(rule) };
   }
 
   /** Somebody claims one of a few names, or gives back what may be his. */
@@ -173,7 +173,7 @@ export class Model {
   }
 
   private keep(record: Uint8Array): void {
-    const head = readHead(record, 0);
+    const head = readRecordHeader(record, 0);
     if (typeof head === "string") throw new Error(head);
     this.kept.push({ head, hex: Buffer.from(record).toString("hex") });
   }
@@ -248,9 +248,9 @@ export class Model {
   }
 
   /** Of another member's segment, which begins behind that record. */
-  protected headBehind(before: RecordHead): Uint8Array {
+  protected headBehind(before: RecordHeader): Uint8Array {
     const firstIndex = before.lastIndex + 1;
-    const derived = new Derived(foundingHead(FOUNDING), SMALL.sessionsMax);
+    const derived = new Derived(initialStateOf(FOUNDING), SMALL.sessionsMax);
     for (const record of this.kept)
       if (record.head.lastIndex < firstIndex) derived.advance(record.head, decisionOf(record));
     return encodeSegmentHead({
@@ -330,7 +330,7 @@ export class Model {
     const { summary } = snapshot.derived;
     const derived = new Derived(snapshot.derived, SMALL.sessionsMax);
     const session = derived.sessions.get.bind(derived.sessions);
-    expectTold({ summary: summary, session }, kept.filter(isPast));
+    expectTold({ summary, session }, kept.filter(isPast));
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
     expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
   }
@@ -369,8 +369,8 @@ function namesOf(records: readonly Kept[]): ReadonlyMap<string, NameRow> {
   return namesIn(table);
 }
 
-function decisionOf({ head, hex }: Kept): Decision {
-  const decision = decisionAt(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
+function decisionOf({ head, hex }: Kept): ControlCommand {
+  const decision = readControlCommand(head.kind, new Uint8Array(Buffer.from(hex, "hex")), 0);
   if (typeof decision === "string") throw new Error(`entry ${head.firstIndex}: ${decision}`);
   return decision;
 }
@@ -387,13 +387,13 @@ function configurationsOf(records: readonly Kept[], baseIndex: LogIndex): readon
     const { members } = decisionOf(record);
     return members === undefined ? [] : [{ index: record.head.firstIndex, members }];
   });
-  const all = [...foundingHead(FOUNDING).configurations, ...changes];
+  const all = [...initialStateOf(FOUNDING).configurations, ...changes];
   return all.slice(all.findLastIndex(({ index }) => index <= baseIndex));
 }
 
 /** What of a summary has nothing to do with clients. */
 function summaryOf(records: readonly Kept[]): Omit<Summary, "lastUserIndex" | "forgottenAt"> {
-  let { trim, keep, format } = foundingHead(FOUNDING).summary;
+  let { trim, keep, format } = initialStateOf(FOUNDING).summary;
   for (const record of records) {
     const { firstIndex: index } = record.head;
     const { firstEntry, keep: rule, format: raised = format } = decisionOf(record);

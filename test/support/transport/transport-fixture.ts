@@ -1,6 +1,6 @@
 /** Endpoints over an in-memory network with virtual time, for the tests of this folder. */
 
-import { type Address, addressText } from "../../../src/base/hosts.ts";
+import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { ClusterId, NodeIdentity } from "../../../src/base/types.ts";
 import type { Entropy } from "../../../src/os/clock.ts";
@@ -138,7 +138,7 @@ export class Network {
     const transmit = (datagram: Uint8Array, at: Address) => this.inject(datagram, address, at);
     const parts = { entropy: seededEntropy(this.#strangers), transmit };
     const stranger = new Stranger(address, parts, hello, key);
-    this.ears.set(addressText(address), (...heard) => stranger.receive(...heard));
+    this.ears.set(formatAddress(address), (...heard) => stranger.receive(...heard));
     stranger.ask(to, this.nowMs);
     this.run(5);
     return stranger;
@@ -178,8 +178,8 @@ export class Network {
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
     this.#flying = this.#flying.filter((d) => d.atMs > nextMs);
     for (const { datagram, from, to } of due) {
-      const party = this.parties.get(addressText(to));
-      if (party === undefined) this.ears.get(addressText(to))?.(datagram, from, nextMs);
+      const party = this.parties.get(formatAddress(to));
+      if (party === undefined) this.ears.get(formatAddress(to))?.(datagram, from, nextMs);
       else party.endpoint.receive(datagram, from, nextMs);
     }
     for (const party of this.parties.values()) {
@@ -210,14 +210,14 @@ export class Network {
   }
 
   move(party: Party, address: Address): void {
-    this.parties.delete(addressText(party.address));
+    this.parties.delete(formatAddress(party.address));
     party.address = address;
     if (party.hello !== null) party.hello = { ...party.hello, addresses: [address] };
-    this.parties.set(addressText(address), party);
+    this.parties.set(formatAddress(address), party);
   }
 
   stop(party: Party): void {
-    this.parties.delete(addressText(party.address));
+    this.parties.delete(formatAddress(party.address));
   }
 
   #join(spec: Spec, self: EndpointOptions["self"], hello: NodeHello | null): Party {
@@ -250,7 +250,7 @@ export class Network {
       onDouble: (heard) => party.doubles.push(heard),
     });
     const whole = Object.assign(party, { endpoint });
-    this.parties.set(addressText(address), whole);
+    this.parties.set(formatAddress(address), whole);
     return whole;
   }
 

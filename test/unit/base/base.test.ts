@@ -8,14 +8,14 @@ import { assert, InvariantError } from "../../../src/base/assert.ts";
 import { setBuggify, buggify } from "../../../src/base/buggify.ts";
 import {
   type Address,
-  addressText,
+  formatAddress,
   isIpv4,
   isLoopback,
-  outerAddress,
+  externalAddress,
   parseAddress,
-  userAndHost,
+  splitUserHost,
 } from "../../../src/base/hosts.ts";
-import { idAt } from "../../../src/base/ids.ts";
+import { readId } from "../../../src/base/ids.ts";
 import { printable, printableJson } from "../../../src/base/text.ts";
 
 it.each([
@@ -63,13 +63,13 @@ it.each([
   ["lab-07", "", "lab-07"],
   ["", "", ""],
 ])("%s is user and machine", (text, user, host) => {
-  expect(userAndHost(text)).toEqual({ user, host });
+  expect(splitUserHost(text)).toEqual({ user, host });
 });
 
 it("an address is read back from its text, and nothing else is one", () => {
   fc.assert(
     fc.property(fc.ipV4(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {
-      expect(parseAddress(addressText({ host, port }))).toEqual({ host, port });
+      expect(parseAddress(formatAddress({ host, port }))).toEqual({ host, port });
     }),
   );
   for (const text of ["", "10.0.0.8", "10.0.0.8:", "10.0.0.8:0", "10.0.0.8:65536", "lab:7401"])
@@ -81,12 +81,12 @@ it("a node that was met over loopback or a bridge of its machine is known to oth
     host,
     port: 7_402,
   })) as [Address, Address, Address];
-  expect(outerAddress(near, [far, other, near])).toEqual(far);
-  expect(outerAddress(other, [far])).toEqual(other);
-  expect(outerAddress(near, [])).toEqual(near);
+  expect(externalAddress(near, [far, other, near])).toEqual(far);
+  expect(externalAddress(other, [far])).toEqual(other);
+  expect(externalAddress(near, [])).toEqual(near);
   // A bridge of that machine stands behind loopback.
-  expect(outerAddress(other, [far, near, other])).toEqual(far);
-  expect(outerAddress(other, [other, near])).toEqual(other);
+  expect(externalAddress(other, [far, near, other])).toEqual(far);
+  expect(externalAddress(other, [other, near])).toEqual(other);
 });
 
 describe("the text of an id", () => {
@@ -104,7 +104,7 @@ describe("the text of an id", () => {
         for (const [list, wish] of reads) {
           const at = Math.min(wish, list.length - 16);
           const expected = Buffer.from(list.slice(at, at + 16)).toString("hex");
-          expect(idAt(list, at)).toBe(expected);
+          expect(readId(list, at)).toBe(expected);
         }
       }),
       { numRuns: 300 },
@@ -116,7 +116,7 @@ describe("the text of an id", () => {
     for (let byte = 8; byte < 16; byte++) {
       const other = place.with(byte, 0xee);
       for (const one of [place, other, place, other])
-        expect(idAt(one, 0)).toBe(Buffer.from(one).toString("hex"));
+        expect(readId(one, 0)).toBe(Buffer.from(one).toString("hex"));
     }
   });
 });

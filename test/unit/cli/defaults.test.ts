@@ -9,7 +9,7 @@ import { readLogSettings } from "../../../src/cli/output/logger.ts";
 import { allCommands } from "../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../src/client/client.ts";
-import { datagramSizes } from "../../../src/os/host.ts";
+import { datagramSizeLimits } from "../../../src/os/host.ts";
 import { commandContext, endOf, linuxMachine, parseLine } from "../../support/cli/cli-fixture.ts";
 
 /** The arguments without which a command does not get as far as connecting. */
@@ -45,7 +45,7 @@ async function effectOf(command: RaftCommand, option: string, typed: readonly st
     readLogSettings(args),
     context,
   ).nodes;
-  return [founders, timings, datagramSizes(mtuBytes)({ host: "203.0.113.1", port: 7401 })];
+  return [founders, timings, datagramSizeLimits(mtuBytes)({ host: "203.0.113.1", port: 7401 })];
 }
 
 const options = (await allCommands()).flatMap((command) =>

@@ -9,7 +9,11 @@ import { RaftError } from "../../../src/client/types.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { openRealDisk } from "../../../src/os/file-system.ts";
 import type { NodeReport } from "../../../src/protocol/requests.ts";
-import { clusterIdOf, identityIn, type Identity } from "../../../src/storage/directory/identity.ts";
+import {
+  clusterIdOf,
+  tryReadIdentity,
+  type Identity,
+} from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { REPORT } from "../../support/fuzz/sample-frames.ts";
@@ -89,11 +93,11 @@ async function recover(
   const run = () => recoverHere(session, null, isSure, context);
   const ended = await endOf(run());
   lock?.release();
-  const founding = identityIn(disk)?.founding;
+  const founding = tryReadIdentity(disk)?.founding;
   const isChild = (founding?.parent ?? null) !== null;
   if (isChild) {
     expect(await run(), "typed again it founds nothing").toBe(0);
-    expect(identityIn(disk)?.founding).toEqual(founding);
+    expect(tryReadIdentity(disk)?.founding).toEqual(founding);
   }
   return { ...ended, said: said.join("\n"), isChild };
 }

@@ -1,7 +1,7 @@
 /** A client uses one cluster ID only. Scripted nodes on virtual time. */
 
 import { describe, expect, it } from "vitest";
-import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
 import {
@@ -168,7 +168,7 @@ describe("a bound client", () => {
 });
 
 describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
-  const first: FoundingRecord = { cluster: "raft", founders: [], parent: null };
+  const first: BootstrapRecord = { cluster: "raft", founders: [], parent: null };
   const superseded = { founding: first, children: [{ clusterId: NEW, outlived: false }] };
 
   async function recover(): ReturnType<typeof connectedWith> {

@@ -30,7 +30,7 @@ async function sendAndStall(step: number, { isResponseLost }: { isResponseLost: 
       if (++immediates === step) stalls.push((time.nowMs += STALL_MS));
       run();
     });
-  Object.assign(time.clock, { soon });
+  Object.assign(time.clock, { defer: soon });
   return { cluster, sent, stalls, appends };
 }
 

@@ -7,11 +7,11 @@ import {
   encodeQuery,
   isDiscoveryDatagram,
 } from "../../../src/discovery/beacon.ts";
-import type { Wire } from "../../../src/base/schema.ts";
+import type { MsgpackValue } from "../../../src/base/schema.ts";
 import { beaconOf, bootId, forged } from "../../support/discovery/discovery-fixture.ts";
 
 /** The fields of a good beacon, as packed. */
-function fieldsOf(): Wire[] {
+function fieldsOf(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
 
@@ -34,7 +34,7 @@ describe("beacons and questions", () => {
 
   it("are refused when a well sealed field is wrong", () => {
     expect(decodeDiscovery(forged(fieldsOf(), 2))).toMatchObject({ type: "beacon" });
-    const wrong: readonly (readonly [number, Wire])[] = [
+    const wrong: readonly (readonly [number, MsgpackValue])[] = [
       ...["", "-raft", "a/b", "x".repeat(33), 1].map((cluster) => [0, cluster] as const),
       ...[2, "closed"].map((auth) => [1, auth] as const),
       [2, 2 ** 32],

@@ -1,7 +1,7 @@
 /** Who waits when a cluster was founded on the log of another one that may live. */
 
 import { describe, expect, it } from "vitest";
-import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { childrenHeard, heirOf } from "../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../src/storage/directory/identity.ts";
@@ -9,7 +9,7 @@ import { FOUNDING } from "../../support/storage/log-fixture.ts";
 
 type Said = Pick<NodeHello, "founding" | "children">;
 
-function childOf(of: FoundingRecord, index: number, digit: string): FoundingRecord {
+function childOf(of: BootstrapRecord, index: number, digit: string): BootstrapRecord {
   const founders = [{ id: 3, incarnation: digit.repeat(32) }];
   const earlier = of.parent === null ? [] : [...of.parent.earlier, of.parent.index];
   const parent = { clusterId: logIdOf(of), index, term: 1, chain: 1, earlier };
@@ -18,7 +18,7 @@ function childOf(of: FoundingRecord, index: number, digit: string): FoundingReco
 
 const CHILD = childOf(FOUNDING, 20, "7");
 const ID = clusterIdOf(CHILD);
-const hears = (founding: FoundingRecord): Said => ({ founding, children: [] });
+const hears = (founding: BootstrapRecord): Said => ({ founding, children: [] });
 const WAITS = [{ clusterId: ID, outlived: false }];
 const OUTLIVED = [{ clusterId: ID, outlived: true }];
 

@@ -37,7 +37,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     ground: {
       lock: () => ({
         ok: true,
-        lock: { describe: () => {}, release: () => {}, abandon: () => {} },
+        lock: { updateHolder: () => {}, release: () => {}, abandon: () => {} },
       }),
       openDisk: () => disk,
       isNetworkDisk: () => false,

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
-import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { openKey, RaftClient, startNode } from "../../../src/index.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { NodeLoop } from "../../../src/node/event-loop.ts";
@@ -49,7 +49,7 @@ describe("a fresh process that hears its id from another one", () => {
     ["stays when its incarnation is the larger one of equals", asOld, null, Infinity],
   ])("%s", async (_, other, signed, endsMs) => {
     const time = new VirtualTime();
-    let founding: FoundingRecord | null = null;
+    let founding: BootstrapRecord | null = null;
     const own = { id: 2, incarnation: "2a", uptimeMs: 10_000 };
     const parts = {
       options: { dataDir: "d2" },

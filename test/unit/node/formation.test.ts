@@ -1,7 +1,7 @@
 /** Founding by meeting and signing, rule by rule. */
 
 import { describe, expect, it } from "vitest";
-import type { FoundingRecord, NodeId } from "../../../src/base/types.ts";
+import type { BootstrapRecord, NodeId } from "../../../src/base/types.ts";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
 import {
   nameOf,
@@ -15,7 +15,7 @@ import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
 import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
 
-function recordOf(...incarnations: string[]): FoundingRecord {
+function recordOf(...incarnations: string[]): BootstrapRecord {
   return foundingRecord(
     CLUSTER,
     incarnations.map((incarnation) => ({ id: Number.parseInt(incarnation, 10), incarnation })),
@@ -26,7 +26,7 @@ const R = recordOf("1a", "2a", "3a");
 
 function founder(
   id: NodeId,
-  record: FoundingRecord | null = null,
+  record: BootstrapRecord | null = null,
   { incarnation = `${id}a`, member = false } = {},
 ): Formation {
   const founders = [1, 2, 3];

@@ -2,12 +2,12 @@
  *  copies. */
 
 import { describe, expect, it } from "vitest";
-import type { KeepRule } from "../../../src/base/types.ts";
+import type { RetentionPolicy } from "../../../src/base/types.ts";
 import type { MemberParts } from "../../../src/node/replica/replica.ts";
 import { firstKept, Keeping } from "../../../src/node/replica/retention.ts";
-import { encodeKeep, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
 
-const ALL: KeepRule = { bytes: null, ageMs: null };
+const ALL: RetentionPolicy = { bytes: null, ageMs: null };
 
 /** Closed segments of so many bytes and ten entries each, the newest of them written at 1, 2, 3 ms;
  *  and what is in the one in use. */
@@ -29,7 +29,9 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
 }
 
 describe("the first entry that is kept", () => {
-  it.each<[string, Partial<KeepRule>, ReturnType<typeof logOf>, number, number | null, number]>([
+  it.each<
+    [string, Partial<RetentionPolicy>, ReturnType<typeof logOf>, number, number | null, number]
+  >([
     ["by no rule", {}, logOf([4, 4, 4], 2), 32, 99, 1],
     ["by size: at least that much stays", { bytes: 8 }, logOf([4, 4, 4], 2), 32, null, 11],
     ["... and of a quiet log nothing more goes", { bytes: 8 }, logOf([4, 4, 2], 0), 32, null, 1],
@@ -85,7 +87,7 @@ describe("a rule that is typed", () => {
     log.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([
-      { kind: RECORD_KIND.keep, payload: encodeKeep(rule) },
+      { kind: RECORD_KIND.keep, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
     log.summary.keep = { index: 40, rule: ALL };

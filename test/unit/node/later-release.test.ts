@@ -3,12 +3,12 @@
 
 import { expect, it, vi } from "vitest";
 import type * as Format from "../../../src/protocol/format.ts";
-import { FORMAT } from "../../../src/protocol/format.ts";
+import { CURRENT_FORMAT } from "../../../src/protocol/format.ts";
 import { encodeFormat, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld, type Part } from "../../support/fuzz/replica-fixture.ts";
 
-const LATER = FORMAT + 100;
+const LATER = CURRENT_FORMAT + 100;
 const STEP_MS = 10;
 /** A minute of the world. */
 const STEPS_MAX = 6_000;
@@ -18,7 +18,7 @@ const release = vi.hoisted(() => ({ knows: 0 }));
 
 vi.mock("../../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
-  isKnown: (format: number) => format <= release.knows,
+  isSupportedFormat: (format: number) => format <= release.knows,
 }));
 
 it("they refuse that record, elect another leader, and it is taken back", () => {
@@ -32,7 +32,7 @@ it("they refuse that record, elect another leader, and it is taken back", () => 
       expect(step).toBeLessThan(STEPS_MAX);
       world.turn(STEP_MS);
       for (const sent of world.flying.splice(0)) {
-        release.knows = later === null || later === world.part(sent.to) ? LATER : FORMAT;
+        release.knows = later === null || later === world.part(sent.to) ? LATER : CURRENT_FORMAT;
         world.deliver(sent);
       }
       release.knows = LATER;
@@ -45,9 +45,9 @@ it("they refuse that record, elect another leader, and it is taken back", () => 
   expect(leader.member.log.summary.format).toBe(LATER);
   until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
   expect(world.parts.map(({ member }) => member.log.summary.format)).toEqual([
-    FORMAT,
-    FORMAT,
-    FORMAT,
+    CURRENT_FORMAT,
+    CURRENT_FORMAT,
+    CURRENT_FORMAT,
   ]);
   expect(isLeader(leader)).toBe(false);
 });

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { HandOver } from "../../../src/node/replica/leadership-transfer.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
-import type { KeepRequest, Response } from "../../../src/protocol/requests.ts";
+import type { RetentionRequest, Response } from "../../../src/protocol/requests.ts";
 import type { Core } from "../../../src/raft/types.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
@@ -31,7 +31,7 @@ it("tells an operator what became of an order once that is decided, or that nobo
     };
     const answer = (response: Response): void =>
       void answers.push(response.type === "refused" ? response.code : response.type);
-    member.offerKeep(request as KeepRequest, answer);
+    member.offerKeep(request as RetentionRequest, answer);
   };
   keep(7);
   world.turn(10);

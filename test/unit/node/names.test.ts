@@ -13,7 +13,11 @@ import {
   type NameKind,
   REMEMBERED_JOBS_MAX,
 } from "../../../src/protocol/leases.ts";
-import { decisionOf, RECORD_KIND, type RecordKind } from "../../../src/protocol/record.ts";
+import {
+  decodeControlCommand,
+  RECORD_KIND,
+  type RecordKind,
+} from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
 import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
 
@@ -56,7 +60,7 @@ class Leader {
   }
 
   append(kind: RecordKind, payload: Uint8Array): number {
-    const { change } = decisionOf(kind, payload) ?? {};
+    const { change } = decodeControlCommand(kind, payload) ?? {};
     this.log.lastIndex++;
     this.log.names.apply(change!, this.log.lastIndex, this.nowMs);
     return this.log.lastIndex;

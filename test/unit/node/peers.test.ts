@@ -2,7 +2,7 @@
  *  under an id, and where. */
 
 import { describe, expect, it } from "vitest";
-import type { FoundingRecord } from "../../../src/base/types.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { AddressBook } from "../../../src/node/address-book.ts";
 import { peerReports } from "../../../src/node/peer-reports.ts";
 import { Peers } from "../../../src/node/peers.ts";
@@ -108,7 +108,7 @@ it.each([
   );
   peers.remember(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
   const theirs = founders === null ? null : { founders: founders.map((id) => ({ id })) };
-  expect(peers.freeId(theirs as FoundingRecord | null)).toBe(free);
+  expect(peers.freeId(theirs as BootstrapRecord | null)).toBe(free);
 });
 
 describe("a report", () => {

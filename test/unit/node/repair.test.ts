@@ -86,7 +86,7 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   };
   const slow = Object.create(log, { readStored: { value: readStored } }) as LogStore;
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
-  const scrub = new Scrub(slow, { ...clock, after: () => () => {}, soon: () => {} });
+  const scrub = new Scrub(slow, { ...clock, after: () => () => {}, defer: () => {} });
   /** Runs until a round has ended; gives the part of that time that went into it. */
   const round = (): number => {
     const { endedMs } = scrub;

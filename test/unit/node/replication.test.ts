@@ -7,7 +7,7 @@ import type { MemberParts } from "../../../src/node/replica/replica.ts";
 import { Replication } from "../../../src/node/replica/replication.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import {
-  chainSeed,
+  checksumSeed,
   encodeMembers,
   encodePayloads,
   encodeRecord,
@@ -27,7 +27,7 @@ import {
 import { begun } from "../../support/storage/log-fixture.ts";
 
 const PEER = { id: 2, incarnation: "22".repeat(16), bootId: "bb".repeat(16) };
-const SEED = chainSeed("ab".repeat(16));
+const SEED = checksumSeed("ab".repeat(16));
 
 function record(
   firstIndex: number,

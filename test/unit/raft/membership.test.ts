@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import * as fc from "fast-check";
-import { MEMBERS_MAX } from "../../../src/base/limits.ts";
+import { MAX_MEMBERS } from "../../../src/base/limits.ts";
 import { changeMembers, majorityOf, votingPairsChanged } from "../../../src/raft/membership.ts";
 import type { Configuration, Member, MembershipChange } from "../../../src/raft/types.ts";
 import { Cluster } from "../../support/raft/cluster-fixture.ts";
@@ -41,7 +41,7 @@ describe("changes of a configuration", () => {
   it("a cluster has at most 16 members", () => {
     const full: Configuration = {
       index: 0,
-      members: membersOf(Array.from({ length: MEMBERS_MAX }, (_, at) => at + 1)),
+      members: membersOf(Array.from({ length: MAX_MEMBERS }, (_, at) => at + 1)),
     };
     expect(problem(full, { type: "addLearner", id: 17, incarnation: "x" })).toMatch(/more than 16/);
   });
@@ -68,9 +68,9 @@ describe("changes of a configuration", () => {
   it("any change moves at most one voting pair, so that old and new majorities share a voter", () => {
     const id = fc.oneof(
       fc.integer({ min: 1, max: 6 }),
-      fc.integer({ min: MEMBERS_MAX - 1, max: MEMBERS_MAX + 2 }),
+      fc.integer({ min: MAX_MEMBERS - 1, max: MAX_MEMBERS + 2 }),
     );
-    const voters = fc.constantFrom(1, 2, 3, MEMBERS_MAX - 1, MEMBERS_MAX);
+    const voters = fc.constantFrom(1, 2, 3, MAX_MEMBERS - 1, MAX_MEMBERS);
     const incarnation = fc.constantFrom("a", "b", "c");
     const change: fc.Arbitrary<MembershipChange> = fc.oneof(
       fc.record({
@@ -93,7 +93,7 @@ describe("changes of a configuration", () => {
           if ("problem" in changed) continue;
           expect(votingPairsChanged(members, changed.members)).toBeLessThanOrEqual(1);
           expect(changed.members.some((member) => member.role === "voter")).toBe(true);
-          expect(changed.members.length).toBeLessThanOrEqual(MEMBERS_MAX);
+          expect(changed.members.length).toBeLessThanOrEqual(MAX_MEMBERS);
           members = changed.members;
         }
       }),

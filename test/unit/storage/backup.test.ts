@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { type Disk, StorageDamage } from "../../../src/os/disk.ts";
+import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { segmentNames } from "../../../src/storage/log/file-names.ts";
 import { readSegmentHead } from "../../../src/storage/log/segment-file.ts";
@@ -311,10 +311,10 @@ describe("damage in a backup", () => {
       cut.cutFile(last, size);
       expect(verifyDisk(cut).ok, `${size} of ${bytes}`).toBe(false);
       expect(() => opened(cut)).toThrow();
-      expect(OfflineLog.open(cut)?.damage, `${size} of ${bytes}`).toMatchObject({ file: last });
+      expect(OfflineLog.open(cut)?.corruption, `${size} of ${bytes}`).toMatchObject({ file: last });
       // A copy that took its room first.
       cut.overwrite(last, size, new Uint8Array(bytes - size));
-      expect(OfflineLog.open(cut)?.damage, `zeros from ${size}`).toMatchObject({ file: last });
+      expect(OfflineLog.open(cut)?.corruption, `zeros from ${size}`).toMatchObject({ file: last });
     }
     disk.remove(middle);
     const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "damaged");
@@ -358,7 +358,7 @@ describe("a stopped node's log", () => {
     log?.close();
     // Without its head a segment tells nothing: what is asked for may lie behind it.
     disk.overwrite(segmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
-    expect(() => heldTexts(disk)).toThrow(StorageDamage);
+    expect(() => heldTexts(disk)).toThrow(CorruptionError);
     const rest = heldTexts(disk, 50);
     expect(rest.length).toBeGreaterThan(10);
     expect(all.slice(-rest.length)).toEqual(rest);
@@ -369,7 +369,7 @@ describe("a stopped node's log", () => {
     const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
     const newest = segmentNames(disk).findLast(isUsed) ?? "";
     disk.overwrite(newest, 20, new Uint8Array(8));
-    expect(OfflineLog.open(disk, undefined, SMALL)?.damage).toMatchObject({ file: newest });
+    expect(OfflineLog.open(disk, undefined, SMALL)?.corruption).toMatchObject({ file: newest });
     const rest = heldTexts(disk);
     expect(rest.length).toBeGreaterThan(30);
     expect(all.slice(0, rest.length)).toEqual(rest);

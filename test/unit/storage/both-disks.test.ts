@@ -122,11 +122,13 @@ async function lifeOf(
     } else if (turn < 0.35) {
       tell(`write ${file.path}`, () => file.writeSync(position, bytes));
     } else if (turn < 0.5) {
-      await together(`write ${file.path} soon`, (done) => file.writeSoon(position, bytes, done));
+      await together(`write ${file.path} soon`, (done) =>
+        file.writeDurablyAsync(position, bytes, done),
+      );
     } else if (turn < 0.6) {
-      await together(`sync ${file.path}`, (done) => file.sync(done));
+      await together(`sync ${file.path}`, (done) => file.fsyncAsync(done));
     } else if (turn < 0.65) {
-      tell(`sync ${file.path} now`, () => file.syncNow());
+      tell(`sync ${file.path} now`, () => file.fsyncSync());
       // Where the system cannot, zeros are written.
       const had = isOpen ? file.size() : 0;
       const room = new Uint8Array(Math.max(0, position + PAGE_BYTES - had));
@@ -135,16 +137,16 @@ async function lifeOf(
       });
     } else if (turn < 0.7) {
       // One that changes nothing could not be waited for.
-      tell(`cut ${file.path}`, () => position < file.size() && file.cutSoon(position));
+      tell(`cut ${file.path}`, () => position < file.size() && file.truncateAsync(position));
       if (isOpen) await cutTo(file, position);
     } else if (turn < 0.78) {
       const reports = (): unknown => told.push("a closed file reported");
       // Of a write only a part may be done then: here it changes nothing.
       const same = isOpen ? file.readSync(PAGE_BYTES, PAGE_BYTES) : bytes;
       const work = pick([
-        () => file.sync(reports),
-        () => file.writeSoon(PAGE_BYTES, same, reports),
-        () => file.cutSoon(position),
+        () => file.fsyncAsync(reports),
+        () => file.writeDurablyAsync(PAGE_BYTES, same, reports),
+        () => file.truncateAsync(position),
       ]);
       tell(`close ${file.path} at work`, () => {
         work();
@@ -168,7 +170,7 @@ async function lifeOf(
       const to = pick(NAMES);
       tell(`rename ${name} ${to}`, () => disk.rename(name, to));
     } else {
-      await together("sync the directory", (done) => disk.syncDirectorySoon(done));
+      await together("sync the directory", (done) => disk.syncDirectoryAsync(done));
     }
     tell("files", () => disk.list().join(" "));
     for (const open of files) {

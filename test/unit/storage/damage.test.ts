@@ -203,7 +203,7 @@ it("brings no segment back that was let go while it was written anew", async () 
   let goOn = (): void => {};
   const slow = altered(disk, (file) => {
     if (!file.path.endsWith(".healing")) return {};
-    return { writeSoon: (...what) => void (goOn = () => file.writeSoon(...what)) };
+    return { writeDurablyAsync: (...what) => void (goOn = () => file.writeDurablyAsync(...what)) };
   });
   const { log } = open(slow);
   const right = found(log, 2)!.bytes.slice();

@@ -11,9 +11,9 @@ describe("a cut", () => {
     const file = disk.open("a", true);
     disk.syncDirectory();
     for (const position of [0, 6]) file.writeSync(position, new Uint8Array(4).fill(7));
-    file.cutSoon(3);
+    file.truncateAsync(3);
     await settled();
-    file.syncNow();
+    file.fsyncSync();
     disk.powerCut(() => 0);
     expect(disk.open("a", false).readSync(0, 10)).toEqual(new Uint8Array(3).fill(7));
   });
@@ -21,7 +21,7 @@ describe("a cut", () => {
 
 describe("a write off the loop", () => {
   const told = (file: DiskFile, bytes: Uint8Array): Promise<DiskError | null> =>
-    new Promise((resolve) => file.writeSoon(2, bytes, resolve));
+    new Promise((resolve) => file.writeDurablyAsync(2, bytes, resolve));
 
   it("survives a power cut once it was told", async () => {
     const disk = new MemoryDisk();
@@ -56,9 +56,9 @@ describe("a sync that is under way", () => {
       const file = disk.open("a", true);
       disk.syncDirectory();
       file.writeSync(0, byte(1));
-      file.sync(() => {});
+      file.fsyncAsync(() => {});
       file.writeSync(0, byte(2));
-      file.sync(() => {});
+      file.fsyncAsync(() => {});
       file.writeSync(0, byte(3));
       for (const at of order) ends[at]?.();
       expect(disk.durableBytes("a")).toEqual(byte(2));
@@ -68,7 +68,7 @@ describe("a sync that is under way", () => {
   it("covers the names that were there when it began", () => {
     const { disk, ends } = slow();
     disk.open("a", true);
-    disk.syncDirectorySoon(() => {});
+    disk.syncDirectoryAsync(() => {});
     disk.rename("a", "b");
     disk.open("c", true);
     ends[0]?.();

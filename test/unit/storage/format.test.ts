@@ -3,7 +3,11 @@
 import { describe, expect, it, vi } from "vitest";
 import { version } from "../../../package.json";
 import type * as Format from "../../../src/protocol/format.ts";
-import { FORMAT, formatOf, needText } from "../../../src/protocol/format.ts";
+import {
+  CURRENT_FORMAT,
+  versionToFormat,
+  unsupportedFormatReason,
+} from "../../../src/protocol/format.ts";
 import { encodeFormat } from "../../../src/protocol/record.ts";
 import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
 import { type LogStore } from "../../../src/storage/log/store.ts";
@@ -21,7 +25,7 @@ import {
 } from "../../support/storage/log-fixture.ts";
 import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
-const LATER = FORMAT + 100;
+const LATER = CURRENT_FORMAT + 100;
 const BIG = "x".repeat(6_000);
 
 /** The newest format that the executable at work knows. */
@@ -29,7 +33,7 @@ const release = vi.hoisted(() => ({ knows: 0 }));
 
 vi.mock("../../../src/protocol/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
-  isKnown: (format: number) => format <= release.knows,
+  isSupportedFormat: (format: number) => format <= release.knows,
 }));
 
 function newLog(): { disk: MemoryDisk; log: LogStore } {
@@ -54,9 +58,12 @@ function contents(disk: MemoryDisk): readonly string[] {
 /** The release before finds what it does not know: it says which one is needed, and changes
  *  nothing. */
 function expectRefused(disk: MemoryDisk): void {
-  release.knows = FORMAT;
+  release.knows = CURRENT_FORMAT;
   const before = contents(disk);
-  expect(tryOpen(disk)).toMatchObject({ problem: "refused", reason: needText(LATER) });
+  expect(tryOpen(disk)).toMatchObject({
+    problem: "refused",
+    reason: unsupportedFormatReason(LATER),
+  });
   expect(contents(disk)).toEqual(before);
   release.knows = LATER;
 }
@@ -106,17 +113,19 @@ describe("a log that a later release has written to", () => {
     await raise(log);
     await append(log, 5);
     log.truncate(4);
-    expect(log.summary.format).toBe(FORMAT);
+    expect(log.summary.format).toBe(CURRENT_FORMAT);
     await append(log, 1);
     log.close();
-    release.knows = FORMAT;
+    release.knows = CURRENT_FORMAT;
     expect(texts(open(disk).log)).toHaveLength(4);
   });
 });
 
 it("a release is known by what nodes say of themselves, and knows its own format", () => {
-  expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(formatOf)).toEqual([10_203, 912, 0, 0]);
-  expect(needText(10_203)).toBe("the data requires raft 1.2.3 or later");
-  expect(needText(1)).toBe("the data requires a pre-release version of raft");
-  expect(formatOf(version)).toBeGreaterThanOrEqual(FORMAT);
+  expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
+    10_203, 912, 0, 0,
+  ]);
+  expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
+  expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
+  expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
 });

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import { nameChange } from "../../../src/protocol/leases.ts";
-import { encodeKeep, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodeRetention, RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StoreOptions } from "../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
@@ -147,7 +147,7 @@ it("what is kept free of a disk is for what the cluster says to itself, with all
   log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.claim }));
   await pass();
   expect([log.acceptsEntries, log.writing]).toEqual([false, true]);
-  const rule = encodeKeep({ bytes: 5, ageMs: null });
+  const rule = encodeRetention({ bytes: 5, ageMs: null });
   log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.keep }));
   await pass();
   expect([log.writing, written.at(-1)]).toEqual([false, 22]);

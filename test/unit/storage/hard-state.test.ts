@@ -4,10 +4,10 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import {
   createHardState,
-  DAMAGE_FILE,
-  DamageNote,
+  CORRUPTION_MARKER_FILE,
+  CorruptionMarker,
   openHardState,
-  slotsOf,
+  loadSlots,
 } from "../../../src/storage/directory/hard-state.ts";
 import { wipeDisk } from "../../../src/storage/directory/identity.ts";
 import { begun, create, open, tryOpen, written } from "../../support/storage/log-fixture.ts";
@@ -22,7 +22,7 @@ function live(random: () => number): void {
   createHardState(disk, { term: 0, votedFor: null });
   let acked = 0;
   const expectKept = (left: MemoryDisk): void => {
-    const { term = -1, votedFor } = slotsOf(left)[0]?.hardState ?? {};
+    const { term = -1, votedFor } = loadSlots(left)[0]?.hardState ?? {};
     expect(term).toBeGreaterThanOrEqual(acked);
     expect(votedFor).toEqual(term === 0 ? null : vote(1 + (term % 3)));
   };
@@ -47,7 +47,7 @@ function live(random: () => number): void {
       const rotten = disk.copy();
       const slot = random() < 0.5 ? 0 : 4_096;
       rotten.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
-      expect(slotsOf(rotten)[0]?.hardState).toEqual(store.current);
+      expect(loadSlots(rotten)[0]?.hardState).toEqual(store.current);
     }
     if (random() < 0.3) disk.crash();
     disk.powerCut(random);
@@ -84,35 +84,37 @@ const noneKept = (): number => 1;
 describe("the note of damage", () => {
   it("is there after a power cut, until the log is whole up to it", () => {
     const disk = new MemoryDisk();
-    expect(DamageNote.begin(disk, false, 9).index).toBe(0);
-    expect(disk.exists(DAMAGE_FILE)).toBe(false);
-    expect(DamageNote.begin(disk, true, 8).index).toBe(8);
+    expect(CorruptionMarker.begin(disk, false, 9).index).toBe(0);
+    expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
+    expect(CorruptionMarker.begin(disk, true, 8).index).toBe(8);
     disk.powerCut(noneKept);
-    expect(DamageNote.begin(disk, false, 5).index).toBe(8);
-    expect(DamageNote.begin(disk, true, 6).index).toBe(8);
-    expect(DamageNote.begin(disk, true, 12).index).toBe(12);
+    expect(CorruptionMarker.begin(disk, false, 5).index).toBe(8);
+    expect(CorruptionMarker.begin(disk, true, 6).index).toBe(8);
+    expect(CorruptionMarker.begin(disk, true, 12).index).toBe(12);
     disk.powerCut(noneKept);
-    expect(DamageNote.begin(disk, false, 11).index).toBe(12);
-    expect(DamageNote.begin(disk, false, 12).index).toBe(0);
-    expect(disk.exists(DAMAGE_FILE)).toBe(false);
+    expect(CorruptionMarker.begin(disk, false, 11).index).toBe(12);
+    expect(CorruptionMarker.begin(disk, false, 12).index).toBe(0);
+    expect(disk.exists(CORRUPTION_MARKER_FILE)).toBe(false);
   });
 
   it("stands for what is here when it has rotted itself", () => {
     const disk = new MemoryDisk();
-    DamageNote.begin(disk, true, 8);
-    disk.flipBit(DAMAGE_FILE, 3);
-    expect(DamageNote.begin(disk, false, 5).index).toBe(5);
+    CorruptionMarker.begin(disk, true, 8);
+    disk.flipBit(CORRUPTION_MARKER_FILE, 3);
+    expect(CorruptionMarker.begin(disk, false, 5).index).toBe(5);
   });
 
   it("that cannot be written ends the start", () => {
     const disk = new MemoryDisk();
-    disk.faults.push({ operation: "sync", path: DAMAGE_FILE, code: "EIO", after: 0 });
-    expect(() => DamageNote.begin(disk, true, 8)).toThrow(expect.objectContaining({ code: "EIO" }));
+    disk.faults.push({ operation: "sync", path: CORRUPTION_MARKER_FILE, code: "EIO", after: 0 });
+    expect(() => CorruptionMarker.begin(disk, true, 8)).toThrow(
+      expect.objectContaining({ code: "EIO" }),
+    );
   });
 
   it("goes with everything else of a directory that is wiped", () => {
     const disk = new MemoryDisk();
-    DamageNote.begin(disk, true, 8);
+    CorruptionMarker.begin(disk, true, 8);
     wipeDisk(disk);
     expect(disk.list()).toEqual([]);
   });

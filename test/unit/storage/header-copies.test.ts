@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { HARD_STATE_FILE, slotsOf } from "../../../src/storage/directory/hard-state.ts";
+import { HARD_STATE_FILE, loadSlots } from "../../../src/storage/directory/hard-state.ts";
 import { wipeDisk } from "../../../src/storage/directory/identity.ts";
 import { segmentNames, creationOf, headerCopyName } from "../../../src/storage/log/file-names.ts";
 import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
@@ -179,10 +179,10 @@ describe("the copy of a header", () => {
 describe("HardStateStore.scrub", () => {
   it.each([[[0]], [[4_096]], [[0, 4_096]]])("rewrites the corrupt slots at %j", (offsets) => {
     const { disk, hardStates } = begun();
-    const before = slotsOf(disk);
+    const before = loadSlots(disk);
     for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
     hardStates.scrub();
     disk.powerCut(seededRandom(1), 0);
-    expect(slotsOf(disk)).toEqual(before);
+    expect(loadSlots(disk)).toEqual(before);
   });
 });

@@ -13,9 +13,9 @@ import {
   wipeDirectory,
   wipeDisk,
   writeIdentity,
-  writeIdentitySoon,
+  writeIdentityAsync,
 } from "../../../src/storage/directory/identity.ts";
-import { slotsOf } from "../../../src/storage/directory/hard-state.ts";
+import { loadSlots } from "../../../src/storage/directory/hard-state.ts";
 import { inspectDisk, verifyDisk } from "../../../src/storage/offline/inspect.ts";
 import {
   acquireLock,
@@ -108,7 +108,7 @@ describe("an identity", () => {
       const tasks: (() => void)[] = [];
       const disk = new MemoryDisk({ schedule: (run) => tasks.push(run) });
       const first = born(disk);
-      writeIdentitySoon(disk, { ...first, port: 1 }, () => {});
+      writeIdentityAsync(disk, { ...first, port: 1 }, () => {});
       for (let left = seed % 4; left > 0; left -= 1) tasks.shift()?.();
       const isNewer = seed % 2 === 0;
       if (isNewer) writeIdentity(disk, { ...first, port: 2 });
@@ -155,7 +155,7 @@ describe("a copy of a directory", () => {
       for (const freshIncarnation of [incarnation, "4".repeat(32)])
         expect(openIdentity(disk, { ...WANTED, freshIncarnation })).toMatchObject(found);
       expect(inspectDisk(disk)).toMatchObject({ entries: 2 });
-      expect(slotsOf(disk)[0]?.hardState).toMatchObject({ term: 0 });
+      expect(loadSlots(disk)[0]?.hardState).toMatchObject({ term: 0 });
       expect(verifyDisk(disk, SMALL).ok).toBe(true);
     }
     const { log } = open(disk);
@@ -256,7 +256,7 @@ describe("the lock on a directory", () => {
     });
     expect(lockHolder(directory)).toEqual({ holder: HOLDER });
     const holder = { ...HOLDER, address: "10.0.0.7:7401" };
-    lock.describe(holder);
+    lock.updateHolder(holder);
     expect(lockHolder(directory)).toEqual({ holder });
     lock.release();
     expect(lockHolder(directory)).toBeNull();

@@ -5,7 +5,7 @@ import {
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
-  readHead,
+  readRecordHeader,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
 import { LogCache } from "../../../src/storage/log/cache.ts";
@@ -26,7 +26,7 @@ describe("records in memory", () => {
     let chain = 5;
     for (const index of [1, 2, 3]) {
       const record = encodeRecord(fieldsAt(index), PAYLOADS, chain);
-      const head = readHead(record, 0);
+      const head = readRecordHeader(record, 0);
       if (typeof head === "string") throw new Error(head);
       copied.push(record, [head]);
       expect(made.make(fieldsAt(index), PAYLOADS)).toEqual(head);

@@ -103,10 +103,10 @@ it("what has collected behind a slow sync is written in pieces that do not hold 
       written += bytes.length;
       file.writeSync(position, bytes);
     },
-    sync: (done) => {
+    fsyncAsync: (done) => {
       most = Math.max(most, written);
       written = 0;
-      file.sync(done);
+      file.fsyncAsync(done);
     },
   }));
   const { log } = open(disk, { ...LOG_LIMITS, segmentBytesMin: LOG_LIMITS.segmentBytesMax });

@@ -7,7 +7,7 @@ import { packedBytes } from "../../../src/base/schema.ts";
 import { FRAME_BYTES_MAX } from "../../../src/protocol/frames.ts";
 import type { NameChange, NameKind } from "../../../src/protocol/leases.ts";
 import { type NamesHead, NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
-import { foundingHead } from "../../../src/storage/directory/identity.ts";
+import { initialStateOf } from "../../../src/storage/directory/identity.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
@@ -162,7 +162,7 @@ describe("a full table", () => {
       logStart: 1,
       firstEntry: 1,
       previous: 6,
-      derived: { ...foundingHead(FOUNDING), sessions, names },
+      derived: { ...initialStateOf(FOUNDING), sessions, names },
     };
     const bytes = encodeSegmentHead(head);
     const read = decodeSegmentHead(bytes);

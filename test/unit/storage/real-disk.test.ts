@@ -1,7 +1,7 @@
 /** What the real disk does where the system refuses. */
 
 import { expect, it } from "vitest";
-import { whenFree } from "../../../src/os/file-system.ts";
+import { retryWhileFileBusy } from "../../../src/os/file-system.ts";
 
 /** Refuses so often, then does it. */
 function heldFor(refusals: number, code: string) {
@@ -15,7 +15,7 @@ function heldFor(refusals: number, code: string) {
 
 it("on Windows a file that a virus scanner holds is renamed when it lets go", () => {
   const { tried, change } = heldFor(3, "EBUSY");
-  whenFree(change, "win32");
+  retryWhileFileBusy(change, "win32");
   expect(tried.times).toBe(4);
 });
 
@@ -24,6 +24,6 @@ it.each([
   ["EPERM", "linux"],
 ])("%s on %s is told at once", (code, platform) => {
   const { tried, change } = heldFor(1, code);
-  expect(() => whenFree(change, platform)).toThrow(code);
+  expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
   expect(tried.times).toBe(1);
 });

@@ -3,10 +3,10 @@
 import { array, assert as check, constantFrom, nat, oneof, property, uint8Array } from "fast-check";
 import { unpack } from "msgpackr/unpack";
 import { describe, expect, it } from "vitest";
-import { ENTRY_BYTES_MAX } from "../../../src/base/limits.ts";
-import { endOfBytes } from "../../../src/protocol/bytes.ts";
+import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
+import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
 import {
-  chainSeed,
+  checksumSeed,
   checkPayloads,
   decodeMembers,
   encodeMembers,
@@ -14,10 +14,10 @@ import {
   encodeRecord,
   payloadsOf,
   PAYLOADS_OFFSET,
-  readHead,
+  readRecordHeader,
   verifyRecords,
 } from "../../../src/protocol/record.ts";
-import { clusterIdOf, foundingText } from "../../../src/storage/directory/identity.ts";
+import { clusterIdOf, canonicalBootstrapText } from "../../../src/storage/directory/identity.ts";
 import { CLIENT, CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
 
 const FIELDS = {
@@ -59,9 +59,9 @@ describe("a record", () => {
       property(sizes, (lengths) => {
         const payloads = lengths.map((length, at) => new Uint8Array(length).fill(at + 1));
         const array = encodePayloads(payloads);
-        expect(checkPayloads(array, ENTRY_BYTES_MAX)).toBe(lengths.length);
+        expect(checkPayloads(array, MAX_ENTRY_BYTES)).toBe(lengths.length);
         const record = encodeRecord(FIELDS, array, 9);
-        const head = readHead(record, 0);
+        const head = readRecordHeader(record, 0);
         expect(head).toMatchObject({ ...FIELDS, count: lengths.length, bytes: record.length });
         expect(payloadsOf(record, 0)?.map((payload) => payload.length)).toEqual(lengths);
         expect(verifyRecords(record, 9, FIELDS.firstIndex)).toMatchObject({
@@ -81,7 +81,7 @@ describe("a record", () => {
       bad[bit >> 3] = (bad[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       expect(verifyRecords(bad, 1, 1)).toHaveProperty("reason");
     }
-    const head = readHead(first, 0);
+    const head = readRecordHeader(first, 0);
     const chain = typeof head === "string" ? 0 : head.chain;
     const third = record(3, "three", chain);
     expect(verifyRecords(Buffer.concat([first, third]), 1, 1)).toMatchObject({
@@ -90,10 +90,10 @@ describe("a record", () => {
   });
 
   it("is never made of zeros, and reading any bytes never throws", () => {
-    expect(typeof readHead(new Uint8Array(4_096), 0)).toBe("string");
+    expect(typeof readRecordHeader(new Uint8Array(4_096), 0)).toBe("string");
     check(
       property(uint8Array({ maxLength: 200 }), (bytes) => {
-        readHead(bytes, 0);
+        readRecordHeader(bytes, 0);
         verifyRecords(bytes, 0, 1);
         checkPayloads(bytes, 100);
         decodeMembers(bytes);
@@ -114,9 +114,9 @@ describe("a record", () => {
       [0x91, 0xc4, 1, 65, 0, 0, 0],
     ];
     for (const bytes of bad)
-      expect(checkPayloads(new Uint8Array(bytes), ENTRY_BYTES_MAX)).toBeTypeOf("string");
+      expect(checkPayloads(new Uint8Array(bytes), MAX_ENTRY_BYTES)).toBeTypeOf("string");
     expect(checkPayloads(encodePayloads([new Uint8Array(101)]), 100)).toBeTypeOf("string");
-    expect(checkPayloads(encodePayloads([new Uint8Array(ENTRY_BYTES_MAX)]), ENTRY_BYTES_MAX)).toBe(
+    expect(checkPayloads(encodePayloads([new Uint8Array(MAX_ENTRY_BYTES)]), MAX_ENTRY_BYTES)).toBe(
       1,
     );
     expect(encodeRecord(FIELDS, encodePayloads([text("x")]), 0).length).toBe(
@@ -139,17 +139,17 @@ describe("members and the cluster id", () => {
     const turned = { ...FOUNDING, founders: [...FOUNDING.founders].reverse() };
     expect(clusterIdOf(turned)).toBe(CLUSTER_ID);
     expect(clusterIdOf({ ...FOUNDING, cluster: "g4" })).not.toBe(CLUSTER_ID);
-    expect(foundingText(FOUNDING).split("\n")[0]).toBe("raft founding 1");
-    expect(chainSeed(CLUSTER_ID)).not.toBe(chainSeed("0".repeat(32)));
+    expect(canonicalBootstrapText(FOUNDING).split("\n")[0]).toBe("raft founding 1");
+    expect(checksumSeed(CLUSTER_ID)).not.toBe(checksumSeed("0".repeat(32)));
   });
 });
 
 it("the end of the bytes is found through whole blocks of zeros, and not before `from`", () => {
   const bytes = new Uint8Array(300_000);
-  expect(endOfBytes(bytes, 100)).toBe(100);
+  expect(endOfNonZeroBytes(bytes, 100)).toBe(100);
   for (const last of [100, 65_535, 65_536, 131_071, 168_928, 299_999]) {
     bytes.fill(0);
     bytes[last] = 1;
-    expect(endOfBytes(bytes, 100)).toBe(last + 1);
+    expect(endOfNonZeroBytes(bytes, 100)).toBe(last + 1);
   }
 });

@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
-import type { FoundingRecord } from "../../../src/base/types.ts";
-import { type Disk, StorageDamage } from "../../../src/os/disk.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
+import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
 import { nameChange } from "../../../src/protocol/leases.ts";
-import { encodeKeep, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { DamageNote } from "../../../src/storage/directory/hard-state.ts";
+import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { CorruptionMarker } from "../../../src/storage/directory/hard-state.ts";
 import {
   logIdOf,
   openIdentity,
@@ -14,13 +14,17 @@ import {
   writeIdentity,
   type Identity,
 } from "../../../src/storage/directory/identity.ts";
-import { entriesBetween, isChildOf, newerOf } from "../../../src/storage/directory/successor.ts";
+import {
+  countEntriesBetween,
+  isSuccessorOf,
+  whichIsSuccessor,
+} from "../../../src/storage/directory/successor.ts";
 import { finish } from "../../../src/storage/log/steps.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   BackupWriter,
   OfflineLog,
-  PREDECESSOR,
+  PREDECESSOR_REASON,
   recover,
   restore,
 } from "../../../src/storage/offline/backup.ts";
@@ -53,7 +57,7 @@ async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] 
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
-  const rule = encodeKeep({ bytes: 1, ageMs: null });
+  const rule = encodeRetention({ bytes: 1, ageMs: null });
   log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.keep }));
   await flushed(log);
   const entries = texts(log);
@@ -91,7 +95,7 @@ function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
   return made;
 }
 
-function foundingOf({ founding }: Identity): FoundingRecord {
+function foundingOf({ founding }: Identity): BootstrapRecord {
   if (founding === null) throw new Error("a founded node");
   return founding;
 }
@@ -179,7 +183,7 @@ describe.each([
 
 describe("a log that is restored", () => {
   it("is not begun where damage hides how the parent's ended", () => {
-    const damage = new StorageDamage("the file is incomplete", "0000000002.log", 7);
+    const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new MemoryDisk();
     const held = { damage } as unknown as OfflineLog;
     expect(() => finish(restore(held, disk, CHILD))).toThrow(damage);
@@ -225,7 +229,7 @@ describe("a log that is restored", () => {
 
   it("is none of a node that had more before damage was found, as a recovered one is", async () => {
     const { disk } = await parent();
-    DamageNote.begin(disk, true, 40);
+    CorruptionMarker.begin(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
     expect(() => finish(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
     expect(() => recovered(disk, MEMBER)).toThrow(missing);
@@ -264,7 +268,7 @@ describe("a log that is recovered", () => {
   it("cannot extend the backup of its predecessor", async () => {
     const { copied } = await backup();
     const identity = recovered((await parent()).disk, MEMBER);
-    expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR);
+    expect(BackupWriter.open(copied, foundingOf(identity))).toBe(PREDECESSOR_REASON);
     expect(BackupWriter.open(copied, FOUNDING)).toBeInstanceOf(BackupWriter);
   });
 
@@ -313,21 +317,21 @@ describe("a log that is recovered", () => {
     expect(foundingOf(copied).parent?.earlier).toEqual([31, GAP_END + 1]);
 
     const [one, two, three] = [first, second, third].map(foundingOf);
-    expect([one, two, three].map((record) => isChildOf(record!, FOUNDING))).toEqual([
+    expect([one, two, three].map((record) => isSuccessorOf(record!, FOUNDING))).toEqual([
       true,
       true,
       true,
     ]);
-    expect([isChildOf(three!, two!), isChildOf(two!, three!), isChildOf(one!, two!)]).toEqual([
-      true,
-      false,
-      false,
-    ]);
-    expect([newerOf(three!, two!), newerOf(two!, three!), newerOf(one!, two!)]).toEqual([
-      0,
-      1,
-      null,
-    ]);
+    expect([
+      isSuccessorOf(three!, two!),
+      isSuccessorOf(two!, three!),
+      isSuccessorOf(one!, two!),
+    ]).toEqual([true, false, false]);
+    expect([
+      whichIsSuccessor(three!, two!),
+      whichIsSuccessor(two!, three!),
+      whichIsSuccessor(one!, two!),
+    ]).toEqual([0, 1, null]);
   });
 
   it.each([
@@ -340,6 +344,6 @@ describe("a log that is recovered", () => {
   ])("has none in its gaps: behind %i up to %i there are %i", (after, to, entries) => {
     const at = { clusterId: "", term: 0, chain: 0 };
     const twice = { ...at, index: GAP_END + 1, earlier: [31] };
-    expect(entriesBetween(twice, after, to)).toBe(entries);
+    expect(countEntriesBetween(twice, after, to)).toBe(entries);
   });
 });

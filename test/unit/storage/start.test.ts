@@ -111,7 +111,7 @@ it("heads that contradict each other about terms are damage: no node votes by a 
   const told = head.derived;
   const rewrite = (runs: typeof told.runs): void => {
     file.writeSync(0, encodeSegmentHead({ ...head, derived: { ...told, runs } }));
-    file.syncNow();
+    file.fsyncSync();
   };
   const reasonNow = (): unknown => {
     const opened = tryOpen(disk);

@@ -1,7 +1,7 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
 import { describe, expect, it } from "vitest";
-import { decode, encode, pack, type Wire } from "../../../src/base/schema.ts";
+import { decode, encode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { introduction, type NodeHello } from "../../../src/protocol/hello.ts";
 import {
@@ -104,8 +104,8 @@ it.each(["d\nd", "d".repeat(129), "\u202ed"])(
   "a directory that cannot be shown is none, and the hello stands: %j",
   (directory) => {
     const dialing = introductionOf({ ...HELLO, dataDir: null });
-    const [bootId, window, fields] = introduction.write(dialing) as Wire[];
-    const odd = [...(fields as Wire[]).slice(0, -2), directory, []];
+    const [bootId, window, fields] = introduction.write(dialing) as MsgpackValue[];
+    const odd = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
     expect(decode(introduction, pack([bootId!, window!, odd]))).toEqual(dialing);
   },
 );
@@ -170,7 +170,7 @@ describe("hostile bytes", () => {
     expect(decodeBody(body)).toBe(reason);
   });
 
-  it.each<[string, Wire, string]>([
+  it.each<[string, MsgpackValue, string]>([
     ["an unknown code", [99], "unknown type"],
     ["a missing field", [2, 1, 2], "wrong length"],
     ["a field too many", [2, 1, 2, 3, 4], "wrong length"],

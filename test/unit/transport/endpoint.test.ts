@@ -7,7 +7,7 @@ import { kinds } from "../../../src/transport/datagram.ts";
 import { IDLE_MS } from "../../../src/transport/endpoint.ts";
 import { CLIENTS_MAX } from "../../../src/transport/connection-table.ts";
 import { hexOf } from "../../../src/transport/bytes.ts";
-import { pack, type Wire } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { Network } from "../../support/transport/transport-fixture.ts";
@@ -268,7 +268,7 @@ describe("datagrams sealed with the right keys", () => {
   it("but with false chunks take no unbounded memory and build no frame", () => {
     const { network, b } = metPair();
     const say = speakerTo(network, b);
-    const chunk = (...fields: Wire[]) => {
+    const chunk = (...fields: MsgpackValue[]) => {
       say(Uint8Array.from(pack([1, null, [11, ...fields]])));
     };
     const part = new Uint8Array(1_000);

@@ -12,9 +12,9 @@ import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
 import { type NameChange, nameChange } from "../../../src/protocol/leases.ts";
 import {
-  decisionOf,
+  decodeControlCommand,
   encodeFormat,
-  encodeKeep,
+  encodeRetention,
   encodeMembers,
   encodePayloads,
   encodeRecord,
@@ -32,10 +32,10 @@ import {
 } from "../../../src/protocol/requests.ts";
 import {
   createHardState,
-  DAMAGE_FILE,
-  DamageNote,
+  CORRUPTION_MARKER_FILE,
+  CorruptionMarker,
   HARD_STATE_FILE,
-  readSlots,
+  decodeSlots,
 } from "../../../src/storage/directory/hard-state.ts";
 import {
   IDENTITY_FILE,
@@ -101,7 +101,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
-  ["keep", [encodeKeep({ bytes: 30e9, ageMs: null })], { keep: { bytes: 30e9, ageMs: null } }],
+  ["keep", [encodeRetention({ bytes: 30e9, ageMs: null })], { keep: { bytes: 30e9, ageMs: null } }],
   ...changes.map((change) => [change.type, [encode(nameChange, change)], { change }] as const),
   ["format", [encodeFormat(10_203)], { format: 10_203 }],
 ];
@@ -164,7 +164,7 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
   const read = (given: Uint8Array): unknown => {
     const verified = verifyRecords(given, 0xfedc_ba98, index);
     const held = payloadsOf(given, 0) ?? [];
-    const decided = decides === null ? null : decisionOf(kind, held[0]!);
+    const decided = decides === null ? null : decodeControlCommand(kind, held[0]!);
     return { verified, held: held.map((payload) => new Uint8Array(payload)), decided };
   };
   const lastIndex = index + payloads.length - 1;
@@ -236,13 +236,16 @@ const samples: readonly Sample[] = [
     value: [{ offset: 0, counter: 1, hardState }],
     // One slot of the two.
     written: writtenTo(HARD_STATE_FILE, (disk) => createHardState(disk, hardState)).slice(0, 60),
-    read: readSlots,
+    read: decodeSlots,
   },
   {
     name: "file damaged",
     value: index,
-    written: writtenTo(DAMAGE_FILE, (disk) => void DamageNote.begin(disk, true, index)),
-    read: (text) => DamageNote.begin(diskWith(DAMAGE_FILE, text), false, 0).index,
+    written: writtenTo(
+      CORRUPTION_MARKER_FILE,
+      (disk) => void CorruptionMarker.begin(disk, true, index),
+    ),
+    read: (text) => CorruptionMarker.begin(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
   },
 ];
 

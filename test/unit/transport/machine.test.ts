@@ -4,15 +4,15 @@ import type { networkInterfaces } from "node:os";
 import { expect, it } from "vitest";
 import {
   connectedInterfaces,
-  datagramSizes,
-  homeOf,
+  datagramSizeLimits,
+  homeDirectoryOf,
   ipv4Interfaces,
-  ownHosts,
+  localHosts,
 } from "../../../src/os/host.ts";
 
 it("a machine's former address is another machine's by now, and gets datagrams that pass a network", () => {
   let own = ["192.168.1.5"];
-  const sizeOf = datagramSizes(null, () => own);
+  const sizeOf = datagramSizeLimits(null, () => own);
   const size = (host: string): number => sizeOf({ host, port: 7_401 });
   expect([size("192.168.1.5"), size("192.168.1.7")]).toEqual([60_000, 1_200]);
   own = ["192.168.1.7"];
@@ -38,13 +38,13 @@ it("asks the system for its addresses every 5 s at most, which some take 100 ms 
     return { eth0: [{ address, family: "IPv4", ...rest }] };
   };
   const later = 1e12;
-  const hosts = [0, 1, 4_999, 5_000, 9_999].map((ms) => ownHosts(false, later + ms, ask)[0]);
+  const hosts = [0, 1, 4_999, 5_000, 9_999].map((ms) => localHosts(false, later + ms, ask)[0]);
   expect(hosts).toEqual(["10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"]);
   expect(asked).toBe(2);
 });
 
 it("knows the home directory of another account by its name, and of none that does not exist", () => {
-  expect(homeOf("root")).toMatch(/^\/.*root$/);
-  expect(homeOf("nobody-of-that-name")).not.toMatch(/^\//);
-  expect(homeOf("$(pwd)")).toBe("");
+  expect(homeDirectoryOf("root")).toMatch(/^\/.*root$/);
+  expect(homeDirectoryOf("nobody-of-that-name")).not.toMatch(/^\//);
+  expect(homeDirectoryOf("$(pwd)")).toBe("");
 });

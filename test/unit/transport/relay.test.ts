@@ -1,7 +1,7 @@
 /** Somebody without a key who hands on what two nodes say: rules 7 and 9 of WIRE.md. */
 
 import { describe, expect, it } from "vitest";
-import { type Address, addressText } from "../../../src/base/hosts.ts";
+import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { kinds } from "../../../src/transport/datagram.ts";
 import {
@@ -16,7 +16,7 @@ const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 
 /** Hands on at once, at his address, what two nodes send there, but larger data. */
 function relay(network: Network, a: Party, b: Party, at: Address, bytesMax = Infinity): void {
-  network.ears.set(addressText(at), (datagram, from) => {
+  network.ears.set(formatAddress(at), (datagram, from) => {
     if (datagram[3] === kinds.data && datagram.length > bytesMax) return;
     (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
   });

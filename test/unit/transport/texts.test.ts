@@ -3,7 +3,7 @@
 
 import { unpack } from "msgpackr/unpack";
 import { expect, it } from "vitest";
-import { decode, pack, type Wire } from "../../../src/base/schema.ts";
+import { decode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import { type Beacon, decodeDiscovery, encodeBeacon } from "../../../src/discovery/beacon.ts";
 import { introduction } from "../../../src/protocol/hello.ts";
 import {
@@ -47,9 +47,9 @@ function textsIn(value: unknown, name = ""): [string, string][] {
   return Object.entries(value).flatMap(([key, part]) => textsIn(part, key));
 }
 
-const wireOf = (bytes: Uint8Array): Wire => unpack(bytes);
+const wireOf = (bytes: Uint8Array): MsgpackValue => unpack(bytes);
 const introduced = introductionOf({ ...strangersHello(new Rolls(1), 4), dataDir: "/d" });
-const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as Wire));
+const packed = (spoil: unknown): Uint8Array => Uint8Array.from(pack(spoil as MsgpackValue));
 
 it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly string[]]>([
   [

@@ -1,6 +1,6 @@
 /** What this code promises besides. */
 
-import { PAYLOADS_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
 import { WAITERS_MAX } from "../../../../src/node/replica/append-queue.ts";
 import { HELD_MAX } from "../../../../src/node/replica/held-requests.ts";
@@ -78,7 +78,7 @@ export const boundedMemory: Invariant = {
           ["requests held", sizes.held, HELD_MAX],
           ["records waiting", sizes.waiting, WAITERS_MAX],
           ["sessions", sizes.sessions, sessionsMax],
-          ["bytes of records", sizes.cacheBytes, cacheBytesMax + underWay * PAYLOADS_BYTES_MAX],
+          ["bytes of records", sizes.cacheBytes, cacheBytesMax + underWay * MAX_PAYLOADS_BYTES],
           ["connections", sizes.connections, CLIENTS_MAX + NODES_MAX],
           [
             "uncommitted entries",

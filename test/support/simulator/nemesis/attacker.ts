@@ -2,7 +2,7 @@
  *  to others, back, in another's name; he makes beacons, and hands on what is said to addresses of
  *  his own. Nothing may come of it but what transport/WIRE.md grants him. */
 
-import { type Address, addressText, sameAddress } from "../../../../src/base/hosts.ts";
+import { type Address, formatAddress, isSameAddress } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/beacon.ts";
 import type { NodeLoop } from "../../../../src/node/event-loop.ts";
@@ -82,7 +82,7 @@ class Attack {
   #hear(said: Said): void {
     const { to, datagram } = said;
     if (isDiscoveryDatagram(datagram)) return;
-    const at = addressText(to);
+    const at = formatAddress(to);
     const owed = this.#owed.get(at);
     const way = this.#ways.get(at);
     if (owed !== undefined) {
@@ -105,7 +105,7 @@ class Attack {
     if (isFull && this.#random() < 0.98) return;
     // Nobody may be there, or stand still.
     const machine = this.#machineAt(to);
-    const isThere = network.earsOf(to.host).some((ear) => sameAddress(ear, to));
+    const isThere = network.earsOf(to.host).some((ear) => isSameAddress(ear, to));
     if (!isThere || machine?.process === null || machine?.life?.paused === true) return;
     if (this.#random() < 0.5) network.inject(this.#victim(datagram.length), to, datagram);
     network.inject(from, to, datagram);
@@ -123,7 +123,7 @@ class Attack {
     if (chance < 0.05) return this.#comeBetween(one, other);
     if (chance < 0.1) {
       const victim = this.#freshAddress();
-      this.#owed.set(addressText(victim), this.#lure(one, other, victim));
+      this.#owed.set(formatAddress(victim), this.#lure(one, other, victim));
       return;
     }
     const kept = [...this.#kept.values()];
@@ -143,7 +143,7 @@ class Attack {
     for (let time = 0; time < times; time++) network.inject(from, to, datagram);
     schedule.at(nowMs, () => {
       if (knownTo(process) === before) return;
-      this.#achieve(`${addressText(to)} believed a stranger's datagram of kind ${datagram[3]}`);
+      this.#achieve(`${formatAddress(to)} believed a stranger's datagram of kind ${datagram[3]}`);
     });
   }
 
@@ -151,8 +151,8 @@ class Attack {
   #comeBetween(one: NodeLoop, other: NodeLoop): void {
     const [near, far] = [this.#freshAddress(), this.#freshAddress()];
     const bytesMax = pick(this.#random, [SMALL_BYTES, Infinity]);
-    this.#ways.set(addressText(near), { from: far, to: other.address, bytesMax });
-    this.#ways.set(addressText(far), { from: near, to: one.address, bytesMax });
+    this.#ways.set(formatAddress(near), { from: far, to: other.address, bytesMax });
+    this.#ways.set(formatAddress(far), { from: near, to: one.address, bytesMax });
     this.#lure(one, other, near);
   }
 
@@ -169,7 +169,7 @@ class Attack {
   /** Somebody who hears nothing of all this, and in whose name so many bytes are said. */
   #victim(bytes: number): Address {
     const address = this.#freshAddress();
-    this.#owed.set(addressText(address), bytes);
+    this.#owed.set(formatAddress(address), bytes);
     return address;
   }
 

@@ -1,6 +1,6 @@
 /** All nemeses, and how they are set to work. */
 
-import { setBuggify, type BuggifyPlace } from "../../../../src/base/buggify.ts";
+import { setBuggify, type BuggifySite } from "../../../../src/base/buggify.ts";
 import type { Cluster } from "../cluster.ts";
 import { ln } from "../ln.ts";
 import { attacker } from "./attacker.ts";
@@ -43,7 +43,7 @@ export const NEMESES: readonly Nemesis[] = [
 ];
 
 /** How often production code is nasty at a place, per chance that it has. */
-const BUGGIFY_SHARE: Readonly<Record<BuggifyPlace, number>> = {
+const BUGGIFY_SHARE: Readonly<Record<BuggifySite, number>> = {
   "small batch": 0.2,
   "early segment": 0.01,
   "short read": 0.3,
