@@ -1,26 +1,32 @@
-/** Compiles the executable, runs what it compiled, and refuses to finish if that is not sound.
+/**
+ * Compiles the executable and checks that the result runs.
  *
- *      bun build/build.ts                          build/out/raft for this machine
- *      bun build/build.ts --targets all            one file per platform, and SHA256SUMS
- *      bun build/build.ts --targets darwin-arm64,linux-x64-musl-baseline
- *      bun build/build.ts --entry FILE --out FILE  another program, with the same checks
- *      bun build/build.ts --force                  even when nothing has changed
+ *     bun build/build.ts                          build build/out/raft for this machine
+ *     bun build/build.ts --targets all            build one file per platform, and SHA256SUMS
+ *     bun build/build.ts --targets darwin-arm64,linux-x64-musl-baseline
+ *     bun build/build.ts --entry FILE --out FILE  build another program, with the same checks
+ *     bun build/build.ts --force                  build even if no source file has changed
  *
- *  A bundler that fails can still exit 0 and leave a file that dies at start, hence the run. */
+ * The check is necessary because the bundler can exit with code 0 and still produce a file that
+ * crashes at startup.
+ */
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { signedForMac } from "./mac-signature.ts";
-import { checkTouchedFiles } from "./touched-files.ts";
+import { signMacExecutable } from "./mac-signature.ts";
+import { checkStartupFiles } from "./startup-files.ts";
 
 const root = resolve(import.meta.dir, "..");
-const outDirectory = join(root, "build", "out");
+const OUT_DIRECTORY = join(root, "build", "out");
 
-/** Our name of a platform -> the bundler's name of its runtime. x64 is always *baseline*: the
- *  ordinary x64 runtime may need AVX2 and then dies on older machines and plain virtual ones. */
-const targets: Record<string, string> = {
+/**
+ * Maps our platform names to Bun's target names. All x64 targets use Bun's "baseline" runtime,
+ * because the default x64 runtime may need AVX2, which older processors and some virtual machines
+ * lack.
+ */
+const TARGETS: Record<string, string> = {
   "linux-x64-baseline": "bun-linux-x64-baseline",
   "linux-arm64": "bun-linux-arm64",
   "linux-x64-musl-baseline": "bun-linux-x64-musl-baseline",
@@ -30,19 +36,22 @@ const targets: Record<string, string> = {
   "windows-x64-baseline": "bun-windows-x64-baseline",
 };
 
-/** In this version of Bun the packages of x64 and x64-baseline hold the same bytes (compared), so
- *  the installed runtime *is* the baseline one. Any other version fetches the baseline by name. */
-const versionWhoseX64IsBaseline = "1.4.5";
+/**
+ * The Bun version whose x64 and x64-baseline packages we verified to be identical. With this
+ * version, the installed runtime can serve as the baseline runtime. With any other version, the
+ * build downloads the baseline runtime.
+ */
+const BUN_VERSION_WITH_BASELINE_X64 = "1.4.5";
 
-/** Longest time that the compiled program may take to print its version, in milliseconds. */
-const versionTimeoutMs = 20_000;
+/** How long the compiled executable may take to print its version. */
+const VERSION_TIMEOUT_MS = 20_000;
 
 class BuildError extends Error {}
 
-interface Compilation {
+interface CompileOptions {
   entry: string;
   out: string;
-  /** The bundler's name of the target, or null for the machine that builds. */
+  /** Bun's name for the target platform, or null to build for this machine. */
   target: string | null;
 }
 
@@ -58,53 +67,57 @@ function main(): void {
   const entry = resolve(values.entry);
   if (!existsSync(entry)) throw new BuildError(`the entry point ${entry} does not exist`);
   if (values.targets === undefined)
-    buildHost(entry, resolve(values.out ?? hostOut()), values.force);
+    buildHost(entry, resolve(values.out ?? defaultOutputPath()), values.force);
   else buildTargets(entry, values.targets);
 }
 
-/** Builds for this machine, unless what is there was made from the same sources. */
+/** Builds the executable for this machine, unless it is already up to date. */
 function buildHost(entry: string, out: string, force: boolean): void {
-  const made = sourcesHash(entry);
+  const currentHash = hashSources(entry);
   const hashFile = `${out}.sources`;
   if (!force && existsSync(out) && existsSync(hashFile)) {
-    if (readFileSync(hashFile, "utf8") === made) return console.log(`${out} is up to date`);
+    if (readFileSync(hashFile, "utf8") === currentHash) return console.log(`${out} is up to date`);
   }
   const startedMs = Date.now();
-  const fresh = `${out}.${process.pid}${process.platform === "win32" ? ".exe" : ".new"}`;
+  const temporaryFile = `${out}.${process.pid}${process.platform === "win32" ? ".exe" : ".new"}`;
   mkdirSync(dirname(out), { recursive: true });
   try {
-    compile({ entry, out: fresh, target: hostTarget() }, true);
-    console.log(runVersion(fresh));
-    console.log(checkTouchedFiles(fresh));
+    compile({ entry, out: temporaryFile, target: hostTarget() }, true);
+    console.log(runVersion(temporaryFile));
+    console.log(checkStartupFiles(temporaryFile));
     rmSync(hashFile, { force: true });
-    renameSync(fresh, out);
-    writeFileSync(hashFile, made);
+    renameSync(temporaryFile, out);
+    writeFileSync(hashFile, currentHash);
   } finally {
-    rmSync(fresh, { force: true });
+    rmSync(temporaryFile, { force: true });
   }
   console.log(`${out}  ${megabytes(out)} MB  ${((Date.now() - startedMs) / 1000).toFixed(1)} s`);
 }
 
-/** Builds the named targets into build/out/release with their checksums. All are tried; those that
- *  could not be made are named at the end, and then the build has failed. */
+/**
+ * Builds the listed targets into build/out/release and writes their checksums.
+ *
+ * @param list - Comma-separated platform names, or "all".
+ * @throws {BuildError} If any target failed. The remaining targets are still built first.
+ */
 function buildTargets(entry: string, list: string): void {
-  const names = list === "all" ? Object.keys(targets) : list.split(",").map((name) => name.trim());
-  const unknown = names.filter((name) => !(name in targets));
+  const names = list === "all" ? Object.keys(TARGETS) : list.split(",").map((name) => name.trim());
+  const unknown = names.filter((name) => !(name in TARGETS));
   if (unknown.length > 0) {
-    const known = Object.keys(targets).join(", ");
+    const known = Object.keys(TARGETS).join(", ");
     throw new BuildError(`unknown target ${unknown.join(", ")}; the targets are: all, ${known}`);
   }
-  const directory = join(outDirectory, "release");
+  const directory = join(OUT_DIRECTORY, "release");
   mkdirSync(directory, { recursive: true });
   const failures: string[] = [];
   for (const name of names) {
     const out = join(directory, `raft-${name}${name.startsWith("windows") ? ".exe" : ""}`);
     try {
       rmSync(out, { force: true });
-      compile({ entry, out, target: targets[name] ?? null }, false);
-      if (runsHere(name)) console.log(runVersion(out), "\n" + checkTouchedFiles(out));
+      compile({ entry, out, target: TARGETS[name] ?? null }, false);
+      if (canRunOnHost(name)) console.log(runVersion(out), "\n" + checkStartupFiles(out));
       console.log(
-        `${basename(out)}  ${megabytes(out)} MB${runsHere(name) ? "" : "  (not tested: it cannot run on this machine)"}`,
+        `${basename(out)}  ${megabytes(out)} MB${canRunOnHost(name) ? "" : "  (not tested: it cannot run on this machine)"}`,
       );
     } catch (error) {
       rmSync(out, { force: true });
@@ -120,10 +133,12 @@ function buildTargets(entry: string, list: string): void {
   if (failures.length > 0) throw new BuildError(`not built:\n  ${failures.join("\n  ")}`);
 }
 
-/** Runs the bundler. With `ownRuntime` the runtime that is installed here goes into the file and
- *  nothing is downloaded; otherwise the bundler fetches the target's from the package registry. */
-function compile(what: Compilation, ownRuntime: boolean): void {
-  const isBaseline = process.arch !== "x64" || Bun.version === versionWhoseX64IsBaseline;
+/**
+ * Runs the bundler. If `useInstalledRuntime` is set, it embeds the installed Bun runtime where
+ * possible. Otherwise it downloads the target's runtime from the package registry.
+ */
+function compile(options: CompileOptions, useInstalledRuntime: boolean): void {
+  const isBaseline = process.arch !== "x64" || Bun.version === BUN_VERSION_WITH_BASELINE_X64;
   const args = [
     "build",
     "--compile",
@@ -131,47 +146,49 @@ function compile(what: Compilation, ownRuntime: boolean): void {
     "--format=esm",
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
-    `--define=RAFT_COMMIT=${JSON.stringify(commit())}`,
-    ...(what.target === null ? [] : [`--target=${what.target}`]),
-    ...(ownRuntime && isBaseline ? [`--compile-executable-path=${process.execPath}`] : []),
-    what.entry,
-    `--outfile=${what.out}`,
+    `--define=RAFT_COMMIT=${JSON.stringify(sourceCommit())}`,
+    ...(options.target === null ? [] : [`--target=${options.target}`]),
+    ...(useInstalledRuntime && isBaseline ? [`--compile-executable-path=${process.execPath}`] : []),
+    options.entry,
+    `--outfile=${options.out}`,
   ];
   const run = Bun.spawnSync([process.execPath, ...args], { cwd: root, stderr: "pipe" });
-  const said = `${run.stdout}${run.stderr}`.trim();
-  if (run.exitCode === 0 && existsSync(what.out) && !/^error/im.test(said)) {
-    const isForMac = (what.target ?? process.platform).includes("darwin");
-    if (isForMac) writeFileSync(what.out, signedForMac(readFileSync(what.out)));
+  const output = `${run.stdout}${run.stderr}`.trim();
+  if (run.exitCode === 0 && existsSync(options.out) && !/^error/im.test(output)) {
+    const isForMac = (options.target ?? process.platform).includes("darwin");
+    if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;
   }
-  if (/download|registry|network|failed to fetch|ENOTFOUND|ConnectionRefused/i.test(said)) {
-    const wanted = what.target ?? "this machine";
+  if (/download|registry|network|failed to fetch|ENOTFOUND|ConnectionRefused/i.test(output)) {
+    const targetName = options.target ?? "this machine";
     throw new BuildError(
-      `cannot download the runtime for ${wanted} (Bun ${Bun.version}) from the npm registry. ` +
-        `It is downloaded once and then cached.\n${said}`,
+      `cannot download the runtime for ${targetName} (Bun ${Bun.version}) from the npm registry. ` +
+        `It is downloaded once and then cached.\n${output}`,
     );
   }
-  throw new BuildError(`the bundler failed (exit ${run.exitCode}):\n${said}`);
+  throw new BuildError(`the bundler failed (exit ${run.exitCode}):\n${output}`);
 }
 
 function runVersion(file: string): string {
-  const run = Bun.spawnSync([file, "version"], { timeout: versionTimeoutMs, stdin: "ignore" });
-  const said = run.stdout.toString().trim();
-  if (run.exitCode === 0 && said !== "") return `Built ${said.split("\n")[0]}`;
-  const how = run.signalCode ?? `exit ${run.exitCode}`;
+  const run = Bun.spawnSync([file, "version"], { timeout: VERSION_TIMEOUT_MS, stdin: "ignore" });
+  const output = run.stdout.toString().trim();
+  if (run.exitCode === 0 && output !== "") return `Built ${output.split("\n")[0]}`;
+  const exitStatus = run.signalCode ?? `exit ${run.exitCode}`;
   throw new BuildError(
-    `the compiled executable does not run: \`raft version\` ended with ${how}\n` +
-      `${said}\n${run.stderr.toString().trim()}`,
+    `the compiled executable does not run: \`raft version\` ended with ${exitStatus}\n` +
+      `${output}\n${run.stderr.toString().trim()}`,
   );
 }
 
-/** The hash of everything that decides the executable's bytes. Tests build first: a build that has
- *  nothing to do must cost nothing. */
-function sourcesHash(entry: string): string {
-  const hash = createHash("sha256").update(`${Bun.version} ${commit()} ${entry}\n`);
+/**
+ * Hashes all inputs of the build. Every test run starts with a build, so the build is skipped if
+ * this hash has not changed.
+ */
+function hashSources(entry: string): string {
+  const hash = createHash("sha256").update(`${Bun.version} ${sourceCommit()} ${entry}\n`);
   const files = [
-    ...filesUnder(join(root, "src")),
-    ...filesUnder(join(root, "build")).filter((file) => !file.startsWith(outDirectory)),
+    ...listFiles(join(root, "src")),
+    ...listFiles(join(root, "build")).filter((file) => !file.startsWith(OUT_DIRECTORY)),
     join(root, "package.json"),
     join(root, "package-lock.json"),
     entry,
@@ -182,19 +199,21 @@ function sourcesHash(entry: string): string {
   return hash.digest("hex");
 }
 
-function filesUnder(directory: string): string[] {
+function listFiles(directory: string): string[] {
   return readdirSync(directory, { recursive: true, encoding: "utf8" })
     .map((name) => join(directory, name))
     .filter((file) => statSync(file).isFile());
 }
 
-/** The commit that last changed what is compiled, with `+` behind it if the tree differs from it;
- *  "unknown" outside a repository. */
-function commit(): string {
-  const compiled = ["--", "src", "package-lock.json"];
+/**
+ * Returns the last commit that changed the compiled sources, followed by `+` if they have
+ * uncommitted changes. Returns "unknown" outside a Git repository.
+ */
+function sourceCommit(): string {
+  const pathspec = ["--", "src", "package-lock.json"];
   const git = (...args: string[]) => {
     try {
-      const run = Bun.spawnSync(["git", ...args, ...compiled], { cwd: root, stderr: "ignore" });
+      const run = Bun.spawnSync(["git", ...args, ...pathspec], { cwd: root, stderr: "ignore" });
       return run.exitCode === 0 ? run.stdout.toString().trim() : "";
     } catch {
       return "";
@@ -204,7 +223,7 @@ function commit(): string {
   return last === "" ? "unknown" : last + (git("status", "--porcelain") === "" ? "" : "+");
 }
 
-/** Null where there is only one kind of runtime for this machine. */
+/** Returns Bun's target name for this machine, or null if Bun's default target is the right one. */
 function hostTarget(): string | null {
   if (process.arch !== "x64" || process.platform === "darwin") return null;
   if (process.platform === "win32") return "bun-windows-x64-baseline";
@@ -213,12 +232,12 @@ function hostTarget(): string | null {
   return isMusl ? "bun-linux-x64-musl-baseline" : "bun-linux-x64-baseline";
 }
 
-function runsHere(name: string): boolean {
-  return hostTarget() === targets[name] || name === `${process.platform}-${process.arch}`;
+function canRunOnHost(name: string): boolean {
+  return hostTarget() === TARGETS[name] || name === `${process.platform}-${process.arch}`;
 }
 
-function hostOut(): string {
-  return join(outDirectory, process.platform === "win32" ? "raft.exe" : "raft");
+function defaultOutputPath(): string {
+  return join(OUT_DIRECTORY, process.platform === "win32" ? "raft.exe" : "raft");
 }
 
 function sha256(bytes: Uint8Array): string {

@@ -1,5 +1,7 @@
-/** `npm run check`: everything that can be told without running the program. It never writes;
- *  `npm run fix` does. All checks run, then the failed ones are named. */
+/**
+ * `npm run check`: runs all static checks and then lists those that failed. It changes no files;
+ * `npm run fix` does that.
+ */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 
@@ -7,10 +9,10 @@ const root = resolve(import.meta.dir, "..");
 const folders = ["src", "test", "build"];
 const bin = (name: string) => join(root, "node_modules", ".bin", name);
 
-/** Longest time for one check, in milliseconds. */
-const timeoutMs = 300_000;
+/** How long one check may take. */
+const CHECK_TIMEOUT_MS = 300_000;
 
-const bunTest = [process.execPath, "--bun", bin("vitest"), "run", "--pool=threads"];
+const vitest = [process.execPath, "--bun", bin("vitest"), "run", "--pool=threads"];
 
 const checks: [name: string, command: string[]][] = [
   ["types", [bin("tsc"), "--noEmit", "-p", "tsconfig.json"]],
@@ -18,7 +20,7 @@ const checks: [name: string, command: string[]][] = [
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
   ["format", [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],
-  ["project rules", [...bunTest, "--config", "test/vitest.config.ts", "test/project/tidy.test.ts"]],
+  ["project rules", [...vitest, "--config", "test/vitest.config.ts", "test/project/tidy.test.ts"]],
 ];
 
 const failed: string[] = [];
@@ -28,7 +30,7 @@ for (const [name, command] of checks) {
   const run = Bun.spawnSync(command, {
     cwd: root,
     stdio: ["ignore", "pipe", "pipe"],
-    timeout: timeoutMs,
+    timeout: CHECK_TIMEOUT_MS,
   });
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   console.log(`${run.exitCode === 0 ? "ok    " : "FAILED"}  ${name}  (${seconds} s)`);

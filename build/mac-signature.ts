@@ -1,10 +1,13 @@
-/** The signature of a Mac executable. macOS compares each page that it loads with a hash in the
- *  file, and ends a program whose page differs. The bundler puts a program into its runtime and,
- *  for Macs with an Intel processor, leaves the runtime's own signature in place, which then is
- *  wrong.
+/**
+ * Re-signs a macOS executable.
  *
- *      Mach-O header, load commands | segments ... | __LINKEDIT ... | signature
- *                                                  ^ dataoff: what lies before it is signed */
+ * macOS compares each page that it loads with a hash in the file's code signature, and kills the
+ * process if they differ. For Intel Macs, the bundler embeds our program in the Bun runtime but
+ * keeps the runtime's original signature, which no longer matches.
+ *
+ *     Mach-O header, load commands | segments ... | __LINKEDIT ... | signature
+ *                                                                  ^ all bytes before this are signed
+ */
 import { createHash } from "node:crypto";
 
 const LC_SEGMENT_64 = 0x19;
@@ -15,37 +18,45 @@ const SUPER_BLOB = 0xfade0cc0;
 const SUPER_BLOB_BYTES = 20;
 const CODE_DIRECTORY = 0xfade0c02;
 const CODE_DIRECTORY_BYTES = 88;
-/** The first that tells where the code is. */
+/** The first version of the code directory that records the location of the executable segment. */
 const CODE_DIRECTORY_VERSION = 0x20400;
-/** By nobody ("ad hoc"), and made by a linker: codesign may replace it. */
+/**
+ * Marks the signature as ad hoc (without a certificate) and linker-generated, so that `codesign`
+ * may replace it.
+ */
 const FLAGS = 0x20002;
 const MAIN_BINARY = 1n;
 const SHA256 = 2;
 const HASH_BYTES = 32;
 const PAGE_BITS = 12;
 const PAGE_BYTES = 1 << PAGE_BITS;
-/** What linkers call a program that has no name yet. */
+/** The default program identifier that linkers write. */
 const IDENTIFIER = "a.out\0";
 
-/** The same executable with a signature that fits it, in place of the one that it has. */
-export function signedForMac(file: Uint8Array): Uint8Array {
+/**
+ * Returns a copy of a 64-bit Mach-O executable with a new, valid ad hoc signature.
+ *
+ * @throws {Error} If the file has no text segment, link-edit segment or existing signature.
+ */
+export function signMacExecutable(file: Uint8Array): Uint8Array {
   const commands = new Map(loadCommands(file));
   const [text, linkEdit, signature] = ["__TEXT", "__LINKEDIT", LC_CODE_SIGNATURE].map((name) => {
-    const at = commands.get(name);
-    if (at === undefined) throw new Error(`cannot sign the macOS executable: it has no ${name}`);
-    return at;
+    const offset = commands.get(name);
+    if (offset === undefined)
+      throw new Error(`cannot sign the macOS executable: it has no ${name}`);
+    return offset;
   }) as [number, number, number];
-  const old = new DataView(file.buffer, file.byteOffset, file.byteLength);
-  const signedBytes = old.getUint32(signature + 8, true);
+  const original = new DataView(file.buffer, file.byteOffset, file.byteLength);
+  const signedBytes = original.getUint32(signature + 8, true);
   const pages = Math.ceil(signedBytes / PAGE_BYTES);
-  const hashesAt = CODE_DIRECTORY_BYTES + IDENTIFIER.length;
-  const directoryBytes = hashesAt + pages * HASH_BYTES;
+  const hashesOffset = CODE_DIRECTORY_BYTES + IDENTIFIER.length;
+  const directoryBytes = hashesOffset + pages * HASH_BYTES;
   const signatureBytes = SUPER_BLOB_BYTES + directoryBytes;
 
   const signed = new Uint8Array(signedBytes + signatureBytes);
   signed.set(file.subarray(0, signedBytes));
   const view = new DataView(signed.buffer);
-  // The load commands are on the first page: they are set before it is hashed.
+  // Update the load commands before hashing, because they are part of the first signed page.
   const linkEditBytes = signed.length - Number(view.getBigUint64(linkEdit + 40, true));
   const linkEditPages = Math.ceil(linkEditBytes / PAGE_BYTES);
   view.setBigUint64(linkEdit + 32, BigInt(linkEditPages * PAGE_BYTES), true);
@@ -54,7 +65,7 @@ export function signedForMac(file: Uint8Array): Uint8Array {
 
   const directory = signedBytes + SUPER_BLOB_BYTES;
   const superBlob = [SUPER_BLOB, signatureBytes, 1, 0, SUPER_BLOB_BYTES];
-  const fields = [CODE_DIRECTORY, directoryBytes, CODE_DIRECTORY_VERSION, FLAGS, hashesAt]
+  const fields = [CODE_DIRECTORY, directoryBytes, CODE_DIRECTORY_VERSION, FLAGS, hashesOffset]
     .concat([CODE_DIRECTORY_BYTES, 0, pages, signedBytes])
     .concat((HASH_BYTES << 24) | (SHA256 << 16) | PAGE_BITS);
   for (const [at, value] of [...superBlob, ...fields].entries())
@@ -68,19 +79,24 @@ export function signedForMac(file: Uint8Array): Uint8Array {
     const hash = createHash("sha256")
       .update(signed.subarray(page * PAGE_BYTES, end))
       .digest();
-    signed.set(hash, directory + hashesAt + page * HASH_BYTES);
+    signed.set(hash, directory + hashesOffset + page * HASH_BYTES);
   }
   return signed;
 }
 
-/** Where each load command begins: segments by their name, others by their number. */
+/**
+ * Yields a key and the file offset of each load command. The key is the name of a segment, or the
+ * numeric type of any other command.
+ */
 function* loadCommands(file: Uint8Array): Iterable<[string | number, number]> {
   const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
-  let at = HEADER_BYTES;
-  for (let left = view.getUint32(16, true); left > 0; left -= 1) {
-    const command = view.getUint32(at, true);
-    const name = new TextDecoder().decode(file.subarray(at + 8, at + 24)).replace(/\0.*$/, "");
-    yield [command === LC_SEGMENT_64 ? name : command, at];
-    at += view.getUint32(at + 4, true);
+  let offset = HEADER_BYTES;
+  for (let remaining = view.getUint32(16, true); remaining > 0; remaining -= 1) {
+    const command = view.getUint32(offset, true);
+    const name = new TextDecoder()
+      .decode(file.subarray(offset + 8, offset + 24))
+      .replace(/\0.*$/, "");
+    yield [command === LC_SEGMENT_64 ? name : command, offset];
+    offset += view.getUint32(offset + 4, true);
   }
 }

@@ -1,21 +1,23 @@
-/** The one repair that the formatter leaves to people: comments wider than the page. */
+/** Wraps overlong comment lines, which the formatter leaves unchanged. */
 
-const columnsMax = 100;
+const MAX_COLUMNS = 100;
 
-/** Breaks comment lines that are wider than the page. The rest of such a line goes in front of the
- *  next one when that continues the sentence, else on a line of its own. Drawings, which
- *  are indented, and blank lines are left as they are. */
+/**
+ * Breaks each comment line that is wider than 100 columns. If the next line continues the
+ * paragraph, the overflow moves to the start of that line. Indented lines, such as diagrams, are
+ * not changed.
+ */
 export function wrapComments(source: string): string {
   const lines = source.split("\n");
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? "";
-    const head = /^(\s*)(\/\*\*|\*|\/\/)( +)(?=\S)/.exec(line);
-    if (line.length <= columnsMax || head === null || /https?:\S{60}/.test(line)) continue;
-    if ((head[3] ?? "").length >= 4) continue;
-    const [lead, indent = "", mark = "", gap = ""] = head;
-    const prefix = mark === "/**" ? `${indent} * ${gap}` : `${indent}${mark}${gap}`;
+    const opening = /^(\s*)(\/\*\*|\*|\/\/)( +)(?=\S)/.exec(line);
+    if (line.length <= MAX_COLUMNS || opening === null || /https?:\S{60}/.test(line)) continue;
+    if ((opening[3] ?? "").length >= 4) continue;
+    const [lead, indent = "", marker = "", padding = ""] = opening;
+    const prefix = marker === "/**" ? `${indent} * ${padding}` : `${indent}${marker}${padding}`;
     const text = line.trimEnd().replace(/ \*\/$/, "");
-    const cut = text.lastIndexOf(" ", columnsMax);
+    const cut = text.lastIndexOf(" ", MAX_COLUMNS);
     if (cut <= lead.length) continue;
     const rest = line.slice(cut + 1);
     const next = lines[i + 1] ?? "";

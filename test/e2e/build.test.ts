@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { signedForMac } from "../../build/mac-signature.ts";
+import { signMacExecutable } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
 import { temporaryFolder } from "../support/temporary-directory.ts";
 
@@ -87,7 +87,7 @@ function macExecutable(): Uint8Array {
 }
 
 it("a Mac executable gets a signature that fits each of its pages", () => {
-  const signed = signedForMac(macExecutable());
+  const signed = signMacExecutable(macExecutable());
   const view = new DataView(signed.buffer);
   const signature = view.getUint32(176 + 8, true);
   expect(signature + view.getUint32(176 + 12, true)).toBe(signed.length);
@@ -101,5 +101,5 @@ it("a Mac executable gets a signature that fits each of its pages", () => {
     expect(Buffer.from(hash)).toEqual(createHash("sha256").update(bytes).digest());
   }
   // Nothing is left to do then.
-  expect(Buffer.from(signedForMac(signed))).toEqual(Buffer.from(signed));
+  expect(Buffer.from(signMacExecutable(signed))).toEqual(Buffer.from(signed));
 });
