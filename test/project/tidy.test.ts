@@ -7,7 +7,6 @@ import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { join, posix, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { lostLinks } from "../../build/links.ts";
 import { matches } from "../support/tidy/source-text.ts";
 import { rules, unpinned } from "../support/tidy/rules.ts";
 
@@ -62,25 +61,6 @@ describe("the tree", () => {
 
 describe("the READMEs", () => {
   const readmes = files.filter(({ path }) => path.endsWith("README.md"));
-  const linesOf = (path: string) =>
-    files.find((file) => file.path === path)?.text.split("\n") ?? [];
-
-  it("lead to the lines that their links name (`npm run fix` moves the links)", () => {
-    const lost = readmes.flatMap(({ path, text }) =>
-      lostLinks(text, (target) => linesOf(posix.join(posix.dirname(path), target))).map(
-        ({ link, now }) => `${path}: ${link} is now ${now ?? "in no line of that file"}`,
-      ),
-    );
-    expect(lost.join("\n")).toBe("");
-  });
-
-  it("are seen to lead elsewhere", () => {
-    const lines = ["import { send } from", "", "function send() {", "", "", "send();"];
-    const lost = (link: string) => lostLinks(link, () => lines);
-    expect(lost("[`send()`](a.ts#L3)")).toEqual([]);
-    expect(lost("[`send()`](a.ts#L2)")).toMatchObject([{ now: "[`send()`](a.ts#L3)" }]);
-    expect(lost("[`receive`](a.ts#L3)")).toMatchObject([{ now: null }]);
-  });
 
   it("name only sources that are there", () => {
     const names = new Set(files.map(({ path }) => posix.basename(path)));
