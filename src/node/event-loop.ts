@@ -17,7 +17,7 @@ import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { NodeReport } from "../protocol/requests.ts";
-import type { CoreEvent } from "../raft/types.ts";
+import type { CoreEvent } from "../raft/ready.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import { SILENT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";

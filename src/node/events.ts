@@ -14,7 +14,8 @@ import type {
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { AdminRequest } from "../protocol/requests.ts";
-import type { Configuration, CoreEvent, Member } from "../raft/types.ts";
+import type { CoreEvent } from "../raft/ready.ts";
+import type { Configuration, Member } from "../raft/types.ts";
 
 export type NodeEvent =
   | {

@@ -1,7 +1,7 @@
 /** Tracks the term and last log index of each peer, for the status report. */
 
 import type { Incarnation, LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
-import type { RaftMessage } from "../raft/types.ts";
+import type { RaftMessage } from "../raft/messages.ts";
 
 /** How much of the log the sender was seen to hold. */
 function lastIndexIn(message: RaftMessage): LogIndex {

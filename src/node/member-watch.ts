@@ -4,9 +4,11 @@
 import type { LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { CoreStatus } from "../raft/core.ts";
+import type { Core } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
-import type { Configuration, Core, CoreEvent, Member } from "../raft/types.ts";
+import type { CoreEvent } from "../raft/ready.ts";
+import type { CoreStatus } from "../raft/status.ts";
+import type { Configuration, Member } from "../raft/types.ts";
 import { KEEP_ALIVE_MS } from "./peers.ts";
 import { SILENT_MS } from "./replica/member-resources.ts";
 import type { NodeEdges, NodeParts } from "./types.ts";

@@ -3,7 +3,7 @@
 import { externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { PeerReport } from "../protocol/requests.ts";
-import type { CoreStatus } from "../raft/core.ts";
+import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { NodeEdges } from "./types.ts";

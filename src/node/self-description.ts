@@ -14,6 +14,7 @@ import {
   MAX_WARNINGS,
 } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
+import type { CoreStatus } from "../raft/status.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import { keyTagOf } from "../transport/key.ts";
 import { heirOf } from "./bootstrap/successors.ts";

@@ -10,7 +10,7 @@ import { sleep } from "../os/clock.ts";
 import { DiskFailure, CorruptionError } from "../os/disk.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { Request } from "../protocol/requests.ts";
-import type { Core } from "../raft/types.ts";
+import type { Core } from "../raft/core.ts";
 import { claimOfId } from "./bootstrap/id-conflict.ts";
 import { diskFailedText } from "./data-directory.ts";
 import type { NodeEnd } from "./events.ts";

@@ -7,7 +7,8 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { readRecordHeader } from "../protocol/record.ts";
-import type { AppendReply, CoreEvent, RaftMessage } from "../raft/types.ts";
+import type { AppendReply, RaftMessage } from "../raft/messages.ts";
+import type { CoreEvent } from "../raft/ready.ts";
 
 const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
   preVote: "PreVote",

@@ -14,7 +14,7 @@ import {
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import type { RaftMessage } from "../raft/types.ts";
+import type { RaftMessage } from "../raft/messages.ts";
 import { introduction } from "./hello.ts";
 
 /** The largest that IPv4 carries. */

@@ -3,16 +3,51 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { commitThrough } from "./commit.ts";
+import { resetElectionTimer } from "./election-timer.ts";
+import type { Append, AppendReply, Heartbeat, RecordOutline } from "./messages.ts";
 import { becomeFollower } from "./roles.ts";
-import { type CoreState, reply, resetElectionTimer } from "./state.ts";
-import type {
-  Append,
-  AppendOrder,
-  AppendReply,
-  Heartbeat,
-  InstallSnapshot,
-  RecordOutline,
-} from "./types.ts";
+import { type CoreState, reply } from "./state.ts";
+import type { AppendOrder } from "./types.ts";
+
+/** What to do with the records of an append, or null: nothing. */
+export function handleAppend(
+  state: CoreState,
+  from: NodeIdentity,
+  append: Append,
+  chainDiffersAt: LogIndex | null,
+): AppendOrder | null {
+  if (!heedLeader(state, from, append)) return refuse(state, from, append, "conflict", 0);
+  if (state.lost !== null) return refuse(state, from, append, "lost data", state.lost.lastIndex);
+  if (chainDiffersAt !== null) return diverge(state, from, append, chainDiffersAt);
+  if (state.divergedAt !== null) return refuse(state, from, append, "diverged", state.divergedAt);
+  if (!isWellFormed(append)) return null;
+
+  const { log } = state;
+  const prevTerm = log.termAt(append.prevIndex);
+  // What lies below the base is committed, so the leader has it too.
+  if (append.prevIndex >= log.baseIndex && prevTerm !== append.prevTerm) {
+    if (prevTerm !== undefined && append.prevIndex <= state.commitIndex) {
+      return diverge(state, from, append, append.prevIndex);
+    }
+    return refuse(state, from, append, "conflict", 0);
+  }
+  const news = firstNewRecord(state, append.records);
+  if (news !== null && news.conflictsAt !== null && news.conflictsAt <= state.commitIndex) {
+    return diverge(state, from, append, news.conflictsAt);
+  }
+  const order = news === null ? null : takeRecords(state, append.records, news);
+
+  const lastRecord = append.records[append.records.length - 1];
+  const verifiedHere = lastRecord?.lastIndex ?? append.prevIndex;
+  const { following } = state;
+  following.verifiedIndex = Math.max(following.verifiedIndex, verifiedHere);
+  // New entries are acknowledged when they are durable; a repeated message is answered at once.
+  if (order === null) following.ackDue = true;
+  // Not min(leaderCommit, last index here): what follows the verified entries may be another
+  // leader's.
+  commitThrough(state, Math.min(append.commitIndex, verifiedHere));
+  return order;
+}
 
 /** Follows the sender of a leader's message. False when it is of an older term. */
 export function heedLeader(
@@ -61,46 +96,6 @@ export function handleHeartbeat(state: CoreState, from: NodeIdentity, heartbeat:
     durableIndex: state.durability.durableIndex,
     commitIndex: state.commitIndex,
   });
-}
-
-/** What to do with the records of an append, or null: nothing. */
-export function handleAppend(
-  state: CoreState,
-  from: NodeIdentity,
-  append: Append,
-  chainDiffersAt: LogIndex | null,
-): AppendOrder | null {
-  if (!heedLeader(state, from, append)) return refuse(state, from, append, "conflict", 0);
-  if (state.lost !== null) return refuse(state, from, append, "lost data", state.lost.lastIndex);
-  if (chainDiffersAt !== null) return diverge(state, from, append, chainDiffersAt);
-  if (state.divergedAt !== null) return refuse(state, from, append, "diverged", state.divergedAt);
-  if (!isWellFormed(append)) return null;
-
-  const { log } = state;
-  const prevTerm = log.termAt(append.prevIndex);
-  // What lies below the base is committed, so the leader has it too.
-  if (append.prevIndex >= log.baseIndex && prevTerm !== append.prevTerm) {
-    if (prevTerm !== undefined && append.prevIndex <= state.commitIndex) {
-      return diverge(state, from, append, append.prevIndex);
-    }
-    return refuse(state, from, append, "conflict", 0);
-  }
-  const news = firstNewRecord(state, append.records);
-  if (news !== null && news.conflictsAt !== null && news.conflictsAt <= state.commitIndex) {
-    return diverge(state, from, append, news.conflictsAt);
-  }
-  const order = news === null ? null : takeRecords(state, append.records, news);
-
-  const lastRecord = append.records[append.records.length - 1];
-  const verifiedHere = lastRecord?.lastIndex ?? append.prevIndex;
-  const { following } = state;
-  following.verifiedIndex = Math.max(following.verifiedIndex, verifiedHere);
-  // New entries are acknowledged when they are durable; a repeated message is answered at once.
-  if (order === null) following.ackDue = true;
-  // Not min(leaderCommit, last index here): what follows the verified entries may be another
-  // leader's.
-  commitThrough(state, Math.min(append.commitIndex, verifiedHere));
-  return order;
 }
 
 /** The acknowledgement that is due, if any: verified against this leader *and* durable here. */
@@ -257,49 +252,4 @@ function isWellFormed(append: Append): boolean {
     term = record.term;
   }
   return true;
-}
-
-// ---------------------------------------------------------------------------------------------
-// InstallSnapshot (§7): here the head of the leader's first segment, which is the whole
-// snapshot.
-
-/** Begins the log anew behind the snapshot, unless the log already holds the snapshot's last entry:
- *  a late or doubled snapshot is acknowledged and changes nothing. */
-export function handleInstallSnapshot(
-  state: CoreState,
-  from: NodeIdentity,
-  snapshot: InstallSnapshot,
-): AppendOrder | null {
-  const { log, durability } = state;
-  const isHeeded = heedLeader(state, from, snapshot);
-  const lost = isHeeded ? state.lost : null;
-  if (!isHeeded || lost !== null) {
-    reply(state, from, {
-      type: "appendReply",
-      term: state.hard.term,
-      round: snapshot.round,
-      result: lost === null ? "conflict" : "lost data",
-      prevIndex: snapshot.lastIndex,
-      matchIndex: lost?.lastIndex ?? 0,
-      hintIndex: 0,
-      hintTerm: 0,
-      durableIndex: durability.durableIndex,
-    });
-    return null;
-  }
-  if (state.divergedAt !== null) return null;
-  const { lastIndex, lastTerm } = snapshot;
-  const isHere = lastIndex <= state.commitIndex || log.termAt(lastIndex) === lastTerm;
-  if (!isHere) {
-    // Until the head is written the disk still holds the old log, of which only this part is right.
-    durability.clip(Math.max(state.commitIndex, state.following.verifiedIndex));
-    log.reset(lastIndex, lastTerm);
-    state.configurations.reset(snapshot.configuration);
-    const { configuration } = snapshot;
-    state.outbox.event({ type: "configuration", configuration, reason: "committed" });
-    state.commitIndex = lastIndex;
-  }
-  state.following.verifiedIndex = Math.max(state.following.verifiedIndex, lastIndex);
-  if (isHere) state.following.ackDue = true;
-  return isHere ? null : { truncateFrom: null, appendFrom: null, install: true };
 }

@@ -2,8 +2,9 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/types.ts";
-import { advanceReads, TELL_COMMIT_MS } from "./heartbeat.ts";
+import { TELL_COMMIT_MS } from "./heartbeat.ts";
 import { isVoter, majorityValue } from "./membership.ts";
+import { advanceReads } from "./read-index.ts";
 import { becomeFollower } from "./roles.ts";
 import { type CoreState, isSelfVoter, type Leadership, send } from "./state.ts";
 

@@ -8,22 +8,22 @@ import {
   acknowledgeDurable,
   handleAppend,
   handleHeartbeat,
-  handleInstallSnapshot,
   reportDivergence,
   takeAcknowledgement,
 } from "./append-entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import { maybePromote, proposeConfiguration } from "./configuration-change.ts";
-import {
-  handlePreVoteReply,
-  handlePreVoteRequest,
-  handleVoteReply,
-  handleVoteRequest,
-} from "./election.ts";
+import { resetElectionTimer } from "./election-timer.ts";
+import { handleVoteReply, handleVoteRequest } from "./election.ts";
+import { canCampaign } from "./eligibility.ts";
+import { handleInstallSnapshot } from "./install-snapshot.ts";
+import { assertInvariants } from "./invariants.ts";
 import { handleLostData } from "./lost-data.ts";
 import { majorityOf, votersOf } from "./membership.ts";
-import type { Progress } from "./progress.ts";
-import { acceptRead, isReadForgotten } from "./heartbeat.ts";
+import type { RaftMessage } from "./messages.ts";
+import { handlePreVoteReply, handlePreVoteRequest } from "./pre-vote.ts";
+import { acceptRead } from "./read-index.ts";
+import type { Ready } from "./ready.ts";
 import {
   handleAppendReply,
   handleHeartbeatReply,
@@ -31,17 +31,11 @@ import {
   handleSent,
   orderSends,
 } from "./replication.ts";
-import { becomeCandidate, becomeFollower, countOwnVote } from "./roles.ts";
-import {
-  canCampaign,
-  type CoreState,
-  createState,
-  isSelfVoter,
-  muteReason,
-  resetElectionTimer,
-} from "./state.ts";
+import { becomeFollower, countOwnVote } from "./roles.ts";
+import { type CoreState, createState, isSelfVoter } from "./state.ts";
+import { type CoreStatus, statusOf } from "./status.ts";
 import { nextDeadlineMs, tick } from "./timers.ts";
-import { beginTransfer } from "./transfer.ts";
+import { beginTransfer, handleTimeoutNow } from "./transfer.ts";
 import type {
   AppendOrder,
   Configuration,
@@ -49,13 +43,9 @@ import type {
   CoreOptions,
   MembershipChange,
   ProposeResult,
-  RaftMessage,
-  Ready,
   Role,
   TermRun,
-  TimeoutNow,
   TransferResult,
-  Vote,
   WriteId,
 } from "./types.ts";
 
@@ -74,7 +64,7 @@ export class Core {
     // Nobody else can lead a cluster of one: there is nobody to wait for.
     const isAlone = isSelfVoter(state) && votersOf(this.configuration).length === 1;
     if (isAlone && canCampaign(state)) state.electionDeadlineMs = state.nowMs;
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   get term(): Term {
@@ -142,7 +132,7 @@ export class Core {
     // A message in this node's own name comes from a copy of its data; the node deals with that.
     if (from.id === state.self.id) return null;
     const order = dispatch(state, from, message, chainDiffersAt);
-    this.#check();
+    assertInvariants(this.#state);
     return order;
   }
 
@@ -150,7 +140,7 @@ export class Core {
   tick(nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);
     tick(this.#state);
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   nextDeadlineMs(): MonotonicMs {
@@ -186,7 +176,7 @@ export class Core {
    *  `expectedIndex`: compare-and-set. */
   proposeConfiguration(change: MembershipChange, expectedIndex: LogIndex): ConfigurationResult {
     const result = proposeConfiguration(this.#state, change, expectedIndex);
-    this.#check();
+    assertInvariants(this.#state);
     return result;
   }
 
@@ -222,7 +212,7 @@ export class Core {
     state.durability.done(writeId);
     if (state.leadership !== null) advanceCommitIndex(state, state.leadership);
     else acknowledgeDurable(state);
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   hardStateDone(writeId: WriteId, nowMs: MonotonicMs): void {
@@ -233,7 +223,7 @@ export class Core {
     if (state.hard.pending) return;
     state.outbox.releaseHeld();
     countOwnVote(state);
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   /** Reports what a SendOrder became: lastIndex = prevIndex when it was an empty probe. */
@@ -295,7 +285,7 @@ export class Core {
     const { log } = this.#state;
     if (baseIndex <= log.baseIndex) return;
     log.trim(baseIndex, baseTerm);
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   /** Damage counts from now on as if a start had found it: no vote until it is repaired or known to
@@ -328,7 +318,7 @@ export class Core {
       const { configuration } = this;
       state.outbox.event({ type: "configuration", configuration, reason: "appended" });
     }
-    this.#check();
+    assertInvariants(this.#state);
   }
 
   /** The term of a retained entry (or of baseIndex); undefined when unknown here. */
@@ -383,43 +373,6 @@ export class Core {
   #advanceTime(nowMs: MonotonicMs): void {
     if (nowMs > this.#state.nowMs) this.#state.nowMs = nowMs;
   }
-
-  /** What must hold after every step, at the price of a few comparisons. */
-  #check(): void {
-    const { log, durability, commitIndex, commitTaken, hard, role, leadership, candidacy } =
-      this.#state;
-    assert(
-      log.baseIndex <= commitIndex,
-      () => `the base index ${log.baseIndex} is above commit index ${commitIndex}`,
-    );
-    assert(
-      commitIndex <= log.lastIndex,
-      () => `commit index ${commitIndex} is beyond the last index ${log.lastIndex}`,
-    );
-    assert(
-      commitTaken <= commitIndex,
-      () => `the commit index decreased from ${commitTaken} to ${commitIndex}`,
-    );
-    assert(durability.durableIndex <= log.lastIndex, "the durable index is beyond the last index");
-    assert(
-      log.lastTerm <= hard.term,
-      () => `the log has an entry of term ${log.lastTerm}, but the current term is ${hard.term}`,
-    );
-    assert(
-      (role === "leader") === (leadership !== null),
-      () => `the leader state does not match the role ${role}`,
-    );
-    const isCampaigning = role === "candidate" || role === "pre-candidate";
-    assert(
-      isCampaigning === (candidacy !== null),
-      () => `the candidate state does not match the role ${role}`,
-    );
-    assert(role !== "leader" || !hard.pending, "the leader has not persisted its term");
-    assert(
-      leadership === null || !isReadForgotten(this.#state, leadership),
-      "a pending read is not being processed",
-    );
-  }
 }
 
 /** One message, by its type. */
@@ -462,64 +415,4 @@ function dispatch(
       handleTimeoutNow(state, from, message);
       return null;
   }
-}
-
-/** The leader orders this node to campaign (thesis §3.10): no pre-vote, and the others withhold
- *  nothing. */
-function handleTimeoutNow(state: CoreState, from: NodeIdentity, message: TimeoutNow): void {
-  const isFromLeader = state.leader?.id === from.id && message.term === state.hard.term;
-  if (!isFromLeader || state.role !== "follower" || !canCampaign(state)) return;
-  becomeCandidate(state, true, `leader ${from.id} is transferring leadership to this node`);
-}
-
-// ---------------------------------------------------------------------------------------------
-// What a core shows of itself: to people through `raft status`, and to the tests.
-
-/** What `status` shows of one peer, as the leader sees it. */
-type PeerProgress = Readonly<
-  Pick<Progress, "id" | "state" | "matchIndex" | "nextIndex" | "lastContactMs">
->;
-
-export interface CoreStatus {
-  readonly role: Role;
-  readonly term: Term;
-  readonly votedFor: Vote | null;
-  readonly leader: NodeId | null;
-  readonly lastIndex: LogIndex;
-  readonly durableIndex: LogIndex;
-  readonly commitIndex: LogIndex;
-  readonly configuration: Configuration;
-  readonly peers: readonly PeerProgress[];
-  /** Why this node does not vote, or null. */
-  readonly mute: string | null;
-  /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
-  readonly lostData: boolean;
-  /** The longest time that the leader of this term was silent here between two of its messages, ms;
-   *  0 while this node leads. */
-  readonly longestSilenceMs: number;
-}
-
-/** A copy: it does not change when the core goes on. */
-function statusOf(state: CoreState): CoreStatus {
-  const peers = [...(state.leadership?.peers.values() ?? [])].map((peer) => ({
-    id: peer.id,
-    state: peer.state,
-    matchIndex: peer.matchIndex,
-    nextIndex: peer.nextIndex,
-    lastContactMs: peer.lastContactMs,
-  }));
-  return {
-    role: state.role,
-    term: state.hard.term,
-    votedFor: state.hard.votedFor,
-    leader: state.leader?.id ?? null,
-    lastIndex: state.log.lastIndex,
-    durableIndex: state.durability.durableIndex,
-    commitIndex: state.commitIndex,
-    configuration: state.configurations.inForce,
-    peers,
-    mute: muteReason(state),
-    lostData: state.lost !== null,
-    longestSilenceMs: state.following.longestSilenceMs,
-  };
 }

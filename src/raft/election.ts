@@ -2,20 +2,14 @@
  *  the pre-vote in front of it (thesis §9.6). */
 
 import type { LogIndex, NodeIdentity, Term } from "../base/types.ts";
-import { isVoteFor } from "./persistent-state.ts";
+import { resetElectionTimer, votePatience } from "./election-timer.ts";
+import { muteReason } from "./eligibility.ts";
+import { isVoteFor } from "./hard-state.ts";
 import { isVoter } from "./membership.ts";
-import { becomeFollower, becomePreCandidate, countVotes, voteResendMs } from "./roles.ts";
-import {
-  canCampaign,
-  type CoreState,
-  lastTermOf,
-  muteReason,
-  renderHigherTerm,
-  reply,
-  resetElectionTimer,
-  votePatience,
-} from "./state.ts";
-import type { PreVoteReply, PreVoteRequest, VoteReply, VoteRequest } from "./types.ts";
+import type { PreVoteReply, VoteReply, VoteRequest } from "./messages.ts";
+import { renderHigherTerm } from "./reasons.ts";
+import { becomeFollower, countVotes } from "./roles.ts";
+import { type CoreState, reply } from "./state.ts";
 
 /** Answers by term, vote and log alone, whatever role or configuration this node has: the candidate
  *  counts the voters of its own configuration, which this node may not know yet (thesis §4.2.2). */
@@ -53,7 +47,7 @@ export function handleVoteReply(state: CoreState, from: NodeIdentity, reply: Vot
 }
 
 /** Marks who answered a (pre-)candidacy and counts a grant once per voter. */
-function countReply(
+export function countReply(
   state: CoreState,
   from: NodeIdentity,
   reply: VoteReply | PreVoteReply,
@@ -73,7 +67,7 @@ function countReply(
 /** Whether a leader was heard within the smallest election timeout: then an election is not needed,
  *  and a node that was removed or partitioned must not cause one. A campaign by that very leader
  *  says that it leads no more. */
-function isLeaderAlive(state: CoreState, candidate: NodeIdentity): boolean {
+export function isLeaderAlive(state: CoreState, candidate: NodeIdentity): boolean {
   if (state.role === "leader") return true;
   if (state.leader === null) return false;
   const { id, incarnation } = state.leader;
@@ -83,16 +77,16 @@ function isLeaderAlive(state: CoreState, candidate: NodeIdentity): boolean {
 
 /** The candidate's log is at least as complete as this one: last term first, then length
  *  (§5.4.1). */
-function isUpToDate(
+export function isUpToDate(
   state: CoreState,
   last: { readonly lastTerm: Term; readonly lastIndex: LogIndex },
 ): boolean {
-  const lastTerm = lastTermOf(state);
+  const lastTerm = state.log.lastTerm;
   if (last.lastTerm !== lastTerm) return last.lastTerm > lastTerm;
   return last.lastIndex >= state.log.lastIndex;
 }
 
-function isCountedVoter(state: CoreState, from: NodeIdentity): boolean {
+export function isCountedVoter(state: CoreState, from: NodeIdentity): boolean {
   return isVoter(state.configurations.inForce, from.id, from.incarnation);
 }
 
@@ -112,88 +106,4 @@ function answer(
 ): void {
   const { term } = state.hard;
   reply(state, from, { type: "voteReply", term, round: request.round, answer: verdict });
-}
-
-// ---------------------------------------------------------------------------------------------
-// Pre-vote: an election is tried out before it raises anybody's term (thesis §9.6).
-//
-// It is also where two elections at once are sorted out: nobody has spent a vote yet, and whoever
-// asks tells that it found the leader silent.
-
-/** A grant changes nothing here: no term, no vote, no timer. */
-export function handlePreVoteRequest(
-  state: CoreState,
-  from: NodeIdentity,
-  request: PreVoteRequest,
-): void {
-  const answer = preVoteAnswer(state, from, request);
-  reply(state, from, {
-    type: "preVoteReply",
-    // The refuser's own term lets an asker that fell behind in terms catch up and ask again.
-    term: answer === "refused" ? state.hard.term : request.term,
-    round: request.round,
-    answer,
-    askedTerm: request.term,
-  });
-  if (!isCountedVoter(state, from)) return;
-  if (answer === "granted") maybeStepAside(state, from);
-  else if (answer === "refused") maybeCampaignInstead(state, from, request);
-}
-
-/** Two nodes whose timeouts pass at the same moment would grant each other, campaign in the same
- *  term and split its votes, which costs another timeout (§5.2). The one with the higher id lets
- *  the other go first: once in a candidacy and not for long, for the other may not hear its
- *  answers. */
-function maybeStepAside(state: CoreState, from: NodeIdentity): void {
-  const { candidacy } = state;
-  if (candidacy === null || !candidacy.preVote || candidacy.steppedAside) return;
-  if (from.id > state.self.id) return;
-  candidacy.steppedAside = true;
-  candidacy.asideUntilMs = state.nowMs + voteResendMs(state);
-}
-
-/** The other one has not campaigned: this candidacy goes on. */
-export function expireAside(state: CoreState): void {
-  const { candidacy } = state;
-  if (candidacy === null || candidacy.asideUntilMs === null) return;
-  if (state.nowMs < candidacy.asideUntilMs) return;
-  candidacy.asideUntilMs = null;
-  countVotes(state);
-}
-
-/** Whoever refuses because its own log is more complete, and hears nothing of the leader either,
- *  is the one that can win: it does not wait for its own timeout (§5.4.1 makes the asker wait for
- *  it). */
-function maybeCampaignInstead(state: CoreState, from: NodeIdentity, request: PreVoteRequest): void {
-  const isLeaderSilent =
-    state.role === "follower" && state.leader !== null && !isLeaderAlive(state, from);
-  if (!isLeaderSilent || request.term <= state.hard.term || !canCampaign(state)) return;
-  becomePreCandidate(state);
-}
-
-/** A refusal may carry a newer term, which is adopted; nothing is adopted from other answers. */
-export function handlePreVoteReply(
-  state: CoreState,
-  from: NodeIdentity,
-  reply: PreVoteReply,
-): void {
-  if (reply.answer === "refused" && reply.term > state.hard.term) {
-    const { candidacy } = state;
-    // Only an asker learns from it: a late refusal must not end a leadership that was won
-    // meanwhile.
-    if (candidacy === null || !isCountedVoter(state, from)) return;
-    return becomeFollower(state, reply.term, null, renderHigherTerm(from.id, reply.term));
-  }
-  if (reply.askedTerm === state.hard.term + 1) countReply(state, from, reply, true);
-}
-
-function preVoteAnswer(
-  state: CoreState,
-  from: NodeIdentity,
-  request: PreVoteRequest,
-): PreVoteReply["answer"] {
-  if (state.abstains) return "withheld";
-  if (request.term > state.hard.term && isLeaderAlive(state, from)) return "withheld";
-  if (request.term <= state.hard.term || muteReason(state) !== null) return "refused";
-  return isUpToDate(state, request) ? "granted" : "refused";
 }

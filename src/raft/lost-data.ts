@@ -13,9 +13,9 @@
 
 import type { LogIndex, NodeIdentity } from "../base/types.ts";
 import { heedLeader } from "./append-entries.ts";
+import type { LostData } from "./messages.ts";
 import { becomeSilent, type Progress } from "./progress.ts";
 import { type CoreState, reply } from "./state.ts";
-import type { LostData } from "./types.ts";
 
 /** What a reply says of the disk that it comes from. */
 interface DurableReply {

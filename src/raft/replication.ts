@@ -3,8 +3,9 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { advanceCommitIndex } from "./commit.ts";
-import { advanceReads, noteCommitCarried, sendHeartbeat } from "./heartbeat.ts";
+import { noteCommitCarried, sendHeartbeat } from "./heartbeat.ts";
 import { noteLostData, showsLoss, tellLostData } from "./lost-data.ts";
+import type { AppendReply, HeartbeatReply } from "./messages.ts";
 import {
   askMs,
   becomeProbe,
@@ -17,10 +18,11 @@ import {
   SNAPSHOT_RETRY_MS,
   startTiming,
 } from "./progress.ts";
+import { advanceReads } from "./read-index.ts";
+import { renderHigherTerm } from "./reasons.ts";
 import { becomeFollower } from "./roles.ts";
-import { type CoreState, type Leadership, nextRound, renderHigherTerm } from "./state.ts";
+import { type CoreState, type Leadership, nextRound } from "./state.ts";
 import { orderTimeoutNow } from "./transfer.ts";
-import type { AppendReply, HeartbeatReply } from "./types.ts";
 
 /** Retries that meet silence before sending in advance ends and probing begins. */
 const RETRIES_IN_PLACE_MAX = 4;

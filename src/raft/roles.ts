@@ -2,21 +2,14 @@
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, NodeIdentity, Term } from "../base/types.ts";
-import { broadcastHeartbeats, failReads } from "./heartbeat.ts";
+import { resetElectionTimer, votePatience } from "./election-timer.ts";
+import { broadcastHeartbeats } from "./heartbeat.ts";
 import { majorityOf, votersOf } from "./membership.ts";
-import { createProgress, RangeQueue } from "./progress.ts";
-import {
-  type CoreState,
-  freshFollowing,
-  lastTermOf,
-  nextRound,
-  renderNodes,
-  renderSilence,
-  resetElectionTimer,
-  send,
-  setLeader,
-  votePatience,
-} from "./state.ts";
+import { createProgress } from "./progress.ts";
+import { RangeQueue } from "./range-queue.ts";
+import { failReads } from "./read-index.ts";
+import { renderNodes, renderSilence } from "./reasons.ts";
+import { type CoreState, freshFollowing, nextRound, send } from "./state.ts";
 import type { Role, Vote } from "./types.ts";
 
 /*            deadline             majority would vote          majority voted, own vote durable
@@ -123,7 +116,7 @@ export function requestVotes(state: CoreState): void {
   const candidacy = state.candidacy;
   assert(candidacy !== null, "a node requested votes outside an election");
   const { lastIndex } = state.log;
-  const lastTerm = lastTermOf(state);
+  const lastTerm = state.log.lastTerm;
   for (const voter of votersOf(state.configurations.inForce)) {
     if (candidacy.answered.has(voter.id)) continue;
     const { round, ordered } = candidacy;
@@ -178,6 +171,20 @@ function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
   state.log.append(noopIndex, term);
   state.outbox.own = { index: noopIndex, term, members: null };
   broadcastHeartbeats(state, state.leadership);
+}
+
+/** Names the leader of the current term, or nobody, and says so once per term. */
+export function setLeader(
+  state: CoreState,
+  leader: NodeIdentity | null,
+  reason: string,
+  entersTerm = false,
+): void {
+  const before = state.leader?.id ?? null;
+  state.leader = leader;
+  if (leader !== null) state.ledTerm = state.hard.term;
+  if ((leader?.id ?? null) === before && (leader === null || !entersTerm)) return;
+  state.outbox.event({ type: "leader", leader: leader?.id ?? null, term: state.hard.term, reason });
 }
 
 /** A new term, with a vote for oneself or none; what was known of the old term's leader is void. */

@@ -1,8 +1,11 @@
 /** Leadership transfer (thesis §3.10). */
 
-import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
+import { canCampaign } from "./eligibility.ts";
 import { isVoter } from "./membership.ts";
+import type { TimeoutNow } from "./messages.ts";
 import { type Progress, RETRY_MAX_MS, RETRY_MIN_MS } from "./progress.ts";
+import { becomeCandidate } from "./roles.ts";
 import { type CoreState, type Leadership, nextRound, send } from "./state.ts";
 import type { TransferResult } from "./types.ts";
 
@@ -60,6 +63,14 @@ export function orderTimeoutNow(state: CoreState, leadership: Leadership): void 
   if (transfer.ordered) return;
   transfer.ordered = true;
   state.outbox.event({ type: "transfer", to: transfer.to, outcome: "ordered" });
+}
+
+/** The leader orders this node to campaign (thesis §3.10): no pre-vote, and the others withhold
+ *  nothing. */
+export function handleTimeoutNow(state: CoreState, from: NodeIdentity, message: TimeoutNow): void {
+  const isFromLeader = state.leader?.id === from.id && message.term === state.hard.term;
+  if (!isFromLeader || state.role !== "follower" || !canCampaign(state)) return;
+  becomeCandidate(state, true, `leader ${from.id} is transferring leadership to this node`);
 }
 
 /** After one election timeout the leader takes entries again. */

@@ -5,7 +5,7 @@
 
 import type { BootstrapRecord, LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Member } from "../node/replica/replica.ts";
-import type { Core } from "../raft/types.ts";
+import type { Core } from "../raft/core.ts";
 
 /** An entry, and with it all that is before it. */
 interface Place {

@@ -4,7 +4,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import type { MembershipChange, RaftMessage } from "../../src/raft/types.ts";
+import type { MembershipChange } from "../../src/raft/types.ts";
+import type { RaftMessage } from "../../src/raft/messages.ts";
 import { naming } from "../support/case-label.ts";
 import { Cluster } from "../support/raft/cluster-fixture.ts";
 import { Clients } from "../support/raft/fake-clients.ts";

@@ -12,7 +12,7 @@
  */
 
 import { buggify } from "../../base/buggify.ts";
-import type { SendOrder } from "../../raft/types.ts";
+import type { SendOrder } from "../../raft/ready.ts";
 
 /** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
  *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */

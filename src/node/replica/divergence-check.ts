@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { Frame } from "../../protocol/frames.ts";
-import type { Core } from "../../raft/types.ts";
+import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { assertTermHeld } from "./term-check.ts";
 

@@ -22,15 +22,9 @@ import {
 import type { RetentionRequest, NodeHealth } from "../../protocol/requests.ts";
 import { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
-import type {
-  CoreEvent,
-  MembershipChange,
-  OutgoingMessage,
-  OwnRecord,
-  RaftMessage,
-  Ready,
-  SendOrder,
-} from "../../raft/types.ts";
+import type { RaftMessage } from "../../raft/messages.ts";
+import type { CoreEvent, OutgoingMessage, OwnRecord, Ready, SendOrder } from "../../raft/ready.ts";
+import type { MembershipChange } from "../../raft/types.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenStore } from "../../storage/open.ts";

@@ -12,7 +12,9 @@ import {
   verifyRecords,
   type RecordHeader,
 } from "../../protocol/record.ts";
-import type { Append, Core, RecordOutline, SendOrder } from "../../raft/types.ts";
+import type { Core } from "../../raft/core.ts";
+import type { Append, RecordOutline } from "../../raft/messages.ts";
+import type { SendOrder } from "../../raft/ready.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 import { DEFAULT_LIMITS } from "../types.ts";

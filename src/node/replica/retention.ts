@@ -15,7 +15,7 @@ import {
   type RecordKind,
 } from "../../protocol/record.ts";
 import type { RetentionRequest, Response } from "../../protocol/requests.ts";
-import type { Core } from "../../raft/types.ts";
+import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { refused } from "../responses.ts";
 import { ExpirySearches } from "./expiry.ts";

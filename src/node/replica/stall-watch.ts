@@ -1,7 +1,7 @@
 /** Measures, on the leader, for how long each follower has made no replication progress. */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
-import type { Core } from "../../raft/types.ts";
+import type { Core } from "../../raft/core.ts";
 
 type Leader = Pick<Core, "term" | "lastIndex" | "configuration" | "matchIndexOf">;
 

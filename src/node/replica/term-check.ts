@@ -10,7 +10,7 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
 import { termOf } from "../../protocol/record.ts";
-import type { Core } from "../../raft/types.ts";
+import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** Ends this node, as a bug does, when its own record at `index` is of another term than its core

@@ -12,7 +12,8 @@ import {
   type Request,
   type Response,
 } from "../../../src/protocol/requests.ts";
-import type { Configuration, RaftMessage } from "../../../src/raft/types.ts";
+import type { Configuration } from "../../../src/raft/types.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 import { helloOf, hex16, introductionOf } from "../transport/transport-fixture.ts";
 import type { Rolls } from "./bytes.ts";
 

@@ -2,15 +2,10 @@
  *  delivered, what becomes durable and what is lost. An oracle watches every step. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import type {
-  AppendOrder,
-  Configuration,
-  Core,
-  MembershipChange,
-  OwnRecord,
-  RaftMessage,
-  Ready,
-} from "../../../src/raft/types.ts";
+import type { AppendOrder, Configuration, MembershipChange } from "../../../src/raft/types.ts";
+import type { OwnRecord, Ready } from "../../../src/raft/ready.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import { coreEventLine } from "../../../src/node/trace.ts";
 import { Oracle } from "./safety-checker.ts";
 import { renderMessage } from "./transcript-format.ts";

@@ -5,15 +5,12 @@ import type { LogIndex, NodeId, NodeIdentity, Term } from "../../../src/base/typ
 import type {
   AppendOrder,
   Configuration,
-  CoreEvent,
   CoreOptions,
   HardState,
-  OutgoingMessage,
-  RaftMessage,
-  RecordOutline,
-  SendOrder,
   Vote,
 } from "../../../src/raft/types.ts";
+import type { CoreEvent, OutgoingMessage, SendOrder } from "../../../src/raft/ready.ts";
+import type { RaftMessage, RecordOutline } from "../../../src/raft/messages.ts";
 import { identityOf, LIMITS, membersOf, runsOf, TIMINGS } from "./node-fixture.ts";
 
 export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardState">> {

@@ -5,17 +5,15 @@ import { memberOf, votersOf } from "../../../src/raft/membership.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../../src/base/types.ts";
 import type {
   Configuration,
-  CoreEvent,
   HardState,
-  InstallSnapshot,
   Member,
   RaftLimits,
-  RaftMessage,
   RaftTimings,
-  RecordOutline,
   TermRun,
   WriteId,
 } from "../../../src/raft/types.ts";
+import type { CoreEvent } from "../../../src/raft/ready.ts";
+import type { InstallSnapshot, RaftMessage, RecordOutline } from "../../../src/raft/messages.ts";
 
 export interface LogRecord extends RecordOutline {
   readonly payload: string;

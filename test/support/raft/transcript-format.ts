@@ -1,6 +1,6 @@
 /** How messages are written in transcripts: with all that decides, unlike what `--trace` shows. */
 
-import type { RaftMessage } from "../../../src/raft/types.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 
 /** One message on one line. */
 export function renderMessage(m: RaftMessage): string {

@@ -17,7 +17,8 @@ import {
   RECORD_KIND,
   type RecordHeader,
 } from "../../../src/protocol/record.ts";
-import type { Configuration, Core, Vote } from "../../../src/raft/types.ts";
+import type { Configuration, Vote } from "../../../src/raft/types.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import {
   HARD_STATE_FILE,
   decodeSlots,

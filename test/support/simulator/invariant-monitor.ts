@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
-import type { Core } from "../../../src/raft/types.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import type { Cluster } from "./cluster.ts";
 import { type Commit, CommittedLog, DurableDisks } from "./durable-state.ts";
 import type { Machine } from "./host.ts";

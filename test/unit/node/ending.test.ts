@@ -9,7 +9,7 @@ import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts"
 import { NodeLoop } from "../../../src/node/event-loop.ts";
 import { Ending, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
 import type { NodeParts } from "../../../src/node/types.ts";
-import type { Core } from "../../../src/raft/types.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { freePort } from "../../support/sockets.ts";

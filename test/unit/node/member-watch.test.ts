@@ -6,8 +6,8 @@ import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { MemberWatch } from "../../../src/node/member-watch.ts";
 import type { NodeParts } from "../../../src/node/types.ts";
-import type { CoreStatus } from "../../../src/raft/core.ts";
-import type { CoreEvent } from "../../../src/raft/types.ts";
+import type { CoreStatus } from "../../../src/raft/status.ts";
+import type { CoreEvent } from "../../../src/raft/ready.ts";
 import { leaderOfThree } from "../../support/node/fake-status.ts";
 
 type Progress = CoreStatus["peers"][number];

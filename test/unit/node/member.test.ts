@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { HandOver } from "../../../src/node/replica/leadership-transfer.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
 import type { RetentionRequest, Response } from "../../../src/protocol/requests.ts";
-import type { Core } from "../../../src/raft/types.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
 

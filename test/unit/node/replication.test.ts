@@ -14,7 +14,9 @@ import {
   NO_CLIENT,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
-import type { AppendOrder, Core, RaftMessage } from "../../../src/raft/types.ts";
+import type { AppendOrder } from "../../../src/raft/types.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";

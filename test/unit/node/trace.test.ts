@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { coreEventLine, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
-import type { RaftMessage } from "../../../src/raft/types.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 
 const at = { term: 3, round: 1 } as const;
 const heartbeat = { type: "heartbeat", ...at, commitIndex: 39 } as const;

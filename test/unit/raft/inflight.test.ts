@@ -2,7 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { Inflight, RangeQueue } from "../../../src/raft/progress.ts";
+import { RangeQueue } from "../../../src/raft/range-queue.ts";
+import { Inflight } from "../../../src/raft/inflight.ts";
 
 /** Entries 1..5, one a round: 1 in round 11, 2 in round 12... */
 function five(): Inflight {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/base/types.ts";
-import type { RaftMessage } from "../../../src/raft/types.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 import { Cluster } from "../../support/raft/cluster-fixture.ts";
 import {
   append,

@@ -1,7 +1,7 @@
 /** How fast a follower that is behind catches up while others commit. */
 
 import { describe, expect, it } from "vitest";
-import { CatchUpPace } from "../../../src/raft/progress.ts";
+import { CatchUpPace } from "../../../src/raft/catch-up-limiter.ts";
 import { conflict, Solo } from "../../support/raft/core-fixture.ts";
 import { LIMITS } from "../../support/raft/node-fixture.ts";
 

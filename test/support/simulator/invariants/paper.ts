@@ -4,7 +4,8 @@
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
-import type { Core, Member } from "../../../../src/raft/types.ts";
+import type { Member } from "../../../../src/raft/types.ts";
+import type { Core } from "../../../../src/raft/core.ts";
 import { Properties } from "../../../../src/sim/properties.ts";
 import type { DurableDisk, DurableRecord } from "../durable-state.ts";
 import { type Evidence, hiddenText, type Invariant } from "../invariant-monitor.ts";
