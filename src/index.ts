@@ -32,7 +32,7 @@ export { openKey } from "./transport/key.ts";
 export { parseKeyFile, renderKeyFile } from "./transport/key-file.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { Address } from "./base/hosts.ts";
-export type { HeldLock, NameChange, NameKind, NameRow } from "./protocol/leases.ts";
+export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
 export type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
 export type { NodeReport, PeerReport } from "./protocol/requests.ts";

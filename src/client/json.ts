@@ -2,7 +2,7 @@
  *  They rely on each; new ones may come. */
 
 import { formatAddress } from "../base/hosts.ts";
-import type { NameChange, NameKind } from "../protocol/leases.ts";
+import type { LeaseChange, LeaseKind } from "../protocol/leases.ts";
 import type {
   ClusterStatus,
   LeaderAnswer,
@@ -44,7 +44,7 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
 }
 
 /** Returns the JSON form of a change to a lock, consumer or run-once job. */
-function changeJson(change: NameChange): Record<string, unknown> {
+function changeJson(change: LeaseChange): Record<string, unknown> {
   const common = { type: KIND_NAMES[change.type], name: change.name };
   switch (change.type) {
     case "claim":
@@ -97,7 +97,7 @@ export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
 }
 
 /** Returns the name by which JSON shows a kind of lease. */
-export function publicLeaseKind(kind: NameKind): "lock" | "once" | "consumer" {
+export function publicLeaseKind(kind: LeaseKind): "lock" | "once" | "consumer" {
   return kind === "reader" ? "consumer" : kind;
 }
 

@@ -42,7 +42,7 @@ export class Finder {
   /** The highest commitIndex heard from any node of the cluster. */
   #commitIndex: LogIndex = 0;
   /** Whoever was born then, or before, may be forgotten by now. */
-  #forgottenAt: LogIndex = 0;
+  #evictedUpTo: LogIndex = 0;
   /** What each node said of itself last. */
   readonly #heard = new Map<NodeId, Heard & { readonly atMs: MonotonicMs }>();
   /** Addresses of this machine. */
@@ -68,12 +68,12 @@ export class Finder {
    *  is late enough. */
   get sessionStart(): LogIndex | null {
     // 0 is said by who knows nothing yet; the log's first entry is nobody's.
-    return this.#commitIndex > this.#forgottenAt ? this.#commitIndex : null;
+    return this.#commitIndex > this.#evictedUpTo ? this.#commitIndex : null;
   }
 
   /** The cluster has forgotten a session that was born then. */
   forgot(bornAt: LogIndex): void {
-    this.#forgottenAt = Math.max(this.#forgottenAt, bornAt);
+    this.#evictedUpTo = Math.max(this.#evictedUpTo, bornAt);
   }
 
   /** What nodes said of themselves since then, each its last words. */

@@ -4,17 +4,17 @@
 import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import { formatHourAndMinute, sleep } from "../os/clock.ts";
 import {
-  formatName,
-  holderText,
+  formatLease,
+  formatHolder,
   isHeldBy,
-  isName,
+  isLeaseName,
   KIND_NOUNS,
-  NAME_RULE,
-  type NameAsk,
-  type NameChange,
-  type NameKind,
-  type NameRow,
-  shortUserHost,
+  LEASE_NAME_RULE,
+  type LeaseRequest,
+  type LeaseChange,
+  type LeaseKind,
+  type Lease,
+  truncateUserHost,
   UNKNOWN_OUTCOME,
 } from "../protocol/leases.ts";
 import type { AskOptions, Calls } from "./rpc.ts";
@@ -49,7 +49,7 @@ export interface Claimed {
   /** By what is committed: an answer may be old, so ask with `holds` before anything depends on
    *  it. */
   readonly isYours: boolean;
-  readonly row: NameRow;
+  readonly row: Lease;
 }
 
 export interface HoldsOptions {
@@ -79,15 +79,15 @@ export class LockClient {
 
   /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
    *  the claim may count or come to count: ask again until somebody has the name. */
-  async claim(name: string, kind: NameKind, options: ClaimOptions): Promise<Claimed> {
-    if (!isName(name)) throw new RaftError(NAME_RULE, 8);
+  async claim(name: string, kind: LeaseKind, options: ClaimOptions): Promise<Claimed> {
+    if (!isLeaseName(name)) throw new RaftError(LEASE_NAME_RULE, 8);
     const { process, periodMs, position = null, waitFor, signal } = options;
     const waitMs = waitFor === undefined ? 0 : WAIT_MS;
     const endMs = this.endMs(options) + waitMs;
-    const holder = { process, userHost: shortUserHost(options.userHost) };
+    const holder = { process, userHost: truncateUserHost(options.userHost) };
     const claim = { type: "claim", name, kind, holder, periodMs, position } as const;
     const look = { type: "look", name, token: 0 } as const;
-    let question: NameAsk =
+    let question: LeaseRequest =
       waitFor === undefined ? look : { type: "wait", name, token: waitFor, waitMs };
     for (; ; question = look) {
       const seen = await this.#ask(question, endMs, { signal });
@@ -145,21 +145,21 @@ export class LockClient {
    * @example
    * const position = (await client.lookup("mailer"))?.position;
    */
-  async lookup(name: string, options: TimeOptions = {}): Promise<NameRow | undefined> {
-    if (!isName(name)) throw new RaftError(NAME_RULE, 8);
+  async lookup(name: string, options: TimeOptions = {}): Promise<Lease | undefined> {
+    if (!isLeaseName(name)) throw new RaftError(LEASE_NAME_RULE, 8);
     const { rows } = await this.#ask({ type: "look", name, token: 0 }, this.endMs(options));
     return rows[0];
   }
 
   /** Everything that is claimed, and readers that nobody runs. */
-  async names(kind?: NameKind): Promise<readonly NameRow[]> {
+  async names(kind?: LeaseKind): Promise<readonly Lease[]> {
     const { rows } = await this.#ask({ type: "look", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
 
   /** Forgets a reader that nobody runs with its position, or a job that was begun and did not
    *  end. */
-  async forget(name: string, kind: NameKind): Promise<void> {
+  async forget(name: string, kind: LeaseKind): Promise<void> {
     const endMs = this.endMs();
     const [row] = (await this.#ask({ type: "look", name, token: 0 }, endMs)).rows;
     if (row === undefined)
@@ -168,13 +168,13 @@ export class LockClient {
     const { token } = row;
     const [left] = (await this.#ask({ type: "release", name, token, forgets: true }, endMs)).rows;
     if (left?.token !== token) return;
-    throw new RaftError(`cannot delete ${formatName(left)}: ${whyNotDeleted(left)}`, 8);
+    throw new RaftError(`cannot delete ${formatLease(left)}: ${whyNotDeleted(left)}`, 8);
   }
 
   /** Again until it is done, as long as the token counts. */
   async #change(
-    change: Exclude<NameChange, { type: "claim" }>,
-    isDone: (row: NameRow) => boolean,
+    change: Exclude<LeaseChange, { type: "claim" }>,
+    isDone: (row: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;
     for (const endMs = this.endMs(); ; await sleep(this.calls.clock, AGAIN_MS)) {
@@ -189,12 +189,12 @@ export class LockClient {
     }
   }
 
-  #ask(ask: NameAsk, endMs = this.endMs(), options?: AskOptions) {
+  #ask(ask: LeaseRequest, endMs = this.endMs(), options?: AskOptions) {
     return this.calls.ask({ type: "names", ask }, "leader", endMs, options);
   }
 }
 
-function checkKind(row: NameRow | undefined, kind: NameKind): void {
+function checkKind(row: Lease | undefined, kind: LeaseKind): void {
   if (row !== undefined && row.kind !== kind)
     throw new RaftError(
       `"${row.name}" is the name of a ${KIND_NOUNS[row.kind]}, not of a ${KIND_NOUNS[kind]}\nLocks, run-once jobs and consumers cannot share a name.`,
@@ -202,15 +202,15 @@ function checkKind(row: NameRow | undefined, kind: NameKind): void {
     );
 }
 
-function whyNotDeleted({ done, holder, sinceMs }: NameRow): string {
+function whyNotDeleted({ done, holder, sinceMs }: Lease): string {
   if (done !== null)
     return "it has already finished\nTo run the command again, give the job a different name (KEY).";
   if (holder === null) return "another client changed it at the same time\nIt is safe to retry.";
   return `${sinceText(`it is in use by ${holder.userHost}`, sinceMs)}\nStop that process first.`;
 }
 
-function belongsText(name: string, row: NameRow | undefined): string {
-  return sinceText(holderText(name, row), row?.sinceMs ?? null);
+function belongsText(name: string, row: Lease | undefined): string {
+  return sinceText(formatHolder(name, row), row?.sinceMs ?? null);
 }
 
 /** Appends the time, if it is known: `lock "vip" is held by ben@lab-08 (since 14:07)`. */

@@ -5,7 +5,7 @@ import type { Address } from "../base/hosts.ts";
 import type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
 import type { Fact, FoundersSaid, JoiningFact } from "../diagnostics/diagnostics.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
-import type { HeldLock, NameChange } from "../protocol/leases.ts";
+import type { HeldLock, LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -70,7 +70,7 @@ export interface LogEntry {
   readonly timeMs: WallMs;
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "keep" | "format")
-    | NameChange["type"];
+    | LeaseChange["type"];
   readonly bytes: Uint8Array;
   /** Of a configuration entry. */
   readonly configuration?: Configuration;
@@ -79,7 +79,7 @@ export interface LogEntry {
   /** Of a keep entry: the rule from there on. */
   readonly keep?: RetentionPolicy;
   /** Of a claim, a release, a job that is done or the position of a reader. */
-  readonly change?: NameChange;
+  readonly change?: LeaseChange;
   /** Of a format entry: the release that the log needs from there on, 10203 for 1.2.3. */
   readonly format?: number;
 }

@@ -95,9 +95,9 @@ export function rebuildAdvice(peer: PeerName, hints: Hints): string {
 
 /** Says how much free space a node needs on a disk of this size in order to accept entries. */
 export function spaceNeededText(diskBytes: number): string {
-  const { segmentBytesMin, segmentBytesMax } = LOG_LIMITS;
-  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * segmentBytesMin);
-  return `A node keeps ${sizeText(reserveBytes)} free as a reserve, and needs another ${sizeText(segmentBytesMin)} to ${sizeText(segmentBytesMax)} for its next log file.`;
+  const { minSegmentBytes: minSegmentBytes, maxSegmentBytes: maxSegmentBytes } = LOG_LIMITS;
+  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * minSegmentBytes);
+  return `A node keeps ${sizeText(reserveBytes)} free as a reserve, and needs another ${sizeText(minSegmentBytes)} to ${sizeText(maxSegmentBytes)} for its next log file.`;
 }
 
 /** Explains how to get rid of corruption that cannot be repaired, given the first index after it.

@@ -14,7 +14,7 @@ import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
 import type { Clock } from "../os/clock.ts";
-import { isName } from "../protocol/leases.ts";
+import { isLeaseName } from "../protocol/leases.ts";
 import { readEntries } from "./body.ts";
 import { followStream } from "./follow-stream.ts";
 import {
@@ -346,7 +346,7 @@ function parseToken(text: string): Parsed<LogIndex> {
 }
 
 function parseName(text: string): Parsed<string> {
-  return isName(text)
+  return isLeaseName(text)
     ? { ok: true, value: text }
     : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");
 }

@@ -39,16 +39,16 @@ import {
   type Identity,
 } from "../storage/directory/identity.ts";
 import type { acquireLock, DirectoryLock, LockHolder } from "../storage/directory/lock.ts";
-import { segmentNames } from "../storage/log/file-names.ts";
+import { listSegmentNames } from "../storage/log/file-names.ts";
 import { inspectDisk } from "../storage/offline/inspect.ts";
 import {
   createStore,
-  type OpenStore,
+  type OpenedStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
 } from "../storage/open.ts";
-import type { Need, LogLimits } from "../storage/types.ts";
+import type { SpacePurpose, LogLimits } from "../storage/types.ts";
 import type { Past } from "./events.ts";
 import { StartError } from "./types.ts";
 
@@ -97,7 +97,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     }
     lock = taken.lock;
     const disk = ground.openDisk(path);
-    hasLog = segmentNames(disk).length > 0;
+    hasLog = listSegmentNames(disk).length > 0;
     return openLocked(options, disk, lock);
   } catch (error) {
     lock?.release(true);
@@ -146,7 +146,7 @@ export class DataDirectory {
   readonly #options: DataDirectoryOptions;
   readonly #disk: Disk;
   readonly #lock: DirectoryLock;
-  #store: OpenStore | null = null;
+  #store: OpenedStore | null = null;
   #closed = false;
   /** Addresses have changed that are not written yet. */
   #isDirty = false;
@@ -212,7 +212,7 @@ export class DataDirectory {
   }
 
   /** Opens log and hard state of a member. `onFatal`: the disk failed, nothing is tried again. */
-  openStore(founding: BootstrapRecord, onFatal: (text: string) => void): OpenStore {
+  openStore(founding: BootstrapRecord, onFatal: (text: string) => void): OpenedStore {
     const opened = openStore(this.#storeOptions(founding, onFatal));
     if (!opened.ok) throw this.#refusal(opened);
     this.#store = opened;
@@ -322,14 +322,14 @@ export class DataDirectory {
   /** Entries that a leader sends may take half of what stays free, for what cures a full disk
    *  stands behind them in the log. That itself may take all but the room of one segment, which the
    *  deletion needs that follows from it. */
-  #mayTake(bytes: number, need: Need): boolean {
+  #canAllocate(bytes: number, need: SpacePurpose): boolean {
     if (this.#space === null) return true;
-    const { segmentBytesMin } = this.#options.ground.limits;
+    const { minSegmentBytes: minSegmentBytes } = this.#options.ground.limits;
     const freeBytes = this.#space.freeBytes - bytes;
     const halfBytes = diskReserveBytes(this.#space.diskBytes) / 2;
     const leastBytes = {
-      entries: Math.max(halfBytes, 2 * segmentBytesMin),
-      own: segmentBytesMin,
+      entries: Math.max(halfBytes, 2 * minSegmentBytes),
+      own: minSegmentBytes,
       deletion: -Infinity,
     };
     if (freeBytes < leastBytes[need]) return false;
@@ -341,7 +341,7 @@ export class DataDirectory {
 
   /** Null while every file is there, or nobody can tell. */
   #goneSentence(): string | null {
-    const name = this.#store?.log.currentFile;
+    const name = this.#store?.log.activeSegmentName;
     try {
       // Only a file that is held open keeps its number: on FAT others get new ones.
       if (this.#disk.fileId(IDENTITY_FILE, false) === null)
@@ -407,14 +407,14 @@ export class DataDirectory {
       disk: this.#disk,
       clusterId: logIdOf(founding),
       incarnation: this.#identity.logIncarnation,
-      founding,
-      isFounder: founding.founders.some(
+      bootstrapRecord: founding,
+      isInitialMember: founding.founders.some(
         ({ incarnation }) => incarnation === this.#identity.incarnation,
       ),
       nowMs: clock.monotonicMs(),
       clock: clock.monotonicMs,
       limits: ground.limits,
-      mayTake: (bytes, need) => this.#mayTake(bytes, need),
+      canAllocate: (bytes, need) => this.#canAllocate(bytes, need),
       onFatal: ({ message }) => onFatal(this.#goneSentence() ?? diskFailedText(path, message)),
     };
   }

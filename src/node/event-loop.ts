@@ -265,7 +265,7 @@ export class NodeLoop implements RunningNode {
     }
     // Parts of old entries, a few a turn; whatever arrived meanwhile goes first.
     if (endpoint.flushBackground(nowMs)) turns.ask();
-    member.log.endTurn();
+    member.log.releaseReadBuffers();
   }
 
   #sendOld(member: Member, nowMs: MonotonicMs): void {
@@ -339,7 +339,7 @@ export class NodeLoop implements RunningNode {
     return {
       longestSilenceMs: member?.core.status().longestSilenceMs ?? 0,
       leaderChanges: this.#leaderChanges,
-      syncs: member?.log.syncs ?? new Histogram(LATENCY_BOUNDS_MS),
+      syncs: member?.log.syncLatency ?? new Histogram(LATENCY_BOUNDS_MS),
       appends: member?.appends.took ?? new Histogram(LATENCY_BOUNDS_MS),
     };
   }

@@ -88,7 +88,7 @@ export class Service {
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
-    const policy = request.type === "keep" ? member?.log.summary.keep : undefined;
+    const policy = request.type === "keep" ? member?.log.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
     const isPrevious = request.type === "keep" && policy?.index === request.after;
     const previousRule = isPrevious ? policy.rule : undefined;

@@ -98,7 +98,7 @@ export class SelfDescription {
       state: member === null ? waits : "member",
       leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
       founders: formation.founderIds,
-      syncMs: member?.log.syncs.recent ?? directory.syncMs,
+      syncMs: member?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#about.turns.pauses.longestMs,
       address: peers.ownAddress(),
       userHost,
@@ -120,7 +120,7 @@ export class SelfDescription {
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: member?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: member?.log.summary.keep ?? NO_RETENTION_POLICY,
+      keep: member?.log.summary.retention ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
       mute: status?.mute ?? null,
       lostData: status?.lostData ?? false,
@@ -141,7 +141,7 @@ export class SelfDescription {
     const log = peers.membership?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
-    const { rule } = log?.summary.keep ?? NO_RETENTION_POLICY;
+    const { rule } = log?.summary.retention ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,

@@ -22,14 +22,14 @@ import {
 import { printable } from "../base/text.ts";
 
 /** A table that is full has to fit into the head of a segment. */
-const NAME_BYTES_MAX = 64;
-const USER_HOST_BYTES_MAX = 40;
+const MAX_NAME_BYTES = 64;
+const MAX_USER_HOST_BYTES = 40;
 /** T, unless somebody wants it longer, ms. */
-export const PERIOD_MS = 5_000;
-export const PERIOD_MS_MAX = 600_000;
+export const DEFAULT_TTL_MS = 5_000;
+export const MAX_TTL_MS = 600_000;
 
 /** The key of a run-once job is remembered until this many other jobs have ended after it. */
-export const REMEMBERED_JOBS_MAX = 10_000;
+export const MAX_FINISHED_JOBS = 10_000;
 
 /**
  * The outcome that the leader records for an unfinished job to make room for a new one. It is an
@@ -39,42 +39,42 @@ export const REMEMBERED_JOBS_MAX = 10_000;
 export const UNKNOWN_OUTCOME = { exit: 255, tookMs: 2 ** 32 - 1 } as const;
 
 /** Reports whether the leader has ended this job without knowing its outcome. */
-export function hasUnknownOutcome({ done }: NameRow): boolean {
+export function hasUnknownOutcome({ done }: Lease): boolean {
   return done?.exit === UNKNOWN_OUTCOME.exit && done.tookMs === UNKNOWN_OUTCOME.tookMs;
 }
 
 const UTF8 = new TextEncoder();
 
-export const NAME_RULE =
+export const LEASE_NAME_RULE =
   "the name of a lock, job or consumer must be 1 to 64 bytes long, without control characters";
 
 /** Whether something may have that name. */
-export function isName(text: string): boolean {
-  return text !== "" && isHarmless(text, NAME_BYTES_MAX);
+export function isLeaseName(text: string): boolean {
+  return text !== "" && isPrintable(text, MAX_NAME_BYTES);
 }
 
 /** "ana@lab-07", as much of it as a row has room for. */
-export function shortUserHost(userHost: string): string {
-  const bytes = UTF8.encode(printable(userHost)).subarray(0, USER_HOST_BYTES_MAX);
+export function truncateUserHost(userHost: string): string {
+  const bytes = UTF8.encode(printable(userHost)).subarray(0, MAX_USER_HOST_BYTES);
   // What is left of a character that was cut goes, too.
   return new TextDecoder().decode(bytes, { stream: true });
 }
 
-function isHarmless(text: string, bytesMax: number): boolean {
-  return UTF8.encode(text).length <= bytesMax && text.isWellFormed() && printable(text) === text;
+function isPrintable(text: string, maxBytes: number): boolean {
+  return UTF8.encode(text).length <= maxBytes && text.isWellFormed() && printable(text) === text;
 }
 
-function checked(bytesMax: number, isOne: (text: string) => boolean): Schema<string> {
+function validatedText(maxBytes: number, isValid: (text: string) => boolean): Schema<string> {
   return transform(
-    rawText(bytesMax),
-    (text) => (isOne(text) ? text : undefined),
+    rawText(maxBytes),
+    (text) => (isValid(text) ? text : undefined),
     (text) => text,
   );
 }
 
-const name = checked(NAME_BYTES_MAX, isName);
+const name = validatedText(MAX_NAME_BYTES, isLeaseName);
 const kind = choice("lock", "once", "reader");
-export type NameKind = ValueOf<typeof kind>;
+export type LeaseKind = ValueOf<typeof kind>;
 
 /** The index of the claim by which somebody has a name: it rises with each. */
 const token = integer(1, Number.MAX_SAFE_INTEGER);
@@ -82,10 +82,10 @@ const token = integer(1, Number.MAX_SAFE_INTEGER);
 const holder = struct({
   /** 16 random bytes of a process, as 32 hex digits: not of a person, nor of a machine. */
   process: id16,
-  userHost: checked(USER_HOST_BYTES_MAX, (text) => isHarmless(text, USER_HOST_BYTES_MAX)),
+  userHost: validatedText(MAX_USER_HOST_BYTES, (text) => isPrintable(text, MAX_USER_HOST_BYTES)),
 });
 /** T: nobody else gets the name before its holder was silent for so long. */
-const periodMs = integer(PERIOD_MS, PERIOD_MS_MAX);
+const periodMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
 /** Of the command: 128 and more for a signal. */
 const exit = integer(0, 255);
 const tookMs = u32;
@@ -115,14 +115,14 @@ const row = struct({
     }),
   ),
 });
-export type NameRow = ValueOf<typeof row>;
+export type Lease = ValueOf<typeof row>;
 
 /** A lock and the token by which somebody has it. */
 export const heldLock = struct({ name, token });
 export type HeldLock = ValueOf<typeof heldLock>;
 
 /** Whether that token has the name of the row. */
-export function isHeldBy(row: NameRow | undefined, token: number): row is NameRow {
+export function isHeldBy(row: Lease | undefined, token: number): row is Lease {
   return row?.token === token && row.holder !== null && row.done === null;
 }
 
@@ -130,13 +130,13 @@ export function isHeldBy(row: NameRow | undefined, token: number): row is NameRo
 export const KIND_NOUNS = { lock: "lock", once: "job", reader: "consumer" } as const;
 
 /** Returns the kind and the name as messages show them: `consumer "mailer"`. */
-export function formatName({ kind, name }: Pick<NameRow, "kind" | "name">): string {
+export function formatLease({ kind, name }: Pick<Lease, "kind" | "name">): string {
   return `${KIND_NOUNS[kind]} "${name}"`;
 }
 
 /** Says who holds a name now: `lock "vip" is held by ben@lab-08`. */
-export function holderText(name: string, row: NameRow | undefined): string {
-  const subject = formatName({ kind: row?.kind ?? "lock", name });
+export function formatHolder(name: string, row: Lease | undefined): string {
+  const subject = formatLease({ kind: row?.kind ?? "lock", name });
   return row?.holder ? `${subject} is held by ${row.holder.userHost}` : `${subject} has no holder`;
 }
 
@@ -162,11 +162,11 @@ const CHANGES = {
   position: [8, { name, token, position: uint }],
 } as const;
 
-export const nameChange = variants(CHANGES);
-export type NameChange = ValueOf<typeof nameChange>;
+export const leaseChange = variants(CHANGES);
+export type LeaseChange = ValueOf<typeof leaseChange>;
 
 /** What clients ask for. */
-export const nameAsk = variants({
+export const leaseRequest = variants({
   /** How it is; null: all names. `token`: the asker's, who wants to keep it; 0: it has none. */
   look: [0, { name: nullable(name), token: uint }],
   /** The same for whoever wants what another has: answered when that token is given up, or after
@@ -174,42 +174,42 @@ export const nameAsk = variants({
   wait: [1, { name, token, waitMs: uint }],
   ...CHANGES,
 });
-export type NameAsk = ValueOf<typeof nameAsk>;
+export type LeaseRequest = ValueOf<typeof leaseRequest>;
 
 /** Of rows that lie in a table: hardly any has changed when they are all written again. */
-const packed = new WeakMap<NameRow, Uint8Array>();
+const encodedLeases = new WeakMap<Lease, Uint8Array>();
 
-function bytesOf(value: NameRow): Uint8Array {
-  const known = packed.get(value);
-  if (known !== undefined) return known;
+function encodeLease(value: Lease): Uint8Array {
+  const cached = encodedLeases.get(value);
+  if (cached !== undefined) return cached;
   const bytes = encode(row, value).slice();
-  packed.set(value, bytes);
+  encodedLeases.set(value, bytes);
   return bytes;
 }
 
 /** One behind the other, each behind its length in 2 bytes. */
-export function encodeRows(rows: readonly NameRow[]): Uint8Array {
-  const parts = rows.map(bytesOf);
+export function encodeLeases(leases: readonly Lease[]): Uint8Array {
+  const parts = leases.map(encodeLease);
   const bytes = new Uint8Array(parts.reduce((sum, { length }) => sum + 2 + length, 0));
-  let at = 0;
+  let offset = 0;
   for (const part of parts) {
-    bytes[at] = part.length >>> 8;
-    bytes[at + 1] = part.length;
-    bytes.set(part, at + 2);
-    at += 2 + part.length;
+    bytes[offset] = part.length >>> 8;
+    bytes[offset + 1] = part.length;
+    bytes.set(part, offset + 2);
+    offset += 2 + part.length;
   }
   return bytes;
 }
 
 /** Undefined: these bytes are something else. */
-export function decodeRows(bytes: Uint8Array): readonly NameRow[] | undefined {
-  const rows: NameRow[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const end = at + 2 + bytes[at]! * 256 + (bytes[at + 1] ?? 0);
-    const value = end > bytes.length ? "cut" : decode(row, bytes.subarray(at + 2, end));
+export function decodeLeases(bytes: Uint8Array): readonly Lease[] | undefined {
+  const leases: Lease[] = [];
+  for (let offset = 0; offset < bytes.length;) {
+    const end = offset + 2 + bytes[offset]! * 256 + (bytes[offset + 1] ?? 0);
+    const value = end > bytes.length ? "cut" : decode(row, bytes.subarray(offset + 2, end));
     if (typeof value === "string") return undefined;
-    rows.push(value);
-    at = end;
+    leases.push(value);
+    offset = end;
   }
-  return rows;
+  return leases;
 }

@@ -22,7 +22,7 @@ import type { ClusterId, RetentionPolicy, LogIndex, Term, WallMs } from "../base
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
-import { type NameChange, nameChange } from "./leases.ts";
+import { type LeaseChange, leaseChange } from "./leases.ts";
 
 /** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
  *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
@@ -385,7 +385,7 @@ export interface ControlCommand {
   readonly firstEntry?: LogIndex;
   readonly keep?: RetentionPolicy;
   /** What becomes of a name, if it counts for anything (replicated-state.ts). */
-  readonly change?: NameChange;
+  readonly change?: LeaseChange;
   /** What follows may be of that one (format.ts). */
   readonly format?: number;
 }
@@ -425,7 +425,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const format = decode(formatPayload, payload);
     return typeof format === "string" ? null : format;
   }
-  const change = decode(nameChange, payload);
+  const change = decode(leaseChange, payload);
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };
 }
 

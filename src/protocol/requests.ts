@@ -47,7 +47,7 @@ import {
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import type { MembershipChange } from "../raft/types.ts";
-import { decodeRows, encodeRows, heldLock, nameAsk } from "./leases.ts";
+import { decodeLeases, encodeLeases, heldLock, leaseRequest } from "./leases.ts";
 
 /** One answer to a read is at most 1 MiB and one record. */
 const RECORDS_BYTES_MAX = 4 << 20;
@@ -147,7 +147,7 @@ export const requests = variants({
   /** Entries before that one go, once. */
   trim: [9, { firstEntry: ordinal }],
   /** How names stand, or what is to become of one. */
-  names: [10, { ask: nameAsk }],
+  names: [10, { ask: leaseRequest }],
   /** An append that enters only while that token has that lock. */
   lockedAppend: [11, { ...append, lock: heldLock }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
@@ -414,7 +414,10 @@ export const responses = variants({
   /** The first entry that is kept, or would be. */
   kept: [7, { firstEntry: ordinal }],
   /** The rows that were asked for, or the one that was changed, as they are committed. */
-  names: [8, { rows: transform(bytes(ROWS_BYTES_MAX), decodeRows, encodeRows), commitIndex: uint }],
+  names: [
+    8,
+    { rows: transform(bytes(ROWS_BYTES_MAX), decodeLeases, encodeLeases), commitIndex: uint },
+  ],
   /** The session table, encoded as in a segment header. */
   sessions: [9, { rows: copiedBytes(ROWS_BYTES_MAX) }],
   /** The payloads for a non-empty prefix of the requested indexes. */

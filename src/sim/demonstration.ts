@@ -150,11 +150,11 @@ function planOf(wish: Wish): Plan {
     timings: DEFAULT_TIMINGS,
     quality: { ...CALM, delayMinMs: 0.2, delayMaxMs: 1, loss, duplicate, reorder },
     limits: {
-      segmentBytesMin: 65_536,
-      segmentBytesMax: 1_048_576,
-      cacheBytesMax: 1_048_576,
+      minSegmentBytes: 65_536,
+      maxSegmentBytes: 1_048_576,
+      maxCacheBytes: 1_048_576,
       cachePageBytes: 65_536,
-      sessionsMax: 1_024,
+      maxSessions: 1_024,
     },
     datagramBytes: 1_200,
     receiveBufferBytes: 1_048_576,
@@ -337,11 +337,11 @@ function commonIndex(cluster: Cluster): number | null {
   const logs = [...cluster.machines.values()].map(({ process }) => process?.member ?? null);
   const [first] = logs;
   if (first === undefined || first === null) return null;
-  const { lastIndex, lastChain } = first.log;
+  const { lastIndex, lastChecksum: lastChain } = first.log;
   const same = logs.every(
     (member) =>
       member?.log.lastIndex === lastIndex &&
-      member.log.lastChain === lastChain &&
+      member.log.lastChecksum === lastChain &&
       member.core.commitIndex === lastIndex,
   );
   return same ? lastIndex : null;

@@ -46,7 +46,7 @@ export class Properties {
   /** After each event of a node. */
   look(id: NodeId, { core, log }: Member): void {
     const { term, commitIndex } = core;
-    const last = { index: log.lastIndex, chain: log.lastChain };
+    const last = { index: log.lastIndex, chain: log.lastChecksum };
     const leads = core.role === "leader" ? term : 0;
     const before = this.#seen.get(core) ?? { leads: 0, last: NOTHING, commitIndex: 0 };
     const isSame = before.leads === leads && before.commitIndex === commitIndex;
@@ -97,9 +97,9 @@ export class Properties {
     let last: Place = tip;
     const from = Math.max(tip.index, log.baseIndex) + 1;
     for (let next = from; next <= commitIndex; next = last.index + 1) {
-      const record = log.chainAt(next);
+      const record = log.checksumAt(next);
       if (record === undefined) break;
-      last = { index: record.lastIndex, chain: record.chain };
+      last = { index: record.lastIndex, chain: record.checksum };
       this.#committed.set(last.index, last.chain);
     }
     if (last === tip) return;
@@ -111,6 +111,6 @@ export class Properties {
 /** True also while the entry would have to be looked for on the disk. */
 function holds(log: Member["log"], { index, chain }: Place): boolean {
   if (index > log.lastIndex) return false;
-  const here = index === 0 ? undefined : log.chainAt(index);
-  return here === undefined || here.chain === chain;
+  const here = index === 0 ? undefined : log.checksumAt(index);
+  return here === undefined || here.checksum === chain;
 }

@@ -10,7 +10,7 @@
 
 import type { LogIndex } from "../base/types.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
-import type { SessionRow } from "./session-table.ts";
+import type { ClientSession } from "./session-table.ts";
 
 /**
  * How the sequence numbers of a request relate to the client's entries in the log.
@@ -31,7 +31,7 @@ export type SequenceCheck = "next" | "duplicate" | "overlap" | "early" | "expire
  */
 export function checkSequence(
   request: Pick<AppendRequest, "firstSequence" | "count" | "bornAt">,
-  session: SessionRow | undefined,
+  session: ClientSession | undefined,
   evictedUpTo: LogIndex,
 ): SequenceCheck {
   const { firstSequence, count } = request;

@@ -6,86 +6,88 @@ import { isDiskFull } from "../os/disk.ts";
 import {
   type HeldLock,
   isHeldBy,
-  type NameChange,
-  type NameRow,
-  REMEMBERED_JOBS_MAX,
+  type LeaseChange,
+  type Lease,
+  MAX_FINISHED_JOBS,
 } from "../protocol/leases.ts";
 
 /** Locks and readers; and as many jobs that are not done. One more is refused, so the leader ends
  *  the longest-silent job before it appends the claim of a new one. */
-const NAMES_MAX = 1_024;
+const MAX_ACTIVE_LEASES = 1_024;
 
 /** What a segment's head has of it. */
-export interface NamesHead {
+export interface LeaseSnapshot {
   /** Those that are done: the oldest first. */
-  readonly rows: readonly NameRow[];
+  readonly rows: readonly Lease[];
   /** The highest token that was given up, or forgotten. */
-  readonly freed: LogIndex;
+  readonly maxReleasedToken: LogIndex;
 }
 
-export const NO_NAMES: NamesHead = { rows: [], freed: 0 };
+export const NO_LEASES: LeaseSnapshot = { rows: [], maxReleasedToken: 0 };
 
 /** How it was before a record. */
-interface NameUndo {
+interface LeaseUndo {
   readonly index: LogIndex;
   readonly name: string;
-  readonly row: NameRow | undefined;
+  readonly previous: Lease | undefined;
   /** A job that made room for another one. */
-  readonly forgotten: NameRow | undefined;
-  readonly freed: LogIndex;
+  readonly evicted: Lease | undefined;
+  readonly maxReleasedToken: LogIndex;
 }
 
-export class NameTable {
-  private readonly current = new Map<string, NameRow>();
+export class LeaseTable {
+  private readonly activeByName = new Map<string, Lease>();
   /** Jobs, in the order of their ends. */
-  private done = new Map<string, NameRow>();
-  private freed: LogIndex;
+  private finishedJobs = new Map<string, Lease>();
+  private maxReleasedToken: LogIndex;
   /** Of changes that may be taken back, oldest first. */
-  private undos: NameUndo[] = [];
+  private undos: LeaseUndo[] = [];
 
-  constructor({ rows, freed }: NamesHead) {
+  constructor({ rows, maxReleasedToken: freed }: LeaseSnapshot) {
     for (const row of rows) this.put(row);
-    this.freed = freed;
+    this.maxReleasedToken = freed;
   }
 
   /** Locks, readers, and jobs that are not done. */
-  get open(): Iterable<NameRow> {
-    return this.current.values();
+  get active(): Iterable<Lease> {
+    return this.activeByName.values();
   }
 
-  /** `upTo`: by the records up to that index, which is not below what was settled. */
-  get(name: string, upTo: LogIndex = Infinity): NameRow | undefined {
+  /** `snapshotAt`: by the records up to that index, which is not below what was settled. */
+  get(name: string, upTo: LogIndex = Infinity): Lease | undefined {
     // A start takes in a whole segment before it knows what is settled.
     const next = this.undos
-      .slice(this.undosUpTo(upTo))
-      .find((undo) => undo.name === name || undo.forgotten?.name === name);
-    if (next !== undefined) return next.name === name ? next.row : next.forgotten;
-    return this.current.get(name) ?? this.done.get(name);
+      .slice(this.countUndosUpTo(upTo))
+      .find((undo) => undo.name === name || undo.evicted?.name === name);
+    if (next !== undefined) return next.name === name ? next.previous : next.evicted;
+    return this.activeByName.get(name) ?? this.finishedJobs.get(name);
   }
 
-  holds({ name, token }: HeldLock, upTo?: LogIndex): boolean {
+  isHeld({ name, token }: HeldLock, upTo?: LogIndex): boolean {
     return isHeldBy(this.get(name, upTo), token);
   }
 
   /** True when no further name of that kind is taken. */
-  isFull(kind: NameRow["kind"]): boolean {
-    if (this.current.size < NAMES_MAX) return false;
+  isFull(kind: Lease["kind"]): boolean {
+    if (this.activeByName.size < MAX_ACTIVE_LEASES) return false;
     const isJob = kind === "once";
-    return [...this.open].filter((row) => (row.kind === "once") === isJob).length >= NAMES_MAX;
+    return (
+      [...this.active].filter((row) => (row.kind === "once") === isJob).length >= MAX_ACTIVE_LEASES
+    );
   }
 
   /** What a record at `index` would make of a row; null: it goes. Undefined: it counts for
    *  nothing. */
-  after(change: NameChange, index: LogIndex, timeMs: WallMs): NameRow | null | undefined {
-    if (change.type === "claim") return this.claimed(change, index, timeMs);
+  preview(change: LeaseChange, index: LogIndex, timeMs: WallMs): Lease | null | undefined {
+    if (change.type === "claim") return this.previewAcquire(change, index, timeMs);
     const row = this.get(change.name);
     // A late copy must not touch what belongs to the next one.
     if (row === undefined || row.token !== change.token || row.done !== null) return undefined;
     const { kind, holder, position } = row;
     switch (change.type) {
       case "release": {
-        const isForgettable = kind === "once" || holder === null;
-        if (change.forgets !== isForgettable) return undefined;
+        const mustDelete = kind === "once" || holder === null;
+        if (change.forgets !== mustDelete) return undefined;
         return kind === "reader" && !change.forgets
           ? { ...row, holder: null, sinceMs: timeMs }
           : null;
@@ -95,21 +97,21 @@ export class NameTable {
         return kind === "once" ? { ...row, done: { exit, tookMs } } : undefined;
       }
       case "position": {
-        const rises = position !== null && change.position > position && change.position < index;
-        return rises && holder !== null ? { ...row, position: change.position } : undefined;
+        const advances = position !== null && change.position > position && change.position < index;
+        return advances && holder !== null ? { ...row, position: change.position } : undefined;
       }
     }
   }
 
-  private claimed(
-    change: Extract<NameChange, { type: "claim" }>,
+  private previewAcquire(
+    change: Extract<LeaseChange, { type: "claim" }>,
     index: LogIndex,
     timeMs: WallMs,
-  ): NameRow | undefined {
+  ): Lease | undefined {
     const { name, kind, holder, periodMs, after } = change;
     const row = this.get(name);
     const isFree = row === undefined ? !this.isFull(kind) : row.holder === null;
-    if (!isFree || (row?.kind ?? kind) !== kind || after < this.freed) return undefined;
+    if (!isFree || (row?.kind ?? kind) !== kind || after < this.maxReleasedToken) return undefined;
     const position = row?.position ?? Math.min(change.position ?? index, index);
     return {
       name,
@@ -128,8 +130,8 @@ export class NameTable {
    *  time later: those records then lead to these rows. What is claimed in them they tell
    *  themselves, but for a reader's position. Readers take their room from the beginning: where the
    *  table was nearly full, a claim may find none. */
-  presume(later: readonly NameRow[], index: LogIndex): void {
-    for (const row of later) {
+  seedFromLater(laterLeases: readonly Lease[], index: LogIndex): void {
+    for (const row of laterLeases) {
       if (row.token < index) this.put({ ...row, live: null });
       else if (row.kind === "reader")
         this.put({ ...row, token: index - 1, holder: null, live: null });
@@ -137,55 +139,61 @@ export class NameTable {
   }
 
   /** Takes in the record at `index`. */
-  apply(change: NameChange, index: LogIndex, timeMs: WallMs): void {
+  apply(change: LeaseChange, index: LogIndex, timeMs: WallMs): void {
     const { name } = change;
-    const next = this.after(change, index, timeMs);
+    const next = this.preview(change, index, timeMs);
     if (next === undefined) return;
-    const { freed } = this;
-    const row = this.current.get(name);
-    this.current.delete(name);
+    const { maxReleasedToken: freed } = this;
+    const row = this.activeByName.get(name);
+    this.activeByName.delete(name);
     if (next !== null) this.put(next);
-    const [oldest] = this.done.size > REMEMBERED_JOBS_MAX ? this.done.values() : [];
-    if (oldest !== undefined) this.done.delete(oldest.name);
-    const given = next === null || next.holder === null ? row : oldest;
-    this.freed = Math.max(freed, given?.token ?? 0);
-    this.undos.push({ index, name, row, forgotten: oldest, freed });
+    const [oldest] = this.finishedJobs.size > MAX_FINISHED_JOBS ? this.finishedJobs.values() : [];
+    if (oldest !== undefined) this.finishedJobs.delete(oldest.name);
+    const released = next === null || next.holder === null ? row : oldest;
+    this.maxReleasedToken = Math.max(freed, released?.token ?? 0);
+    this.undos.push({ index, name, previous: row, evicted: oldest, maxReleasedToken: freed });
   }
 
   /** Takes back the records from `index` on. */
   rollback(index: LogIndex): void {
     while ((this.undos.at(-1)?.index ?? 0) >= index) {
-      const { name, row, forgotten, freed } = this.undos.pop()!;
-      this.current.delete(name);
-      this.done.delete(name);
+      const {
+        name,
+        previous: row,
+        evicted: forgotten,
+        maxReleasedToken: freed,
+      } = this.undos.pop()!;
+      this.activeByName.delete(name);
+      this.finishedJobs.delete(name);
       if (row !== undefined) this.put(row);
-      if (forgotten !== undefined) this.done = new Map([[forgotten.name, forgotten], ...this.done]);
-      this.freed = freed;
+      if (forgotten !== undefined)
+        this.finishedJobs = new Map([[forgotten.name, forgotten], ...this.finishedJobs]);
+      this.maxReleasedToken = freed;
     }
   }
 
   /** Nothing at or below `index` will be taken back. */
   settle(index: LogIndex): void {
-    if (this.undos.length > 0) this.undos.splice(0, this.undosUpTo(index));
+    if (this.undos.length > 0) this.undos.splice(0, this.countUndosUpTo(index));
   }
 
   /** All of it, by the records up to `index`. */
-  upTo(index: LogIndex): NamesHead {
-    const table = new NameTable({ rows: this.rows, freed: this.freed });
+  snapshotAt(index: LogIndex): LeaseSnapshot {
+    const table = new LeaseTable({ rows: this.rows, maxReleasedToken: this.maxReleasedToken });
     table.undos = [...this.undos];
     table.rollback(index + 1);
-    return { rows: table.rows, freed: table.freed };
+    return { rows: table.rows, maxReleasedToken: table.maxReleasedToken };
   }
 
-  private undosUpTo(index: LogIndex): number {
+  private countUndosUpTo(index: LogIndex): number {
     return partitionPoint(this.undos, (undo) => undo.index <= index);
   }
 
-  private get rows(): readonly NameRow[] {
-    return [...this.current.values(), ...this.done.values()];
+  private get rows(): readonly Lease[] {
+    return [...this.activeByName.values(), ...this.finishedJobs.values()];
   }
 
-  private put(row: NameRow): void {
-    (row.done === null ? this.current : this.done).set(row.name, row);
+  private put(row: Lease): void {
+    (row.done === null ? this.activeByName : this.finishedJobs).set(row.name, row);
   }
 }

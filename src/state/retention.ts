@@ -26,9 +26,9 @@ export interface RetentionState {
  * The retention state of a new cluster, which trims nothing until an operator sets a policy. A
  * restored or recovered cluster also starts with this state.
  */
-export const KEEPS_ALL = {
+export const INITIAL_RETENTION = {
   trim: { index: 0, firstEntry: 1 },
-  keep: { index: 0, rule: { bytes: null, ageMs: null } },
+  retention: { index: 0, rule: { bytes: null, ageMs: null } },
 };
 
 /**

@@ -6,19 +6,19 @@ import {
   startsSuccessorCluster,
   type RecordHeader,
 } from "../protocol/record.ts";
-import { applyTrim, KEEPS_ALL, type RetentionState, type TrimState } from "./retention.ts";
+import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
 /** What a prefix of the log says, as far as it does not grow. */
-export interface Summary {
+export interface LogSummary {
   /** The last entry that is a user's; 0: none. For --if-last. */
-  readonly lastUserIndex: LogIndex;
+  readonly lastClientIndex: LogIndex;
   /** The highest index at which a client was forgotten: a session that began before is refused. */
-  readonly forgottenAt: LogIndex;
+  readonly evictedUpTo: LogIndex;
   /** The newest record that lets entries go; index 0: none. */
   readonly trim: TrimState;
   /** The newest rule of keeping; index 0: none. */
-  readonly keep: RetentionState;
+  readonly retention: RetentionState;
   /** Of all records that ever were. */
   readonly recordBytes: number;
   /** The largest time of a record: a clock that was behind does not lower it. */
@@ -28,7 +28,7 @@ export interface Summary {
 }
 
 /** A record that may be rolled back, and the summary behind it: one object, for each costs. */
-export interface Undo extends Summary {
+export interface AppliedRecord extends LogSummary {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   /** Null: no client's. */
@@ -36,30 +36,46 @@ export interface Undo extends Summary {
 }
 
 /** Nothing else of an undo, which would stay in memory with it. */
-export function summaryOf(summary: Summary): Summary {
-  const { lastUserIndex, forgottenAt, trim, keep, recordBytes, newestTimeMs, format } = summary;
-  return { lastUserIndex, forgottenAt, trim, keep, recordBytes, newestTimeMs, format };
+export function copySummary(summary: LogSummary): LogSummary {
+  const {
+    lastClientIndex: lastClientIndex,
+    evictedUpTo: evictedUpTo,
+    trim,
+    retention: keep,
+    recordBytes,
+    newestTimeMs,
+    format,
+  } = summary;
+  return {
+    lastClientIndex: lastClientIndex,
+    evictedUpTo: evictedUpTo,
+    trim,
+    retention: keep,
+    recordBytes,
+    newestTimeMs,
+    format,
+  };
 }
 
-export function undoOf(
-  before: Summary,
-  head: RecordHeader,
+export function summarizeRecord(
+  before: LogSummary,
+  header: RecordHeader,
   { firstEntry, keep, format }: ControlCommand,
   session: SessionUndo | null,
-): Undo {
-  const index = head.firstIndex;
-  const forgottenAt = session?.evicted?.row.lastIndex ?? 0;
-  const kept = startsSuccessorCluster(head) ? KEEPS_ALL : before;
+): AppliedRecord {
+  const index = header.firstIndex;
+  const evictedUpTo = session?.evicted?.row.lastIndex ?? 0;
+  const inherited = startsSuccessorCluster(header) ? INITIAL_RETENTION : before;
   return {
     firstIndex: index,
-    lastIndex: head.lastIndex,
+    lastIndex: header.lastIndex,
     session,
-    lastUserIndex: session === null ? before.lastUserIndex : head.lastIndex,
-    forgottenAt: Math.max(before.forgottenAt, forgottenAt),
-    trim: firstEntry === undefined ? kept.trim : applyTrim(before.trim, index, firstEntry),
-    keep: keep === undefined ? kept.keep : { index, rule: keep },
-    recordBytes: before.recordBytes + head.bytes,
-    newestTimeMs: Math.max(before.newestTimeMs, head.timeMs),
+    lastClientIndex: session === null ? before.lastClientIndex : header.lastIndex,
+    evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
+    trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
+    retention: keep === undefined ? inherited.retention : { index, rule: keep },
+    recordBytes: before.recordBytes + header.bytes,
+    newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: format === undefined ? before.format : Math.max(before.format, format),
   };
 }

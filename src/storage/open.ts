@@ -16,20 +16,20 @@ import {
 } from "./directory/hard-state.ts";
 import { initialStateOf } from "./directory/identity.ts";
 import { maybeAppendSuccessorRecord } from "./directory/successor.ts";
-import { segmentNames } from "./log/file-names.ts";
+import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/recovery.ts";
 import { LogStore } from "./log/store.ts";
 import type { LogOptions } from "./types.ts";
 
 export interface StoreOptions extends LogOptions {
-  readonly founding: BootstrapRecord;
+  readonly bootstrapRecord: BootstrapRecord;
   /** This directory is one of its founders. */
-  readonly isFounder?: boolean;
+  readonly isInitialMember?: boolean;
 }
 
 /** A directory that is open. */
-export interface OpenStore {
+export interface OpenedStore {
   readonly ok: true;
   readonly log: LogStore;
   readonly hardStates: HardStateStore;
@@ -57,16 +57,16 @@ export interface StoreProblem {
 /** Makes an empty log and the hard state of term 0. May be repeated after a crash in the middle;
  *  refuses (problem "damaged") a directory that has a log with entries but no hard state. */
 export function createStore(options: StoreOptions): StoreProblem | { readonly ok: true } {
-  return attempt(() => {
+  return catchProblems(() => {
     const { disk } = options;
     // Written last.
     if (disk.exists(HARD_STATE_FILE)) return { ok: true };
-    const leftover = segmentNames(disk);
+    const leftover = listSegmentNames(disk);
     // It was being made, or the hard state is gone; only then it holds nothing.
     if (leftover.length > 0) {
       const { segments, scan } = findLog(options);
       for (const segment of segments) segment.close();
-      if (scan.lastIndex >= segments[0]!.firstIndex || scan.gaps.length > 0)
+      if (scan.lastIndex >= segments[0]!.firstIndex || scan.corruptRanges.length > 0)
         throw new CorruptionError(
           "the log has entries, but the file that stores the term and vote is missing",
           leftover[0]!,
@@ -75,7 +75,7 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
     }
     for (const name of leftover) disk.remove(name);
     disk.syncDirectory();
-    createLog(options, initialStateOf(options.founding));
+    createLog(options, initialStateOf(options.bootstrapRecord));
     createHardState(disk, { term: 0, votedFor: null });
     return { ok: true };
   });
@@ -83,14 +83,14 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
 
 /** Opens the directory, recovering from whatever stop there was. Blocks while it reads and
  *  syncs. */
-export function openStore(options: StoreOptions): OpenStore | StoreProblem {
-  return attempt(() => {
-    const [newest, ...others] = loadSlots(options.disk);
-    if (newest === undefined) return wiped();
+export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
+  return catchProblems(() => {
+    const [newest, ...otherSlots] = loadSlots(options.disk);
+    if (newest === undefined) return missingHardState();
     const { log, voteFromCommitIndex, notes } = openLog(options, newest.hardState.term);
     const lastTerm = log.lastTerm;
     const hardStates = openHardState(options.disk, lastTerm, options.onFatal);
-    if (hardStates === null) return wiped();
+    if (hardStates === null) return missingHardState();
     return {
       ok: true,
       log,
@@ -98,7 +98,7 @@ export function openStore(options: StoreOptions): OpenStore | StoreProblem {
       hardState: hardStates.current,
       voteFromCommitIndex,
       notes:
-        others.length > 0
+        otherSlots.length > 0
           ? notes
           : [
               `in the ${HARD_STATE_FILE} file, ${ONE_INVALID_SLOT_REASON}; rewriting the invalid copy`,
@@ -112,21 +112,25 @@ export function openStore(options: StoreOptions): OpenStore | StoreProblem {
 function openLog(
   options: StoreOptions,
   term: Term,
-): Pick<OpenStore, "log" | "voteFromCommitIndex" | "notes"> {
+): Pick<OpenedStore, "log" | "voteFromCommitIndex" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
-  const note = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
+  const lostEntries = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
   // Read before the log may forget it.
-  const voteFromCommitIndex = note.index;
-  const parentIndex = options.founding.parent?.index ?? 0;
-  const log = new LogStore({ ...start, parentIndex, note });
-  log.headers.repaired = repairedHeaders;
-  const { newestTimeMs } = start.derived.summary;
-  if (options.isFounder === true)
-    maybeAppendSuccessorRecord(log, options.founding, term, newestTimeMs);
+  const voteFromCommitIndex = lostEntries.index;
+  const predecessorIndex = options.bootstrapRecord.parent?.index ?? 0;
+  const log = new LogStore({
+    ...start,
+    predecessorIndex: predecessorIndex,
+    lostEntries: lostEntries,
+  });
+  log.headerScrubber.repaired = repairedHeaders;
+  const { newestTimeMs } = start.state.summary;
+  if (options.isInitialMember === true)
+    maybeAppendSuccessorRecord(log, options.bootstrapRecord, term, newestTimeMs);
   return { log, voteFromCommitIndex, notes };
 }
 
-function wiped(): StoreProblem {
+function missingHardState(): StoreProblem {
   return {
     ok: false,
     problem: "wiped",
@@ -136,7 +140,7 @@ function wiped(): StoreProblem {
   };
 }
 
-function attempt<T>(open: () => T): T | StoreProblem {
+function catchProblems<T>(open: () => T): T | StoreProblem {
   try {
     return open();
   } catch (thrown) {

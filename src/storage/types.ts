@@ -19,7 +19,7 @@ export interface ClosedSegment {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   /** The last user entry in it or before it, or 0 if there is none. */
-  readonly lastUserIndex: LogIndex;
+  readonly lastClientIndex: LogIndex;
   /** Of its records. */
   readonly recordBytes: number;
   /** The largest time in it or before it. */
@@ -27,35 +27,35 @@ export interface ClosedSegment {
 }
 
 /** Why a range cannot be read: damage waits to be repaired. */
-export interface DamagedRange {
+export interface CorruptRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
 }
 
 export interface LogLimits {
   /** Of a short log; the segments of a longer one grow with it, up to the larger. */
-  readonly segmentBytesMin: number;
-  readonly segmentBytesMax: number;
+  readonly minSegmentBytes: number;
+  readonly maxSegmentBytes: number;
   /** Durable records that stay in memory, and of what pieces it is made. */
-  readonly cacheBytesMax: number;
+  readonly maxCacheBytes: number;
   readonly cachePageBytes: number;
   /** Clients remembered. */
-  readonly sessionsMax: number;
+  readonly maxSessions: number;
   /** Where a new log begins; those of tests may be as if older entries were gone. */
   readonly firstIndex?: LogIndex;
 }
 
 export const LOG_LIMITS: LogLimits = {
-  segmentBytesMin: 4_194_304,
-  segmentBytesMax: 33_554_432,
-  cacheBytesMax: 12_582_912,
+  minSegmentBytes: 4_194_304,
+  maxSegmentBytes: 33_554_432,
+  maxCacheBytes: 12_582_912,
   cachePageBytes: 524_288,
-  sessionsMax: MAX_SESSIONS,
+  maxSessions: MAX_SESSIONS,
 };
 
 /** What a segment is needed for: *own* is what the cluster says to itself, which may be what cures
  *  a full disk, with all in front of it; and a deletion makes room. */
-export type Need = "entries" | "own" | "deletion";
+export type SpacePurpose = "entries" | "own" | "deletion";
 
 /** What a log is opened with. */
 export interface LogOptions {
@@ -68,7 +68,7 @@ export interface LogOptions {
   /** Times the syncs, for `syncs` only; without it that stays empty. */
   readonly clock?: () => MonotonicMs;
   /** Whether a segment may take so many bytes of the disk. Without it all may be taken. */
-  readonly mayTake?: (bytes: number, need: Need) => boolean;
+  readonly canAllocate?: (bytes: number, purpose: SpacePurpose) => boolean;
   /** Called once when a write or a sync failed: the node must stop, nothing is tried again. */
   readonly onFatal: (error: DiskError) => void;
 }

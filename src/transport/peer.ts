@@ -83,7 +83,7 @@ export class Peer implements Connection {
   #askAtMs: MonotonicMs = 0;
   #askWaitMs = SILENT_MS;
   /** It is asked for another session, and none has been made since. */
-  #isSought = false;
+  #isReadPending = false;
   /** The latest session that was made while nobody needed another one. */
   #spare: Session<Peer> | null = null;
   receiveWindowBytes: number;
@@ -232,7 +232,7 @@ export class Peer implements Connection {
     this.#askAtMs = nowMs + SILENT_MS;
     if (this.#spare !== null && nowMs >= this.#silentMs) this.#sayHello(this.#spare, nowMs);
     this.#spare = null;
-    this.#isSought = true;
+    this.#isReadPending = true;
     return [this.current.address, ...(this.hello?.addresses ?? NOWHERE)];
   }
 
@@ -299,13 +299,14 @@ export class Peer implements Connection {
     if (!session.start.opened) return;
     // Anybody can tell when a session is renewed, and have a relay's ready for that moment.
     const isWorse = this.#isNamed(this.current) && !this.#isNamed(session);
-    const isWanted = this.#isSought && nowMs >= (isWorse ? this.#silentMs : this.#anotherSessionMs);
+    const isWanted =
+      this.#isReadPending && nowMs >= (isWorse ? this.#silentMs : this.#anotherSessionMs);
     const isBetter = this.#isNamed(session) && !this.#isNamed(this.current);
     if (!isWanted && !isBetter) {
       this.#spare = session;
       return;
     }
-    this.#isSought = false;
+    this.#isReadPending = false;
     this.#askAtMs = nowMs + this.#askWaitMs;
     this.#askWaitMs = Math.min(2 * this.#askWaitMs, ASK_MS_MAX);
     this.#sayHello(session, nowMs);

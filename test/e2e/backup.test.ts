@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import type { NameKind } from "../../src/protocol/leases.ts";
+import type { LeaseKind } from "../../src/protocol/leases.ts";
 import {
   cluster,
   equalLogs,
@@ -108,7 +108,7 @@ it("begun after entries have gone knows where readers are, who has a lock, and w
   const made = await cluster(1);
   const client = await made.client();
   const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
-  const claim = async (name: string, kind: NameKind = "reader") =>
+  const claim = async (name: string, kind: LeaseKind = "reader") =>
     (await client.claim(name, kind, wish)).row.token;
   const [runs, rests, back] = [await claim("runs"), await claim("rests"), await claim("back")];
   await claim("vip", "lock");

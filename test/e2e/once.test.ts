@@ -1,6 +1,6 @@
 /** The limits and the output of `raft once`. */
 import { describe, expect, it } from "vitest";
-import { REMEMBERED_JOBS_MAX } from "../../src/protocol/leases.ts";
+import { MAX_FINISHED_JOBS } from "../../src/protocol/leases.ts";
 import { cluster, onTerminal, refused, until, world } from "../support/e2e/cluster-fixture.ts";
 
 describe.skipIf(process.platform === "win32")("raft once", () => {
@@ -48,7 +48,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
 
   it("states in its help how many keys it remembers", async () => {
     const made = world();
-    const limit = REMEMBERED_JOBS_MAX.toLocaleString("en-US");
+    const limit = MAX_FINISHED_JOBS.toLocaleString("en-US");
     expect(await made.must(["once", "--help"])).toContain(limit);
     expect(await made.must(["help", "locks"])).toContain(limit);
   });

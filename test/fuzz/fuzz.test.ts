@@ -7,7 +7,7 @@ import { decodeDiscovery } from "../../src/discovery/beacon.ts";
 import { introduction } from "../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
-import { encodeBatchHead, readBatchHead } from "../../src/storage/log/batch-header.ts";
+import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
 import { MemoryDisk } from "../support/storage/fake-disk.ts";
 import { Rolls } from "../support/fuzz/bytes.ts";
@@ -71,8 +71,8 @@ it("an identity is unreadable that has a checksum and nothing else", () => {
 });
 
 it("a batch of entries before the first one is none, whatever its checksum says", () => {
-  const head = { first: false, length: 0, number: 1, chainBefore: 0 };
+  const head = { isFirst: false, length: 0, number: 1, checksumBefore: 0 };
   const readAt = (firstIndex: number) =>
-    readBatchHead(encodeBatchHead({ ...head, firstIndex }, 7), 0, 7)?.firstIndex;
+    readBatchHeader(encodeBatchHeader({ ...head, firstIndex }, 7), 0, 7)?.firstIndex;
   expect([readAt(1), readAt(0)]).toEqual([1, undefined]);
 });

@@ -32,11 +32,11 @@ async function costsOf(nodes: number, clients: number, outstanding: number): Pro
     quality: { ...CALM, delayMinMs: 0.1, delayMaxMs: 0.1 },
     disk: { syncMinMs: 0.5, syncMaxMs: 0.5, slow: 0, slowMs: 0 },
     limits: {
-      segmentBytesMin: 16 << 20,
-      segmentBytesMax: 32 << 20,
-      cacheBytesMax: 16 << 20,
+      minSegmentBytes: 16 << 20,
+      maxSegmentBytes: 32 << 20,
+      maxCacheBytes: 16 << 20,
       cachePageBytes: 512 << 10,
-      sessionsMax: 64,
+      maxSessions: 64,
     },
   });
   const senders: RaftClient[] = [];

@@ -92,7 +92,7 @@ describe("retention by age", () => {
 
 describe("ExpirySearches", () => {
   it("advances at most once in 1% of the age limit, even if segments expire in between", () => {
-    const log = { committedIndex: 0, read: () => null, isSought: () => false };
+    const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
     const searches = new ExpirySearches(log);
     const ageMs = 1_000_000;
     expect(searches.firstUnexpired(10, ageMs, 0)).toBe(10);

@@ -6,7 +6,7 @@ import { checkExitCode, renderStatus } from "../../src/cli/output/status-table.t
 import type { RaftClient } from "../../src/client/client.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { Hints } from "../../src/diagnostics/command-suggestions.ts";
-import { creationOf, headerCopyName } from "../../src/storage/log/file-names.ts";
+import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";
 import { FAST_DISK, type Machine } from "../support/simulator/host.ts";
 import { provenRecords } from "../support/simulator/nemesis/disks.ts";
 import { numbered, Stage } from "../support/simulator/scenario-fixture.ts";
@@ -149,7 +149,8 @@ describe("a corrupt header in the leader's first segment", () => {
 
   it("makes the leader step aside and the cluster degraded if the copy is corrupt too", async () => {
     const { stage, leader, two, file, hasCaughtUp, status } = await trimPastFollower();
-    for (const name of [file, headerCopyName(creationOf(file)!)]) leader.disk.flipBit(name, 800);
+    for (const name of [file, headerCopyName(parseSegmentName(file)!)])
+      leader.disk.flipBit(name, 800);
     two.start();
     await stage.until("the follower catches up", hasCaughtUp);
     await stage.pass(2);

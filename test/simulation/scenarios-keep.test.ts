@@ -32,7 +32,7 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
     for (const id of [1, 2, 3]) {
       const { recordBytes } = stage.member(id).log;
       expect(recordBytes).toBeGreaterThanOrEqual(bytes);
-      expect(recordBytes).toBeLessThan(bytes + 2 * LIMITS.segmentBytesMin);
+      expect(recordBytes).toBeLessThan(bytes + 2 * LIMITS.minSegmentBytes);
     }
     await stage.replaceLeader();
     await send(15);

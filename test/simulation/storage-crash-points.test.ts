@@ -11,7 +11,7 @@ import { open, SMALL } from "../support/storage/log-fixture.ts";
 import { type MemoryDisk, stoppedDisk } from "../support/storage/fake-disk.ts";
 import { foundBy, Model, type Promised } from "../support/storage/log-model.ts";
 
-const LIMITS = { ...SMALL, segmentBytesMin: 2_048, segmentBytesMax: 8_192 };
+const LIMITS = { ...SMALL, minSegmentBytes: 2_048, maxSegmentBytes: 8_192 };
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 4);
 const LIVES = 4;
 const STEPS = 30;

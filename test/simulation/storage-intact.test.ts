@@ -8,8 +8,8 @@ import {
   CorruptionMarker,
 } from "../../src/storage/directory/hard-state.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
-import { segmentNames } from "../../src/storage/log/file-names.ts";
-import { finish } from "../../src/storage/log/steps.ts";
+import { listSegmentNames } from "../../src/storage/log/file-names.ts";
+import { runToCompletion } from "../../src/storage/log/steps.ts";
 import { BackupWriter, OfflineLog, recover, restore } from "../../src/storage/offline/backup.ts";
 import { verifyDisk } from "../../src/storage/offline/inspect.ts";
 import {
@@ -24,7 +24,7 @@ import {
 } from "../support/storage/log-fixture.ts";
 import { MemoryDisk } from "../support/storage/fake-disk.ts";
 
-const LIMITS = { ...SMALL, segmentBytesMin: 1_024, segmentBytesMax: 1_024 };
+const LIMITS = { ...SMALL, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
 const ENTRIES = Array.from({ length: 14 }, (_, at) => `entry ${at + 1}`);
 const FOUNDER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
 
@@ -35,7 +35,7 @@ async function stoppedNode(): Promise<MemoryDisk> {
   for (const entry of ENTRIES) await written(log, 1, [entry]);
   log.close();
   hardStates.close();
-  expect(segmentNames(disk).length).toBeGreaterThanOrEqual(3);
+  expect(listSegmentNames(disk).length).toBeGreaterThanOrEqual(3);
   return disk;
 }
 
@@ -64,7 +64,7 @@ function readAll(disk: MemoryDisk): readonly string[] {
 
 function restoreFrom(disk: MemoryDisk): MemoryDisk {
   const target = new MemoryDisk();
-  finish(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, FOUNDER));
+  runToCompletion(restore(OfflineLog.open(disk, undefined, LIMITS)!, target, FOUNDER));
   return target;
 }
 
@@ -135,7 +135,7 @@ describe("verify, restore, recover and offline reads", { timeout: 120_000 }, () 
   it("agree on a missing segment, also in a directory that was moved", async () => {
     const moved = (await stoppedNode()).copy();
     openIdentity(moved, { ...MEMBER, nowMs: 1, freshIncarnation: "9".repeat(32) });
-    moved.remove(segmentNames(moved)[1]!);
+    moved.remove(listSegmentNames(moved)[1]!);
     expect(expectAgreement(moved, "a missing segment")).toBe(false);
   });
 });
@@ -145,8 +145,8 @@ describe("entries that were trimmed from the middle of a record", () => {
     const { disk, log } = begun(LIMITS);
     writeIdentity(disk, MEMBER);
     await written(log, 1, ["deleted", "deleted too", "retained"]);
-    log.committed(3);
-    log.letGo(3);
+    log.markCommitted(3);
+    log.trimBefore(3);
     for (let turn = 0; turn < 50 && log.firstEntry < 3; turn += 1) await settled();
     log.close();
     expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);

@@ -10,7 +10,7 @@ import { ENTRY_BYTES_LEAST } from "../../bench/entries.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
-import { PERIOD_MS, PERIOD_MS_MAX } from "../../protocol/leases.ts";
+import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../protocol/leases.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */
 export type FlagDefinition = ArgDef & {
@@ -211,8 +211,8 @@ export const FLAGS = {
   // lock, once, consume
   ttl: value(
     "TIME",
-    `Time to live of the lease, from ${formatDurationArgument(PERIOD_MS)} to ${formatDurationArgument(PERIOD_MS_MAX)}. If the holder does not renew the lease for this long, another client can take over`,
-    formatDurationArgument(PERIOD_MS),
+    `Time to live of the lease, from ${formatDurationArgument(DEFAULT_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lease for this long, another client can take over`,
+    formatDurationArgument(DEFAULT_TTL_MS),
   ),
   "no-wait": toggle("Exit with code 124 instead of waiting if another client holds the lock"),
   restart: toggle("If the lock is lost, wait to acquire it again and then restart the command"),

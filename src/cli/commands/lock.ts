@@ -8,14 +8,14 @@ import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, dayAndTime, labeled, momentOf, shellQuote } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import {
-  formatName,
+  formatLease,
   hasUnknownOutcome,
-  isName,
-  NAME_RULE,
-  type NameKind,
-  type NameRow,
-  PERIOD_MS,
-  PERIOD_MS_MAX,
+  isLeaseName,
+  LEASE_NAME_RULE,
+  type LeaseKind,
+  type Lease,
+  DEFAULT_TTL_MS,
+  MAX_TTL_MS,
 } from "../../protocol/leases.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
@@ -208,7 +208,7 @@ function forget(
   args: SettingsReader,
   context: CommandContext,
   name: string,
-  kind: NameKind,
+  kind: LeaseKind,
 ): Promise<ExitCode> {
   return withClient(args, context, async ({ client }) => {
     const rows = kind === "once" ? await client.names(kind) : [];
@@ -219,13 +219,17 @@ function forget(
         8,
       );
     await client.forget(name, kind);
-    context.terminal.say(`Deleted ${formatName({ kind, name })}.`);
+    context.terminal.say(`Deleted ${formatLease({ kind, name })}.`);
     return 0;
   });
 }
 
 function readPeriod(args: SettingsReader): number {
-  return args.read("ttl", (text) => parseDuration(text, PERIOD_MS, PERIOD_MS_MAX), PERIOD_MS);
+  return args.read(
+    "ttl",
+    (text) => parseDuration(text, DEFAULT_TTL_MS, MAX_TTL_MS),
+    DEFAULT_TTL_MS,
+  );
 }
 
 /** Codes below 124 are the command's own. */
@@ -248,7 +252,7 @@ async function withHolder(
     throw new UsageError(
       `missing the command to run\n${advice('Add it after "--":', `${executable} ${typed[0]} ${shellQuote(program.name)} -- COMMAND`)}`,
     );
-  if (!isName(program.name)) throw new UsageError(NAME_RULE);
+  if (!isLeaseName(program.name)) throw new UsageError(LEASE_NAME_RULE);
   if (machine.platform === "win32")
     throw new CommandError(
       `"${typed[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
@@ -302,7 +306,7 @@ async function withHolder(
 
 /** A name, and what it is compared with. */
 interface Shown {
-  readonly row: NameRow;
+  readonly row: Lease;
   readonly nowMs: WallMs;
   /** The first index that counts as lag. In a restored cluster it is the first retained index,
    *  because index gaps before the start of the log may be unknown. */
@@ -319,7 +323,7 @@ const HEARD = right<Shown>("LAST CONTACT", ({ row: { live } }) =>
   live ? formatDuration(live.heardMs, "compact") : "-",
 );
 
-const COLUMNS: Readonly<Record<NameKind, readonly Column<Shown>[]>> = {
+const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
   lock: [
     NAME,
     HOLDER,
@@ -355,7 +359,7 @@ function doneUpTo({ row, lastEntry }: Shown): LogIndex {
 }
 
 /** Nobody knows how a job ended whose machine has died, or whether it still runs there. */
-function isSilent({ done, live, periodMs }: NameRow): boolean {
+function isSilent({ done, live, periodMs }: Lease): boolean {
   return done === null && (live?.heardMs ?? 0) >= periodMs;
 }
 
@@ -374,14 +378,14 @@ function jobEnd({ row, nowMs }: Shown): string {
 
 const SILENT_JOBS = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
 
-const NOTHING: Readonly<Record<NameKind, string>> = {
+const NOTHING: Readonly<Record<LeaseKind, string>> = {
   lock: "No locks are held.",
   once: "No jobs have run.",
   reader: "There are no consumers.",
 };
 
 /** Returns a row with the field names of `--json`, which differ from those on the wire. */
-function leaseJson(row: NameRow): object {
+function leaseJson(row: Lease): object {
   const { name, kind, holder, periodMs, token, position, sinceMs, done, live } = row;
   return {
     name,
@@ -399,15 +403,15 @@ function leaseJson(row: NameRow): object {
 
 /** The names of a kind as a table. */
 export function renderNames(
-  kind: NameKind,
-  rows: readonly NameRow[],
+  kind: LeaseKind,
+  rows: readonly Lease[],
   common: Omit<Shown, "row">,
 ): string {
   const shown = rows.map((row) => ({ row, ...common }));
   return renderTable(COLUMNS[kind], shown);
 }
 
-function list(args: SettingsReader, context: CommandContext, kind: NameKind): Promise<ExitCode> {
+function list(args: SettingsReader, context: CommandContext, kind: LeaseKind): Promise<ExitCode> {
   const { terminal, clock } = context;
   return withClient(args, context, async ({ client, hints }) => {
     const names = await client.names(kind);

@@ -25,7 +25,7 @@ import {
   wipeDisk,
   type Identity,
 } from "../../storage/directory/identity.ts";
-import { creationOf } from "../../storage/log/file-names.ts";
+import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { restore } from "../../storage/offline/backup.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
@@ -240,7 +240,7 @@ function corruptBackupAdvice(directory: string, { terminal, executable }: Comman
 function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
   const intact = files.filter(({ verdict }) => verdict === "good");
   // Within a run, a file's number and its position in the list increase together.
-  return [...Map.groupBy(intact, ({ file }, at) => (creationOf(file) ?? 0) - at).values()];
+  return [...Map.groupBy(intact, ({ file }, at) => (parseSegmentName(file) ?? 0) - at).values()];
 }
 
 /** Returns the flags of `raft log` that select the entries before and after all corrupt entries.

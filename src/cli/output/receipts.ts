@@ -7,7 +7,7 @@ import type { LogEntry, Receipt } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts";
 import { formatToVersion } from "../../protocol/format.ts";
-import { type NameChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
+import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
 
 /** How much of an entry a receipt repeats. */
 const ECHO_COLUMNS_MAX = 40;
@@ -88,7 +88,7 @@ function membersText(entry: LogEntry): string {
   return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
 }
 
-function changeText(change: NameChange): string {
+function changeText(change: LeaseChange): string {
   const name = `"${change.name}"`;
   switch (change.type) {
     case "claim": {

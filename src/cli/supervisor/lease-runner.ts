@@ -11,7 +11,7 @@ import { formatLatency } from "../../diagnostics/durations.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { type Clock, formatHourAndMinute, randomId, sleep, systemEntropy } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
-import { formatName, type NameKind, type NameRow, PERIOD_MS } from "../../protocol/leases.ts";
+import { formatLease, type LeaseKind, type Lease, DEFAULT_TTL_MS } from "../../protocol/leases.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import type { ReceivedSignal, Run, Running } from "./command-runner.ts";
 import { ASK, KILL, POSITION_EVERY_MS, Progress, TERMINATE } from "./lease-deadlines.ts";
@@ -58,7 +58,7 @@ export interface HolderEnvironment {
 
 /** What is wanted of a name. */
 interface Wish {
-  readonly kind: NameKind;
+  readonly kind: LeaseKind;
   readonly periodMs: number;
   /** The position of a new consumer. An existing one is moved forward to it. */
   readonly position?: LogIndex;
@@ -182,7 +182,7 @@ export class Holder {
 
   /** Gives a name back if that process has it. While nobody has it a claim may still be under
    *  way. */
-  async takeBack(name: string, kind: NameKind, process: string | undefined): Promise<void> {
+  async takeBack(name: string, kind: LeaseKind, process: string | undefined): Promise<void> {
     const { client, clock } = this.env;
     const untilMs = clock.monotonicMs() + TAKE_BACK_MS;
     for (; clock.monotonicMs() < untilMs; await sleep(clock, LOOK_MS)) {
@@ -215,7 +215,7 @@ export class Holder {
 /** A lock, from its claim until it is lost or given back. */
 class Hold {
   readonly #holder: Holder;
-  readonly #row: NameRow;
+  readonly #row: Lease;
   /** When the last confirmed question was first sent. */
   #askedMs: number | null = null;
   #isLost = false;
@@ -223,7 +223,7 @@ class Hold {
   /** It is not asked for any more. */
   readonly #over = new AbortController();
 
-  constructor(holder: Holder, row: NameRow) {
+  constructor(holder: Holder, row: Lease) {
     this.#holder = holder;
     this.#row = row;
     void this.#keepAsking();
@@ -342,7 +342,7 @@ export async function runLocked(
  *  it, or had. */
 export async function runOnce(holder: Holder, key: string): Promise<number> {
   const { client, clock, say, file } = holder.env;
-  const wish = { kind: "once", periodMs: PERIOD_MS, waits: false } as const;
+  const wish = { kind: "once", periodMs: DEFAULT_TTL_MS, waits: false } as const;
   const { isYours, row } = await holder.claim(key, { ...wish, patienceMs: ONCE_PATIENCE_MS });
   const { token } = row;
   if (!isYours) {
@@ -451,7 +451,7 @@ export async function moveReader(
   const claimant = {
     process: randomId(systemEntropy),
     userHost: userAtHost(),
-    periodMs: PERIOD_MS,
+    periodMs: DEFAULT_TTL_MS,
   };
   const { isYours, row } = await client.claim(name, "reader", claimant);
   const next = (row.position ?? 0) + 1;
@@ -466,14 +466,14 @@ export async function moveReader(
 class Reader {
   readonly #holder: Holder;
   readonly #hold: Hold;
-  readonly #row: NameRow;
+  readonly #row: Lease;
   readonly #progress: Progress;
   /** Aborted when the lock is over, or all of it. */
   readonly #over: AbortSignal;
   /** Positions are written one after the other. */
   #saved: Promise<void> = Promise.resolve();
 
-  constructor(holder: Holder, hold: Hold, row: NameRow, place: LogIndex) {
+  constructor(holder: Holder, hold: Hold, row: Lease, place: LogIndex) {
     this.#holder = holder;
     this.#hold = hold;
     this.#row = row;
@@ -591,17 +591,17 @@ function startFailure(file: string, { error, exit }: Ended): CommandError {
 }
 
 /** Returns `lock "vip"` or `the lock of consumer "mailer"`. */
-function formatLock(row: NameRow): string {
-  return row.kind === "lock" ? formatName(row) : `the lock of ${formatName(row)}`;
+function formatLock(row: Lease): string {
+  return row.kind === "lock" ? formatLease(row) : `the lock of ${formatLease(row)}`;
 }
 
 /** Returns "ana@lab-07 has held since 14:02 (fencing token 4711)". */
-function formatHolder({ holder, sinceMs, token }: NameRow): string {
+function formatHolder({ holder, sinceMs, token }: Lease): string {
   return `${holder?.userHost} has held since ${formatHourAndMinute(sinceMs)} (fencing token ${token})`;
 }
 
 /** By these `raft send` knows for whom it sends. */
-function lockVariables({ name, token }: NameRow): Readonly<Record<string, string>> {
+function lockVariables({ name, token }: Lease): Readonly<Record<string, string>> {
   return { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token) };
 }
 

@@ -49,7 +49,7 @@ export class LeftBehind {
       const { founding } = connection.remote.hello;
       if (founding === null || clusterIdOf(founding) !== clusterId) continue;
       const from = Math.min(log.lastIndex, founding.parent?.index ?? 0);
-      const here = log.chainAt(from);
+      const here = log.checksumAt(from);
       // It is looked for meanwhile.
       if (here === undefined) return;
       const request = { type: "read", from, bytesMax: 1, consistency: "stale", waitMs: 0 } as const;
@@ -58,7 +58,7 @@ export class LeftBehind {
         if (response?.type !== "records" || response.bytes.length === 0) return;
         const there = readRecordHeader(response.bytes, 0);
         this.#isCompared = true;
-        if (typeof there !== "string" && there.chain === here.chain) this.#sharedTo = from;
+        if (typeof there !== "string" && there.chain === here.checksum) this.#sharedTo = from;
       };
       outgoing.ask(connection, request, asker, this.#askAtMs);
       return;

@@ -23,7 +23,7 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { type HeldLock, holderText } from "../../protocol/leases.ts";
+import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
 import {
   checkPayloads,
   encodePayloads,
@@ -218,7 +218,7 @@ export class AppendQueue {
   #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
     const { core, log, machines } = this.#parts;
     const row = log.session(request.clientId);
-    const sequence = checkSequence(request, row, log.summary.forgottenAt);
+    const sequence = checkSequence(request, row, log.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
     if (sequence === "overlap")
       return refused(
@@ -227,7 +227,7 @@ export class AppendQueue {
       );
     if (sequence === "expired") {
       // Nobody can be born later than what this leader knows to be committed.
-      if (core.commitIndex < log.summary.forgottenAt) return refused("busy");
+      if (core.commitIndex < log.summary.evictedUpTo) return refused("busy");
       return refused("forgotten", "the client session has expired; check the log before you retry");
     }
     if (sequence === "early") return "hold";
@@ -246,18 +246,18 @@ export class AppendQueue {
    *  its leader, and then a late copy of the entry would enter after all. */
   #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#parts;
-    if (log.names.holds(lock)) return "append";
+    if (log.names.isHeld(lock)) return "append";
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
-    if (!isKnown || log.names.holds(lock, core.commitIndex)) return "hold";
+    if (!isKnown || log.names.isHeld(lock, core.commitIndex)) return "hold";
     const row = log.names.get(lock.name, core.commitIndex);
-    return refused("lock lost", holderText(lock.name, row), row?.sinceMs);
+    return refused("lock lost", formatHolder(lock.name, row), row?.sinceMs);
   }
 
   /** Compares with the last user entry in the log, but refuses only on a committed one, and only
    *  after a round: a leader that was deposed unawares does not know of what came since. */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#parts;
-    const last = log.summary.lastUserIndex;
+    const last = log.summary.lastClientIndex;
     if (last === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
     const committed = log.lastUserIndexAt(core.commitIndex);
@@ -304,7 +304,7 @@ export class AppendQueue {
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
     const isHeld = head !== undefined && this.#isIn(head, offset, request);
     const { lastIndex = 0, lastSequence = 0 } = log.session(request.clientId) ?? {};
-    if (!isHeld && log.isSought(lastIndex))
+    if (!isHeld && log.isReadPending(lastIndex))
       return answer(
         refused(
           "unknown",
@@ -368,7 +368,7 @@ export class AppendQueue {
       const read = log.read(from, PIECE_BYTES);
       const lastIndex = read?.lastIndex ?? from;
       if (read !== null && lastIndex >= index) return recordHeadersOf(read.bytes, index);
-      if (read === null && (from === index || log.isSought(from))) return [];
+      if (read === null && (from === index || log.isReadPending(from))) return [];
       // As many as were in this one, if they are alike.
       before = Math.min(before >>> 1, lastIndex - from);
     }

@@ -34,10 +34,10 @@ export class ChainCheck {
     for (const [to, theirs] of this.#peerCommitted) {
       const index = Math.min(theirs, this.#core.commitIndex);
       const term = this.#core.termAt(index);
-      const chain = this.#log.chainAt(index);
+      const chain = this.#log.checksumAt(index);
       if (index === 0 || term === undefined || chain?.lastIndex !== index) continue;
       assertTermHeld(this.#core, this.#log, index);
-      checks.push({ to, frame: { type: "check", index, term, chain: chain.chain } });
+      checks.push({ to, frame: { type: "check", index, term, chain: chain.checksum } });
       const { firstEntry } = this.#log;
       if (firstEntry > 1) checks.push({ to, frame: { type: "first", firstEntry } });
     }
@@ -49,10 +49,10 @@ export class ChainCheck {
   differs(check: Extract<Frame, { type: "check" }>): boolean {
     if (check.index > this.#core.commitIndex) return false;
     const term = this.#core.termAt(check.index);
-    const here = this.#log.chainAt(check.index);
+    const here = this.#log.checksumAt(check.index);
     if (term === undefined || here === undefined) return false;
     if (term !== check.term) assertTermHeld(this.#core, this.#log, check.index);
-    if (term !== check.term || here.chain !== check.chain) return true;
+    if (term !== check.term || here.checksum !== check.chain) return true;
     this.#sameTo = Math.max(this.#sameTo, check.index);
     return false;
   }
@@ -60,6 +60,6 @@ export class ChainCheck {
   /** What a leader keeps no more goes here, too, as far as its log is known to be this one. A full
    *  disk may have no room for the record that says so. */
   letGo(firstEntry: LogIndex): void {
-    this.#log.letGo(Math.min(firstEntry, this.#sameTo));
+    this.#log.trimBefore(Math.min(firstEntry, this.#sameTo));
   }
 }

@@ -17,7 +17,7 @@ const SEARCHES_MAX = 4;
 /** The number of reads, of `STEP_BYTES` each, in one step of a search. */
 const READS_PER_STEP = 4;
 
-type Log = Pick<LogStore, "read" | "isSought" | "committedIndex">;
+type Log = Pick<LogStore, "read" | "isReadPending" | "commitIndex">;
 
 interface Search {
   readonly startedMs: WallMs;
@@ -91,13 +91,13 @@ function advance(search: Search): void {
  * that has seen every user entry would be told that it had missed some.
  */
 function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogIndex> {
-  const { committedIndex } = log;
+  const { commitIndex: commitIndex } = log;
   let first = from;
-  for (let next = from; next <= committedIndex;) {
+  for (let next = from; next <= commitIndex;) {
     const page = log.read(next, STEP_BYTES);
-    if (page === null && !log.isSought(next)) break;
+    if (page === null && !log.isReadPending(next)) break;
     for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
-      if (lastIndex > committedIndex || timeMs >= cutoffMs) return first;
+      if (lastIndex > commitIndex || timeMs >= cutoffMs) return first;
       if (kind === RECORD_KIND.user) first = lastIndex + 1;
       next = lastIndex + 1;
     }

@@ -5,7 +5,7 @@
  */
 
 import type { Frame } from "../../protocol/frames.ts";
-import { decodeSegmentHead } from "../../storage/log/segment-header.ts";
+import { decodeSegmentHeader } from "../../storage/log/segment-header.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** No cluster gets here: a thousand elections a second take 8,900 years. Terms and rounds are
@@ -20,9 +20,9 @@ export function raftProblem(
   if (message.term > COUNT_MAX || message.round > COUNT_MAX)
     return "the term or round number is out of range";
   if (message.type !== "installSnapshot") return null;
-  const head = decodeSegmentHead(bytes ?? new Uint8Array(0));
+  const head = decodeSegmentHeader(bytes ?? new Uint8Array(0));
   if (typeof head === "string") return head;
-  if (head.derived === null) return "the snapshot does not contain the replicated state";
+  if (head.snapshot === null) return "the snapshot does not contain the replicated state";
   if (head.clusterId !== log.clusterId) return "the snapshot belongs to another cluster";
   const isMeant = head.firstIndex === message.lastIndex + 1 && head.termBefore === message.lastTerm;
   return isMeant ? null : "the snapshot does not match the index and term in the message";

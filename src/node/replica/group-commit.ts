@@ -28,7 +28,7 @@ export class GroupCommit {
 
   /** True: do not write yet, but call again at the latest at `nextDeadlineMs`. */
   goesOn(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
-    const { unflushedBytes, writing } = log;
+    const { unflushedBytes, isFlushing: writing } = log;
     const isWanted = core.role !== "follower" || core.commitIndex < core.lastIndex;
     if (!isWanted && !writing && unflushedBytes !== 0 && unflushedBytes < this.#enoughBytes) {
       if (this.#untilMs === Infinity) this.#untilMs = nowMs + GROUP_WAIT_MS;

@@ -14,11 +14,11 @@ import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import {
   isHeldBy,
-  type NameAsk,
-  type NameChange,
-  nameChange,
-  type NameRow,
-  PERIOD_MS_MAX,
+  type LeaseRequest,
+  type LeaseChange,
+  leaseChange,
+  type Lease,
+  MAX_TTL_MS,
   UNKNOWN_OUTCOME,
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
@@ -82,7 +82,7 @@ export class Names {
 
   /** What somebody asks for. Null: nothing is to be written, and `answer` is called once a majority
    *  has confirmed how it stands, or never while that is open. */
-  offer(ask: NameAsk, answer: Answer, nowMs: MonotonicMs): Pending | null {
+  offer(ask: LeaseRequest, answer: Answer, nowMs: MonotonicMs): Pending | null {
     if (ask.type === "wait") {
       const { name, token, waitMs } = ask;
       if (!isHeldBy(this.#committed(name), token) || this.#waiting.size >= WAITING_MAX)
@@ -95,7 +95,7 @@ export class Names {
     const pending = ask.type === "look" ? null : this.#change(ask, nowMs);
     if (pending !== null) return pending;
     const token = "token" in ask ? ask.token : 0;
-    if (ask.name !== null && this.#parts.log.names.holds({ name: ask.name, token }))
+    if (ask.name !== null && this.#parts.log.names.isHeld({ name: ask.name, token }))
       this.#heardMs.set(token, nowMs);
     this.#parts.reads.offer(
       null,
@@ -116,7 +116,7 @@ export class Names {
   look(nowMs: MonotonicMs): void {
     const heardMs = new Map<LogIndex, MonotonicMs>();
     this.#lookAtMs = Infinity;
-    for (const { name, kind, holder, periodMs, token } of [...this.#parts.log.names.open]) {
+    for (const { name, kind, holder, periodMs, token } of [...this.#parts.log.names.active]) {
       if (holder === null) continue;
       const lastMs = this.#heardAtMs(token);
       heardMs.set(token, lastMs);
@@ -150,13 +150,13 @@ export class Names {
     }
   }
 
-  #committed(name: string): NameRow | undefined {
+  #committed(name: string): Lease | undefined {
     const { core, log } = this.#parts;
     return log.names.get(name, core.commitIndex);
   }
 
   /** Null: it would change nothing, such as a copy of what was done. */
-  #change(asked: NameChange, nowMs: MonotonicMs): Pending | null {
+  #change(asked: LeaseChange, nowMs: MonotonicMs): Pending | null {
     const { options, log, clock, append } = this.#parts;
     const change = outlasting(asked, options.timings.electionMaxMs);
     const row = log.names.get(change.name);
@@ -169,7 +169,7 @@ export class Names {
       this.#endLongestSilentJob(nowMs);
       if (log.names.isFull("once")) return refusal(log.acceptsEntries ? "busy" : "disk full");
     }
-    if (log.names.after(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
+    if (log.names.preview(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
       const isNew = change.type === "claim" && row === undefined;
       const isFull = isNew && log.names.isFull(change.kind);
       return isFull ? refusal("bad request", TOO_MANY_NAMES) : null;
@@ -177,7 +177,7 @@ export class Names {
     if (change.type === "claim" && this.#mayBeHeldInPredecessor(change))
       return refusal("busy", PREDECESSOR_MAY_HOLD);
     if (!log.acceptsEntries) return refusal("disk full");
-    const index = append(RECORD_KIND[change.type], encode(nameChange, change));
+    const index = append(RECORD_KIND[change.type], encode(leaseChange, change));
     if (index === null) return refusal("busy");
     if (change.type === "release") this.#releases.push(index);
     if (change.type === "claim") {
@@ -192,7 +192,7 @@ export class Names {
    * long as theirs. If its command is still running, only its exit code is lost.
    */
   #endLongestSilentJob(nowMs: MonotonicMs): void {
-    const jobs = [...this.#parts.log.names.open].filter(({ kind }) => kind === "once");
+    const jobs = [...this.#parts.log.names.active].filter(({ kind }) => kind === "once");
     const { name, token } = jobs.reduce((a, b) => {
       const order = this.#heardAtMs(a.token) - this.#heardAtMs(b.token) || a.token - b.token;
       return order < 0 ? a : b;
@@ -208,7 +208,7 @@ export class Names {
    * This uses the wall clock, because the delay must not start again after a restart. The absolute
    * value bounds the delay if the clock is behind.
    */
-  #mayBeHeldInPredecessor({ kind, periodMs }: Extract<NameChange, { type: "claim" }>): boolean {
+  #mayBeHeldInPredecessor({ kind, periodMs }: Extract<LeaseChange, { type: "claim" }>): boolean {
     const { founding, foundedMs } = this.#parts.directory.identity;
     if (kind === "once" || (founding?.parent ?? null) === null || foundedMs === null) return false;
     return Math.abs(this.#parts.clock.wallMs() - foundedMs) < periodMs;
@@ -220,15 +220,15 @@ export class Names {
     const { core, log } = this.#parts;
     if (name === null) {
       const waiting = groupBy(this.#waiting, (one) => one.token);
-      return this.#told(log.names.upTo(core.commitIndex).rows, waiting);
+      return this.#told(log.names.snapshotAt(core.commitIndex).rows, waiting);
     }
     const row = this.#committed(name);
-    const isOpen = isHeldBy(row, token) && !log.names.holds({ name, token });
+    const isOpen = isHeldBy(row, token) && !log.names.isHeld({ name, token });
     return isOpen ? null : this.#told([row]);
   }
 
   #told(
-    rows: readonly (NameRow | undefined)[],
+    rows: readonly (Lease | undefined)[],
     waiting: ReadonlyMap<LogIndex, readonly Waiting[]> = new Map(),
   ): Response {
     const { core, clock } = this.#parts;
@@ -245,8 +245,8 @@ export class Names {
 }
 
 /** With long election timeouts the usual period would be over before another leader is elected. */
-function outlasting(change: NameChange, electionMaxMs: number): NameChange {
+function outlasting(change: LeaseChange, electionMaxMs: number): LeaseChange {
   if (change.type !== "claim") return change;
-  const leastMs = Math.min(Math.ceil(PERIOD_ELECTIONS * electionMaxMs), PERIOD_MS_MAX);
+  const leastMs = Math.min(Math.ceil(PERIOD_ELECTIONS * electionMaxMs), MAX_TTL_MS);
   return { ...change, periodMs: Math.max(change.periodMs, leastMs) };
 }

@@ -221,7 +221,7 @@ export class Reads {
     const empty = from > commitIndex;
     const read = empty ? null : log.read(from, Math.min(bytesMax, ANSWER_BYTES_MAX));
     if (!empty && read === null) {
-      if (log.isSought(from)) return null;
+      if (log.isReadPending(from)) return null;
       return refused(
         "damaged",
         `entry ${from} is corrupt on the node that received the read, and has not been repaired yet`,

@@ -8,7 +8,7 @@ import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
 import { CURRENT_FORMAT, versionToFormat } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
-import type { NameAsk } from "../../protocol/leases.ts";
+import type { LeaseRequest } from "../../protocol/leases.ts";
 import {
   encodeFormat,
   encodeMembers,
@@ -27,7 +27,7 @@ import type { CoreEvent, OutgoingMessage, OwnRecord, Ready, SendOrder } from "..
 import type { MembershipChange } from "../../raft/types.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { OpenStore } from "../../storage/open.ts";
+import type { OpenedStore } from "../../storage/open.ts";
 import type { Connection } from "../../transport/types.ts";
 import { heirOf } from "../bootstrap/successors.ts";
 import { noteSeen } from "../log-positions.ts";
@@ -83,7 +83,7 @@ export class Member {
    *  index while the node catches up. */
   leaderCommitIndex: LogIndex = 0;
   readonly #parts: NodeEdges;
-  readonly #store: OpenStore;
+  readonly #store: OpenedStore;
   readonly #machines: Machines;
   readonly #keeping: Keeping;
   readonly #names: Names;
@@ -112,7 +112,7 @@ export class Member {
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
-  constructor(parts: NodeEdges, store: OpenStore) {
+  constructor(parts: NodeEdges, store: OpenedStore) {
     const { self, clock, entropy, receiveWindowBytes } = parts;
     const { timings } = parts.options;
     const { log } = store;
@@ -121,7 +121,7 @@ export class Member {
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
     this.#handOver = new HandOver(self.id, timings.electionMaxMs);
     this.log = log;
-    const damaged = log.derivedKnown ? "known members" : "unknown members";
+    const damaged = log.isStateKnown ? "known members" : "unknown members";
     this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
     this.#damageTerm = store.hardState.term;
     this.core = new Core({
@@ -134,7 +134,7 @@ export class Member {
       configurations: [...log.configurations],
       commitIndex: log.baseIndex,
       voteFromCommitIndex: store.voteFromCommitIndex,
-      membersKnown: log.derivedKnown,
+      membersKnown: log.isStateKnown,
       timings,
       limits: DEFAULT_LIMITS,
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
@@ -171,7 +171,7 @@ export class Member {
       this.#keeping.nextDeadlineMs(),
       this.#repair.nextDeadlineMs(),
       this.scrub.nextDeadlineMs(),
-      this.log.headers.nextDeadlineMs() + MAINTENANCE_SLACK_MS,
+      this.log.headerScrubber.nextDeadlineMs() + MAINTENANCE_SLACK_MS,
       this.#groupCommit.nextDeadlineMs(),
       this.#secondMs + MAINTENANCE_SLACK_MS,
     );
@@ -213,7 +213,7 @@ export class Member {
   }
 
   /** What a client wants to know of names, or to become of one. */
-  offerName(ask: NameAsk, answer: Answer, nowMs: MonotonicMs): void {
+  offerName(ask: LeaseRequest, answer: Answer, nowMs: MonotonicMs): void {
     const pending = this.#names.offer(ask, answer, nowMs);
     if (pending !== null) this.#answerWhenTrue(pending, answer);
   }
@@ -282,7 +282,7 @@ export class Member {
         assertTermHeld(this.core, this.log, message.lastIndex);
       const order = this.core.step(peer, message, nowMs);
       if (order?.install === true && frame.bytes !== undefined)
-        this.log.install(new Uint8Array(frame.bytes));
+        this.log.installSnapshot(new Uint8Array(frame.bytes));
       if (message.type === "heartbeatReply")
         this.#chainCheck.peerCommitted(peer.id, message.commitIndex);
     }
@@ -314,7 +314,7 @@ export class Member {
     if (this.#operators.length > 0) this.#answerOperators();
     this.#lookAtDamage(nowMs);
     if (nowMs >= this.scrub.nextDeadlineMs()) this.scrub.tick();
-    if (nowMs >= this.log.headers.nextDeadlineMs()) this.log.headers.tick(nowMs);
+    if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     const shouldTransfer =
       !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
     this.#handOver.maybeHandOver(
@@ -376,22 +376,22 @@ export class Member {
   get facts(): readonly Fact[] {
     const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
     const repaired = this.#repairedEntries;
-    const left = this.log.damage.reduce(
+    const left = this.log.corruptRanges.reduce(
       (sum, { from, to }) => sum + this.#countEntries(from, to),
       0,
     );
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
     // Only a leader can trim the log.
-    const keepFrom = isAlone && this.core.role === "leader" ? this.log.soundFrom : null;
+    const keepFrom = isAlone && this.core.role === "leader" ? this.log.intactFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
-    const headers = this.log.headers.repaired;
+    const headers = this.log.headerScrubber.repaired;
     if (headers > 0) facts.push({ type: "headers repaired", count: headers });
     return facts;
   }
 
   /** The corruption that this member has found and repaired since it started. */
   get corruption(): NodeMetrics["corruption"] {
-    const { damage, headers } = this.log;
+    const { corruptRanges: damage, headerScrubber: headers } = this.log;
     return {
       entries: {
         found: this.#repairedRanges + this.#corruptRangeEnds.size,
@@ -414,9 +414,9 @@ export class Member {
       writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
       diverged: core.isDiverged,
       superseded: heirOf(this.#parts.directory.identity.children) !== undefined,
-      corrupt: log.damage.length > 0,
-      corruptHeader: log.headers.corrupt.length > 0,
-      intactFrom: log.soundFrom,
+      corrupt: log.corruptRanges.length > 0,
+      corruptHeader: log.headerScrubber.corrupt.length > 0,
+      intactFrom: log.intactFrom,
       stalledPeers: this.#stallWatch.stalled(nowMs),
     };
   }
@@ -464,7 +464,7 @@ export class Member {
     const lastTerm = this.core.termAt(lastIndex);
     // The core orders it again.
     if (connection === undefined || lastTerm === undefined || this.log.isInstalling) return;
-    const bytes = this.log.snapshotHead();
+    const bytes = this.log.readSnapshot();
     if (bytes === null) return;
     const message: RaftMessage = {
       type: "installSnapshot",
@@ -495,7 +495,7 @@ export class Member {
 
   /** Whoever waited for an entry up to there is answered. */
   committed(commitIndex: LogIndex, nowMs: MonotonicMs): void {
-    this.log.committed(commitIndex);
+    this.log.markCommitted(commitIndex);
     this.appends.committed(commitIndex, nowMs);
     if (this.#operators.length > 0) this.#answerOperators();
     this.reads.sweep(nowMs);
@@ -547,7 +547,7 @@ export class Member {
 
   /** A record that no client sent. The core has counted it already. */
   #appendOwn(kind: RecordKind, firstIndex: LogIndex, term: Term, payload: Uint8Array): void {
-    const { lastIndex, lastChain } = this.log;
+    const { lastIndex, lastChecksum: lastChain } = this.log;
     assert(firstIndex === lastIndex + 1, `own record at ${firstIndex} after ${lastIndex}`);
     const timeMs = this.#machines.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
@@ -555,8 +555,8 @@ export class Member {
   }
 
   #lookAtDamage(nowMs: MonotonicMs): void {
-    for (const { to } of this.log.damage) this.#corruptRangeEnds.add(to);
-    if (!this.log.derivedKnown && this.#damage !== "unknown members") {
+    for (const { to } of this.log.corruptRanges) this.#corruptRangeEnds.add(to);
+    if (!this.log.isStateKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
       this.#damageTerm = this.core.term;
       this.core.logDamaged(true);
@@ -564,7 +564,7 @@ export class Member {
     // Nobody else may have what this leader cannot send, and its heartbeats keep others from
     // leading. Not at once: after a start it knows of no commit, until its no-op is on a majority.
     const { role, commitIndex } = this.core;
-    const isHeldUp = role === "leader" && (this.log.damage.at(-1)?.to ?? 0) > commitIndex;
+    const isHeldUp = role === "leader" && (this.log.corruptRanges.at(-1)?.to ?? 0) > commitIndex;
     this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
     if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#parts.options.timings.electionMaxMs) {
       this.#damage = "known members";
@@ -584,7 +584,14 @@ export class Member {
 
   /** Whole again: nothing is missing, and nothing that was acknowledged was truncated meanwhile. */
   #noteRepaired(): void {
-    const { damage, derivedKnown, lastIndex, damagedTo, runs, configurations } = this.log;
+    const {
+      corruptRanges: damage,
+      isStateKnown: derivedKnown,
+      lastIndex,
+      lostUpTo: damagedTo,
+      runs,
+      configurations,
+    } = this.log;
     const isWhole = damage.length === 0 && lastIndex >= damagedTo;
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
     this.#damage = isWhole ? "none" : "known members";
@@ -602,7 +609,7 @@ export class Member {
     const { core, log } = this;
     const term = core.termAt(Math.min(core.commitIndex, core.durableIndex)) ?? 0;
     if (term <= this.#damageTerm || log.isInstalling) return;
-    log.forgetLostEntries();
+    log.clearLostEntries();
     this.#damage = "none";
     core.logRepaired(log.runs, log.configurations, true);
   }

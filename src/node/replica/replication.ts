@@ -74,7 +74,7 @@ export class Replication {
     const prevIndex = read === null ? order.fromIndex - 1 : read.firstIndex - 1;
     const lastIndex = read === null ? prevIndex : read.lastIndex;
     const prevTerm = core.termAt(prevIndex);
-    const prevChain = read === null ? log.chainAt(prevIndex)?.chain : read.prevChain;
+    const prevChain = read === null ? log.checksumAt(prevIndex)?.checksum : read.prevChain;
     const bytes = read === null ? 0 : read.bytes.length;
     if (read !== null) assertTermIs(core, read.firstIndex, termOf(read.bytes));
     // Inside a run both ends are of one term, and so is what lies between.
@@ -133,8 +133,8 @@ export class Replication {
     const lastIndex = heads.at(-1)?.lastIndex ?? 0;
     // To look for an old record takes several turns. Until then the append counts as lost, and is
     // sent again.
-    const isOlder = prevIndex < log.lastIndex && log.chainAt(prevIndex) === undefined;
-    if (isOlder && log.isSought(prevIndex)) return { appended: false, lastIndex };
+    const isOlder = prevIndex < log.lastIndex && log.checksumAt(prevIndex) === undefined;
+    if (isOlder && log.isReadPending(prevIndex)) return { appended: false, lastIndex };
     const differsAt = chainDiffersAt(core, log, message, prevChain, heads);
     const order = core.step(from, { ...message, records: outlined }, nowMs, differsAt);
     if (order === null) return { appended: false, lastIndex };
@@ -250,6 +250,6 @@ function chainDiffersAt(
     index = head.lastIndex;
     chain = head.chain;
   }
-  const here = index === log.lastIndex ? log.lastChain : log.chainAt(index)?.chain;
+  const here = index === log.lastIndex ? log.lastChecksum : log.checksumAt(index)?.checksum;
   return here !== undefined && here !== chain ? index : null;
 }

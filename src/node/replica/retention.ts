@@ -53,7 +53,7 @@ export class Keeping {
     if (firstEntry === null)
       return refusal("busy", "the leader is still searching the log for expired entries");
     const response = { type: "kept", firstEntry } as const;
-    const before = log.summary.keep;
+    const before = log.summary.retention;
     if (after === null) return { index: 0, response };
     const isRepeated = isSame(before.rule, rule);
     if (!isRepeated && before.index !== after)
@@ -73,7 +73,7 @@ export class Keeping {
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
     const { core, log, machines } = this.#parts;
-    const { index, rule } = log.summary.keep;
+    const { index, rule } = log.summary.retention;
     this.#isDelayed = false;
     if (!this.#isSettled() || index > core.commitIndex) return;
     const steadyMs = machines.steadyTimeMs(nowMs, rule.ageMs ?? 0);
@@ -98,14 +98,14 @@ export class Keeping {
   /** The reasons why this leader does not delete entries by age. */
   get facts(): readonly Fact[] {
     if (this.isTimeless) return [{ type: "clocks apart" }];
-    const { rule } = this.#parts.log.summary.keep;
+    const { rule } = this.#parts.log.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", rule }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
   get isTimeless(): boolean {
     const { log, machines } = this.#parts;
-    return log.summary.keep.rule.ageMs !== null && machines.agreedTimeMs() === null;
+    return log.summary.retention.rule.ageMs !== null && machines.agreedTimeMs() === null;
   }
 
   /** Returns the first index that a policy retains, or null while that is being determined. If
@@ -126,8 +126,9 @@ export class Keeping {
   #isWorthTrimming(firstEntry: LogIndex): boolean {
     const expired = this.#parts.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
     return (
-      expired.some(({ firstIndex, lastUserIndex }) => lastUserIndex >= firstIndex) ||
-      expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
+      expired.some(
+        ({ firstIndex, lastClientIndex: lastClientIndex }) => lastClientIndex >= firstIndex,
+      ) || expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
     );
   }
 
@@ -137,8 +138,8 @@ export class Keeping {
     const { closedSegments, names } = this.#parts.log;
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
-    const offsetMin = Math.max(last.lastUserIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
-    const offsets = [...names.open].flatMap(({ position }) => position ?? []);
+    const offsetMin = Math.max(last.lastClientIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
+    const offsets = [...names.active].flatMap(({ position }) => position ?? []);
     return Math.min(
       firstEntry,
       ...offsets.filter((offset) => offset >= offsetMin).map((at) => at + 1),

@@ -64,10 +64,10 @@ export class Scrub {
     const index = Math.max(next, this.#log.baseIndex + 1);
     // A truncation may have ended it earlier.
     if (index > this.#log.durableIndex) return Infinity;
-    const read = this.#log.readStored(index, STEP_BYTES);
+    const read = this.#log.readFromDisk(index, STEP_BYTES);
     if (read !== null) return read.lastIndex + 1;
-    if (this.#log.isSought(index)) return index;
-    const damaged = this.#log.damage.find(({ from, to }) => from <= index && index <= to);
+    if (this.#log.isReadPending(index)) return index;
+    const damaged = this.#log.corruptRanges.find(({ from, to }) => from <= index && index <= to);
     return (damaged?.to ?? index) + 1;
   }
 }

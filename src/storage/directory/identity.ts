@@ -34,10 +34,10 @@ import { openRealDisk } from "../../os/file-system.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import type { Member } from "../../raft/types.ts";
-import { NO_NAMES } from "../../state/lease-table.ts";
-import type { DerivedHead } from "../../state/replicated-state.ts";
-import { KEEPS_ALL } from "../../state/retention.ts";
-import { creationOf, creationOfHeaderCopy } from "../log/file-names.ts";
+import { NO_LEASES } from "../../state/lease-table.ts";
+import type { StateSnapshot } from "../../state/replicated-state.ts";
+import { INITIAL_RETENTION } from "../../state/retention.ts";
+import { parseSegmentName, parseHeaderCopyName } from "../log/file-names.ts";
 import {
   CORRUPTION_MARKER_FILE,
   HARD_STATE_FILE,
@@ -269,7 +269,7 @@ function parseFile(disk: Disk): { readonly file: string; readonly identity: Iden
 }
 
 export function isRaftStateFile(name: string): boolean {
-  return creationOf(name) !== null || name === HARD_STATE_FILE;
+  return parseSegmentName(name) !== null || name === HARD_STATE_FILE;
 }
 
 /** The files that this program makes, the lock's apart. Others' files in the directory are never
@@ -308,7 +308,7 @@ export function hasNoNodeData(directory: string): boolean {
 export function wipeDisk(disk: Disk): void {
   beginWipe(disk);
   for (const name of disk.list())
-    if (isOurs(name) || creationOfHeaderCopy(name) !== null) disk.remove(name);
+    if (isOurs(name) || parseHeaderCopyName(name) !== null) disk.remove(name);
   disk.syncDirectory();
   endWipe(disk);
 }
@@ -372,7 +372,7 @@ export function logIdOf(record: BootstrapRecord): ClusterId {
 }
 
 /** What lies before the first entry. */
-export function initialStateOf(record: BootstrapRecord): DerivedHead {
+export function initialStateOf(record: BootstrapRecord): StateSnapshot {
   // The configuration that a founding record puts in force: every founder a voter.
   const founders = record.founders.toSorted((a, b) => a.id - b.id);
   const members = founders.map(({ id, incarnation }): Member => ({
@@ -382,16 +382,16 @@ export function initialStateOf(record: BootstrapRecord): DerivedHead {
   }));
   return {
     summary: {
-      lastUserIndex: 0,
-      forgottenAt: 0,
-      ...KEEPS_ALL,
+      lastClientIndex: 0,
+      evictedUpTo: 0,
+      ...INITIAL_RETENTION,
       recordBytes: 0,
       newestTimeMs: 0,
       format: FIRST_FORMAT,
     },
-    runs: [],
+    termRuns: [],
     configurations: [{ index: 0, members }],
     sessions: new Uint8Array(0),
-    names: NO_NAMES,
+    leases: NO_LEASES,
   };
 }

@@ -75,9 +75,9 @@ export function maybeAppendSuccessorRecord(
 ): void {
   const { parent } = founding;
   if (parent === null || log.lastIndex > parent.index) return;
-  if (log.lastChain !== parent.chain) {
+  if (log.lastChecksum !== parent.chain) {
     const reason = `the log ends at index ${log.lastIndex}, but entries up to ${parent.index} had been synced to disk`;
-    throw new CorruptionError(reason, log.currentFile, 0);
+    throw new CorruptionError(reason, log.activeSegmentName, 0);
   }
   const { members = [] } = initialStateOf(founding).configurations[0] ?? {};
   const head = {

@@ -13,107 +13,107 @@ import {
 import type { LogLimits, LogRead } from "../types.ts";
 
 /** Pages kept to be used again. */
-const FREE_PAGES_MAX = 8;
+const MAX_FREE_PAGES = 8;
 
 interface Page {
   readonly bytes: Uint8Array;
-  used: number;
+  usedBytes: number;
   /** Nothing more is appended: records behind were truncated, and views of them may still be in
    *  use. */
-  closed: boolean;
-  readonly chainBefore: number;
+  isClosed: boolean;
+  readonly checksumBefore: number;
   readonly firstIndexes: number[];
   readonly offsets: number[];
 }
 
 /** A run of whole records as it lies in memory. */
-export interface CachedRun {
+export interface CachedRecords {
   readonly views: readonly Uint8Array[];
   readonly bytes: number;
   readonly lastIndex: LogIndex;
-  readonly lastChain: number;
+  readonly lastChecksum: number;
 }
 
 export class LogCache {
   private pages: Page[] = [];
   /** Memory of pages that fell out: spent since the last sync, and free since the one before. */
-  private spent: Uint8Array[] = [];
-  private free: Uint8Array[] = [];
+  private evictedBuffers: Uint8Array[] = [];
+  private freeBuffers: Uint8Array[] = [];
   /** Bytes of all records held. */
   bytes = 0;
-  private last: LogIndex;
-  private chain: number;
-  private readonly bytesMax: number;
+  private lastIndex: LogIndex;
+  private lastChecksum: number;
+  private readonly maxBytes: number;
   private readonly pageBytes: number;
 
   constructor(
     lastIndex: LogIndex,
-    lastChain: number,
-    limits: Pick<LogLimits, "cacheBytesMax" | "cachePageBytes">,
+    lastChecksum: number,
+    limits: Pick<LogLimits, "maxCacheBytes" | "cachePageBytes">,
   ) {
-    this.last = lastIndex;
-    this.chain = lastChain;
-    this.bytesMax = limits.cacheBytesMax;
+    this.lastIndex = lastIndex;
+    this.lastChecksum = lastChecksum;
+    this.maxBytes = limits.maxCacheBytes;
     this.pageBytes = limits.cachePageBytes;
   }
 
   /** The first index held; lastIndex + 1 when empty. */
   get firstIndex(): LogIndex {
-    return this.pages[0]?.firstIndexes[0] ?? this.last + 1;
+    return this.pages[0]?.firstIndexes[0] ?? this.lastIndex + 1;
   }
 
-  /** Copies whole records that follow; `heads` describe them. */
-  push(records: Uint8Array, heads: readonly RecordHeader[]): void {
+  /** Copies whole records that follow; `headers` describe them. */
+  append(records: Uint8Array, headers: readonly RecordHeader[]): void {
     let from = 0;
     let at = 0;
-    while (at < heads.length) {
-      const page = this.pageFor(heads[at]?.bytes ?? 0);
+    while (at < headers.length) {
+      const page = this.pageFor(headers[at]?.bytes ?? 0);
       let to = from;
-      for (let head = heads[at]; head !== undefined; head = heads[at]) {
-        if (page.used + (to - from) + head.bytes > page.bytes.length) break;
-        page.firstIndexes.push(head.firstIndex);
-        page.offsets.push(page.used + (to - from));
-        to += head.bytes;
+      for (let header = headers[at]; header !== undefined; header = headers[at]) {
+        if (page.usedBytes + (to - from) + header.bytes > page.bytes.length) break;
+        page.firstIndexes.push(header.firstIndex);
+        page.offsets.push(page.usedBytes + (to - from));
+        to += header.bytes;
         at += 1;
-        this.last = head.lastIndex;
-        this.chain = head.chain;
+        this.lastIndex = header.lastIndex;
+        this.lastChecksum = header.chain;
       }
-      page.bytes.set(records.subarray(from, to), page.used);
-      page.used += to - from;
+      page.bytes.set(records.subarray(from, to), page.usedBytes);
+      page.usedBytes += to - from;
       this.bytes += to - from;
       from = to;
     }
   }
 
   /** Makes the record that follows, in place: its bytes are copied here and nowhere before. */
-  make(fields: RecordFields, payloads: Uint8Array): RecordHeader {
+  appendNew(fields: RecordFields, payloads: Uint8Array): RecordHeader {
     const page = this.pageFor(PAYLOADS_OFFSET + payloads.length);
-    const offset = page.used;
-    const head = writeRecord(page.bytes, offset, fields, payloads, this.chain);
-    page.firstIndexes.push(head.firstIndex);
+    const offset = page.usedBytes;
+    const header = writeRecord(page.bytes, offset, fields, payloads, this.lastChecksum);
+    page.firstIndexes.push(header.firstIndex);
     page.offsets.push(offset);
-    page.used += head.bytes;
-    this.bytes += head.bytes;
-    this.last = head.lastIndex;
-    this.chain = head.chain;
-    return head;
+    page.usedBytes += header.bytes;
+    this.bytes += header.bytes;
+    this.lastIndex = header.lastIndex;
+    this.lastChecksum = header.chain;
+    return header;
   }
 
   private pageFor(recordBytes: number): Page {
     const current = this.pages.at(-1);
     if (
       current !== undefined &&
-      !current.closed &&
-      current.used + recordBytes <= current.bytes.length
+      !current.isClosed &&
+      current.usedBytes + recordBytes <= current.bytes.length
     )
       return current;
-    const used = recordBytes <= this.pageBytes ? this.free.pop() : undefined;
+    const used = recordBytes <= this.pageBytes ? this.freeBuffers.pop() : undefined;
     const bytes = used ?? new Uint8Array(Math.max(this.pageBytes, recordBytes));
     const page = {
       bytes,
-      used: 0,
-      closed: false,
-      chainBefore: this.chain,
+      usedBytes: 0,
+      isClosed: false,
+      checksumBefore: this.lastChecksum,
       firstIndexes: [],
       offsets: [],
     };
@@ -122,10 +122,10 @@ export class LogCache {
   }
 
   /** Drops every record from `index` on, which begins one; the caller knows what is last then. */
-  truncate(index: LogIndex, lastChain: number): void {
+  truncate(index: LogIndex, lastChecksum: number): void {
     let page = this.pages.at(-1);
     while (page !== undefined && (page.firstIndexes[0] ?? 0) >= index) {
-      this.bytes -= page.used;
+      this.bytes -= page.usedBytes;
       this.pages.pop();
       page = this.pages.at(-1);
     }
@@ -133,15 +133,15 @@ export class LogCache {
       const row = partitionPoint(page.firstIndexes, (first) => first < index);
       if (row < page.firstIndexes.length) {
         const used = page.offsets[row] ?? 0;
-        this.bytes -= page.used - used;
-        page.used = used;
-        page.closed = true;
+        this.bytes -= page.usedBytes - used;
+        page.usedBytes = used;
+        page.isClosed = true;
         page.firstIndexes.length = row;
         page.offsets.length = row;
       }
     }
-    this.last = index - 1;
-    this.chain = lastChain;
+    this.lastIndex = index - 1;
+    this.lastChecksum = lastChecksum;
   }
 
   /** Forgets old pages beyond the bound, never what is not durable yet. Call after every sync.
@@ -153,49 +153,56 @@ export class LogCache {
    *  arrivals that share it. A sync need not begin in a turn: the second batch of a job begins in
    *  the completion of the first. */
   evict(durableIndex: LogIndex): void {
-    this.free.push(...this.spent.slice(0, FREE_PAGES_MAX - this.free.length));
-    this.spent = [];
-    while (this.bytes > this.bytesMax && this.pages.length > 1) {
+    this.freeBuffers.push(
+      ...this.evictedBuffers.slice(0, MAX_FREE_PAGES - this.freeBuffers.length),
+    );
+    this.evictedBuffers = [];
+    while (this.bytes > this.maxBytes && this.pages.length > 1) {
       const next = this.pages[1]?.firstIndexes[0] ?? Number.MAX_SAFE_INTEGER;
       if (next > durableIndex + 1) return;
       const page = this.pages.shift();
-      this.bytes -= page?.used ?? 0;
-      if (page?.bytes.length === this.pageBytes) this.spent.push(page.bytes);
+      this.bytes -= page?.usedBytes ?? 0;
+      if (page?.bytes.length === this.pageBytes) this.evictedBuffers.push(page.bytes);
     }
   }
 
   /** Whole records from the one that contains `index`, within one page; null when it is not
    *  held. */
-  read(index: LogIndex, bytesMax: number): LogRead | null {
+  read(index: LogIndex, maxBytes: number): LogRead | null {
     const at = this.find(index);
     if (at === null) return null;
     const { page, row } = at;
     const from = page.offsets[row] ?? 0;
     let end = row + 1;
-    while (end < page.offsets.length && recordEnd(page, end) - from <= bytesMax) end += 1;
+    while (end < page.offsets.length && recordEnd(page, end) - from <= maxBytes) end += 1;
     return {
       bytes: page.bytes.subarray(from, recordEnd(page, end - 1)),
       firstIndex: page.firstIndexes[row] ?? 0,
-      lastIndex: this.lastOf(page, end - 1),
-      prevChain: row === 0 ? page.chainBefore : chainAtRow(page, row - 1),
+      lastIndex: this.lastIndexOfRow(page, end - 1),
+      prevChain: row === 0 ? page.checksumBefore : checksumOfRow(page, row - 1),
     };
   }
 
   /** The chain and the last index of the record that contains `index`; undefined when it is not
    *  held. */
-  chainAt(index: LogIndex): { readonly chain: number; readonly lastIndex: LogIndex } | undefined {
+  checksumAt(
+    index: LogIndex,
+  ): { readonly checksum: number; readonly lastIndex: LogIndex } | undefined {
     const at = this.find(index);
     if (at === null) return undefined;
-    return { chain: chainAtRow(at.page, at.row), lastIndex: this.lastOf(at.page, at.row) };
+    return {
+      checksum: checksumOfRow(at.page, at.row),
+      lastIndex: this.lastIndexOfRow(at.page, at.row),
+    };
   }
 
-  /** Views of the records `from`..`to` (both ends of records), as many as fit into `bytesMax`;
+  /** Views of the records `from`..`to` (both ends of records), as many as fit into `maxBytes`;
    *  null when nothing fits. */
-  take(from: LogIndex, to: LogIndex, bytesMax: number): CachedRun | null {
+  collect(from: LogIndex, to: LogIndex, maxBytes: number): CachedRecords | null {
     const views: Uint8Array[] = [];
     let bytes = 0;
     let next = from;
-    let chain = 0;
+    let checksum = 0;
     while (next <= to) {
       const at = this.find(next);
       if (at === null) break;
@@ -203,17 +210,19 @@ export class LogCache {
       const start = page.offsets[row] ?? 0;
       let end = row;
       while (end < page.offsets.length && (page.firstIndexes[end] ?? 0) <= to) {
-        if (bytes + recordEnd(page, end) - start > bytesMax) break;
+        if (bytes + recordEnd(page, end) - start > maxBytes) break;
         end += 1;
       }
       if (end === row) break;
       views.push(page.bytes.subarray(start, recordEnd(page, end - 1)));
       bytes += recordEnd(page, end - 1) - start;
-      next = this.lastOf(page, end - 1) + 1;
-      chain = chainAtRow(page, end - 1);
+      next = this.lastIndexOfRow(page, end - 1) + 1;
+      checksum = checksumOfRow(page, end - 1);
       if (end < page.offsets.length) break;
     }
-    return views.length === 0 ? null : { views, bytes, lastIndex: next - 1, lastChain: chain };
+    return views.length === 0
+      ? null
+      : { views, bytes, lastIndex: next - 1, lastChecksum: checksum };
   }
 
   /** Bytes of the record that contains `index`; 0 when it is not held. */
@@ -223,24 +232,24 @@ export class LogCache {
   }
 
   private find(index: LogIndex): { readonly page: Page; readonly row: number } | null {
-    if (index > this.last || index < this.firstIndex) return null;
+    if (index > this.lastIndex || index < this.firstIndex) return null;
     const at = partitionPoint(this.pages, (page) => (page.firstIndexes[0] ?? 0) <= index);
     const page = this.pages[at - 1];
     if (page === undefined) return null;
     return { page, row: partitionPoint(page.firstIndexes, (first) => first <= index) - 1 };
   }
 
-  private lastOf(page: Page, row: number): LogIndex {
+  private lastIndexOfRow(page: Page, row: number): LogIndex {
     const nextPage = this.pages[this.pages.indexOf(page) + 1];
     const next = page.firstIndexes[row + 1] ?? nextPage?.firstIndexes[0];
-    return next === undefined ? this.last : next - 1;
+    return next === undefined ? this.lastIndex : next - 1;
   }
 }
 
 function recordEnd(page: Page, row: number): number {
-  return page.offsets[row + 1] ?? page.used;
+  return page.offsets[row + 1] ?? page.usedBytes;
 }
 
-function chainAtRow(page: Page, row: number): number {
+function checksumOfRow(page: Page, row: number): number {
   return readU32(page.bytes, page.offsets[row] ?? 0);
 }

@@ -20,9 +20,9 @@ import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../protocol/byte
 import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import type { LogOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
-import { creationOf, headerCopyName, segmentName } from "./file-names.ts";
-import { readSegmentHead, type SegmentFile } from "./segment-file.ts";
-import { decodeSegmentHead, isHeaderOf, segmentHeadBytes } from "./segment-header.ts";
+import { parseSegmentName, headerCopyName, segmentName } from "./file-names.ts";
+import { readSegmentHeader, type SegmentFile } from "./segment-file.ts";
+import { decodeSegmentHeader, isHeaderOf, segmentHeaderBytes } from "./segment-header.ts";
 
 const CHECKSUM_BYTES = 4;
 
@@ -37,20 +37,24 @@ export function restoreUnreadableHeaders({
   clusterId,
   incarnation,
 }: Pick<LogOptions, "disk" | "clusterId" | "incarnation">): readonly string[] {
-  const creations = disk.list().flatMap((name) => creationOf(name) ?? []);
-  const restore = (creation: number): boolean =>
-    withFile(disk.open(segmentName(creation), false), (file) => {
-      const problem = readSegmentHead(file, creation === creations.at(-1));
+  const segmentNumbers = disk.list().flatMap((name) => parseSegmentName(name) ?? []);
+  const restore = (segmentNumber: number): boolean =>
+    withFile(disk.open(segmentName(segmentNumber), false), (file) => {
+      const problem = readSegmentHeader(file, segmentNumber === segmentNumbers.at(-1));
       if (typeof problem !== "string" || isUnsupportedFormatReason(problem)) return false;
-      const header = readCopy(disk, creation, batchSeed(clusterId, incarnation, creation));
+      const header = readCopy(
+        disk,
+        segmentNumber,
+        batchSeed(clusterId, incarnation, segmentNumber),
+      );
       // A file that holds only zeros has lost more than its header.
       if (header === null || endOfNonZeroBytes(file.readSync(0, file.size()), 0) === 0)
         return false;
       overwriteHeader(file, header);
       return true;
     });
-  return creations
-    .filter((creation) => disk.exists(headerCopyName(creation)) && restore(creation))
+  return segmentNumbers
+    .filter((segmentNumber) => disk.exists(headerCopyName(segmentNumber)) && restore(segmentNumber))
     .map(segmentName);
 }
 
@@ -61,7 +65,7 @@ export function restoreUnreadableHeaders({
  * @throws {DiskFailure} If the disk fails.
  */
 export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
-  if (!disk.exists(headerCopyName(segment.head.creation))) return false;
+  if (!disk.exists(headerCopyName(segment.header.segmentNumber))) return false;
   return !segment.isHeaderIntact() && restoreHeader(disk, segment) !== null;
 }
 
@@ -69,31 +73,31 @@ export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
  *  it. Changes nothing. */
 export function isHeaderRepairable(
   { disk, clusterId, incarnation }: Pick<LogOptions, "disk" | "clusterId" | "incarnation">,
-  creation: number,
+  segmentNumber: number,
 ): boolean {
-  const header = readCopy(disk, creation, batchSeed(clusterId, incarnation, creation));
-  if (header === null || !disk.exists(segmentName(creation))) return false;
-  return withFile(disk.open(segmentName(creation), false), (file) => {
+  const header = readCopy(disk, segmentNumber, batchSeed(clusterId, incarnation, segmentNumber));
+  if (header === null || !disk.exists(segmentName(segmentNumber))) return false;
+  return withFile(disk.open(segmentName(segmentNumber), false), (file) => {
     const bytes = file.readSync(0, file.size());
-    if (typeof decodeSegmentHead(bytes) !== "string") return false;
+    if (typeof decodeSegmentHeader(bytes) !== "string") return false;
     return bytes.length > header.length && endOfNonZeroBytes(bytes, 0) > 0;
   });
 }
 
 /** Writes the copy of a verified header, unless an identical copy exists or the disk is full. */
 export function maybeWriteHeaderCopy(
-  { disk, mayTake }: Pick<LogOptions, "disk" | "mayTake">,
-  { head, seed }: SegmentFile,
+  { disk, canAllocate: canAllocate }: Pick<LogOptions, "disk" | "canAllocate">,
+  { header: head, seed }: SegmentFile,
   header: Uint8Array,
 ): void {
-  const existing = readCopy(disk, head.creation, seed);
+  const existing = readCopy(disk, head.segmentNumber, seed);
   if (existing !== null && Buffer.compare(existing, header) === 0) return;
-  removeHeaderCopy(disk, head.creation);
+  removeHeaderCopy(disk, head.segmentNumber);
   const bytes = new Uint8Array(header.length + CHECKSUM_BYTES);
-  if (mayTake?.(bytes.length, "own") === false) return;
+  if (canAllocate?.(bytes.length, "own") === false) return;
   bytes.set(header);
   writeU32(bytes, header.length, crc32(header, seed));
-  const name = headerCopyName(head.creation);
+  const name = headerCopyName(head.segmentNumber);
   try {
     withFile(disk.open(name, true), (file) => file.writeSync(0, bytes));
   } catch (thrown) {
@@ -103,15 +107,15 @@ export function maybeWriteHeaderCopy(
 }
 
 /** Deletes the copy of a segment's header, if there is one. */
-export function removeHeaderCopy(disk: Disk, creation: number): void {
-  const name = headerCopyName(creation);
+export function removeHeaderCopy(disk: Disk, segmentNumber: number): void {
+  const name = headerCopyName(segmentNumber);
   if (disk.exists(name)) disk.remove(name);
 }
 
 export function restoreHeader(disk: Disk, segment: SegmentFile): Uint8Array | null {
-  const header = readCopy(disk, segment.head.creation, segment.seed);
-  if (header === null || !isHeaderOf(header, segment.head)) return null;
-  overwriteHeader(segment.opened(), header);
+  const header = readCopy(disk, segment.header.segmentNumber, segment.seed);
+  if (header === null || !isHeaderOf(header, segment.header)) return null;
+  overwriteHeader(segment.open(), header);
   return header;
 }
 
@@ -121,15 +125,15 @@ function overwriteHeader(file: DiskFile, header: Uint8Array): void {
 }
 
 /** Returns the header in a copy, or null if the copy is missing, unreadable or corrupt. */
-function readCopy(disk: Disk, creation: number, seed: number): Uint8Array | null {
-  const name = headerCopyName(creation);
+function readCopy(disk: Disk, segmentNumber: number, seed: number): Uint8Array | null {
+  const name = headerCopyName(segmentNumber);
   if (!disk.exists(name)) return null;
   // A bad sector in a redundant file must not stop the node.
   const bytes = orNull(() =>
     withFile(disk.open(name, false), (file) => file.readSync(0, file.size())),
   );
   if (bytes === null) return null;
-  const size = segmentHeadBytes(bytes);
+  const size = segmentHeaderBytes(bytes);
   if (size === 0 || bytes.length !== size + CHECKSUM_BYTES) return null;
   const header = bytes.subarray(0, size);
   return readU32(bytes, size) === crc32(header, seed) ? header : null;

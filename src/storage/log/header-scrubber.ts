@@ -22,7 +22,7 @@ export class HeaderScrubber {
   repaired = 0;
   /** The number of headers that were found corrupt together with their copy since then. */
   unrepairable = 0;
-  readonly #options: Pick<LogOptions, "disk" | "mayTake">;
+  readonly #options: Pick<LogOptions, "disk" | "canAllocate">;
   readonly #segments: SegmentList;
   readonly #writer: LogWriter;
   /** The segments whose header and copy are both unusable. */
@@ -33,7 +33,7 @@ export class HeaderScrubber {
   #nextCheckMs: MonotonicMs = 0;
 
   constructor(
-    options: Pick<LogOptions, "disk" | "mayTake">,
+    options: Pick<LogOptions, "disk" | "canAllocate">,
     segments: SegmentList,
     writer: LogWriter,
   ) {
@@ -52,34 +52,37 @@ export class HeaderScrubber {
 
   /** Schedules the copy of a header that has just become durable. */
   handleDurable(segment: SegmentFile): void {
-    this.#unchecked = this.#unchecked.filter((old) => this.#segments.of(old.firstIndex) === old);
+    this.#unchecked = this.#unchecked.filter(
+      (old) => this.#segments.containing(old.firstIndex) === old,
+    );
     this.#unchecked.push(segment);
     this.#nextCheckMs = 0;
   }
 
   /** Returns when `tick` is due. */
   nextDeadlineMs(): MonotonicMs {
-    return this.#writer.stopped ? Infinity : this.#nextCheckMs;
+    return this.#writer.isStopped ? Infinity : this.#nextCheckMs;
   }
 
   /** Checks one header and its copy, and repairs whichever is corrupt. */
   tick(nowMs: MonotonicMs): void {
-    const { all, current } = this.#segments;
+    const { all, active: current } = this.#segments;
     const segment = this.#unchecked.pop() ?? all[this.#rotation++ % all.length]!;
     const intervalMs = this.#unchecked.length > 0 ? FIRST_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
-    this.#nextCheckMs = nowMs + intervalMs * Math.ceil(segment.head.headBytes / BYTES_PER_INTERVAL);
+    this.#nextCheckMs =
+      nowMs + intervalMs * Math.ceil(segment.header.headerBytes / BYTES_PER_INTERVAL);
     if (!all.includes(segment) || (segment === current && this.#writer.isWritingHeader)) return;
     const header = this.read(segment);
     if (header !== null)
-      this.#guarded(segment, () => maybeWriteHeaderCopy(this.#options, segment, header));
+      this.#catchDiskError(segment, () => maybeWriteHeaderCopy(this.#options, segment, header));
   }
 
   /** Returns the verified header of a segment, after repairing it if necessary. Returns null if it
    *  cannot be repaired or the disk has failed. */
   read(segment: SegmentFile): Uint8Array | null {
-    return this.#guarded(segment, () => {
-      let header: Uint8Array | null = segment.headOnDisk();
-      if (!isHeaderOf(header, segment.head)) {
+    return this.#catchDiskError(segment, () => {
+      let header: Uint8Array | null = segment.readHeaderBytes();
+      if (!isHeaderOf(header, segment.header)) {
         header = restoreHeader(this.#options.disk, segment);
         if (header !== null) this.repaired += 1;
       }
@@ -90,15 +93,15 @@ export class HeaderScrubber {
     });
   }
 
-  #guarded<T>(segment: SegmentFile, action: () => T): T | null {
-    if (this.#writer.stopped) return null;
+  #catchDiskError<T>(segment: SegmentFile, action: () => T): T | null {
+    if (this.#writer.isStopped) return null;
     try {
       return action();
     } catch (thrown) {
       this.#writer.fail(toDiskError(thrown, segment.name));
       return null;
     } finally {
-      this.#segments.read(segment);
+      this.#segments.markRead(segment);
     }
   }
 }

@@ -18,53 +18,53 @@ const CHUNK_BYTES = 262_144;
 const LATE_CHUNK_BYTES = 2_097_152;
 const ZEROS = new Uint8Array(LATE_CHUNK_BYTES);
 /** Between two chunks, while there is time: the log's flushes wait for the disk behind each. */
-const PAUSE_MS = 4;
+const CHUNK_PAUSE_MS = 4;
 /** Of a segment: so far filling stays ahead of what is used of the one before. */
-const AHEAD_SHARE = 0.25;
+const LEAD_FRACTION = 0.25;
 /** How long to wait before trying again on a full disk. */
-const FULL_RETRY_MS = 1_000;
+const DISK_FULL_RETRY_MS = 1_000;
 
 export interface PreparedSegment {
-  readonly creation: number;
+  readonly segmentNumber: number;
   readonly bytes: number;
   readonly file: DiskFile;
 }
 
 interface PreallocatorEvents {
   /** Whether so many bytes may be taken from the disk now. */
-  readonly mayTake: (bytes: number) => boolean;
+  readonly canAllocate: (bytes: number) => boolean;
   /** A segment is ready, or the disk is full: look again. */
-  readonly changed: () => void;
-  readonly fatal: (error: DiskError) => void;
+  readonly onChange: () => void;
+  readonly onFatal: (error: DiskError) => void;
 }
 
 export class Preallocator {
   /** True while the disk is full. */
-  full = false;
+  isDiskFull = false;
   private readonly disk: Disk;
   private readonly events: PreallocatorEvents;
-  private nextCreation: number;
+  private nextSegmentNumber: number;
   private ready: PreparedSegment | null;
   private preparing: PreparedSegment | null = null;
-  private filledTo = 0;
+  private filledBytes = 0;
   /** Before filling goes on, or a full disk is tried again; `untilMs` is null until the next tick
    *  has said what time it is. */
-  private rest: { readonly ms: number; untilMs: MonotonicMs | null } | null = null;
+  private pause: { readonly ms: number; untilMs: MonotonicMs | null } | null = null;
   /** How much of the segment in use is used, 0 to 1. */
-  private usedShare = 0;
+  private usedFraction = 0;
   private wantedBytes = 0;
-  private closed = false;
+  private isClosed = false;
 
-  /** `ready`: one left by the process before; `nextCreation`: the number after every one in use or
+  /** `ready`: one left by the process before; `nextSegmentNumber`: the number after every one in use or
    *  ready. */
   constructor(
     disk: Disk,
-    nextCreation: number,
+    nextSegmentNumber: number,
     ready: PreparedSegment | null,
     events: PreallocatorEvents,
   ) {
     this.disk = disk;
-    this.nextCreation = nextCreation;
+    this.nextSegmentNumber = nextSegmentNumber;
     this.ready = ready;
     this.events = events;
   }
@@ -73,13 +73,14 @@ export class Preallocator {
     return this.ready !== null;
   }
 
-  /** Starts preparing one of at least `bytes`, unless one is ready or under way. `usedShare`: of
+  /** Starts preparing one of at least `bytes`, unless one is ready or under way. `usedFraction`: of
    *  the segment in use, 0 to 1; what is prepared is kept ahead of it. */
-  want(bytes: number, usedShare: number): void {
+  request(bytes: number, usedFraction: number): void {
     this.wantedBytes = bytes;
-    this.usedShare = usedShare;
-    if (this.rest !== null && this.preparing !== null && this.isLate(this.preparing)) this.goOn();
-    if (this.ready !== null || this.preparing !== null || this.full || this.closed) return;
+    this.usedFraction = usedFraction;
+    if (this.pause !== null && this.preparing !== null && this.isLate(this.preparing))
+      this.resume();
+    if (this.ready !== null || this.preparing !== null || this.isDiskFull || this.isClosed) return;
     this.begin();
   }
 
@@ -92,126 +93,129 @@ export class Preallocator {
     this.ready = null;
     if (ready.bytes >= bytes) return ready;
     ready.file.close();
-    this.disk.remove(segmentName(ready.creation));
-    this.nextCreation = ready.creation;
+    this.disk.remove(segmentName(ready.segmentNumber));
+    this.nextSegmentNumber = ready.segmentNumber;
     return null;
   }
 
   tick(nowMs: MonotonicMs): void {
-    if (this.rest === null || this.closed) return;
-    this.rest.untilMs ??= nowMs + this.rest.ms;
-    if (nowMs >= this.rest.untilMs) this.goOn();
+    if (this.pause === null || this.isClosed) return;
+    this.pause.untilMs ??= nowMs + this.pause.ms;
+    if (nowMs >= this.pause.untilMs) this.resume();
   }
 
   nextDeadlineMs(): MonotonicMs {
-    return this.rest === null ? Number.POSITIVE_INFINITY : (this.rest.untilMs ?? 0);
+    return this.pause === null ? Number.POSITIVE_INFINITY : (this.pause.untilMs ?? 0);
   }
 
   close(): void {
-    this.closed = true;
+    this.isClosed = true;
     this.ready?.file.close();
     this.preparing?.file.close();
   }
 
-  private goOn(): void {
+  private resume(): void {
     const { preparing } = this;
-    this.rest = null;
+    this.pause = null;
     if (preparing === null) this.begin();
-    else this.guarded(null, () => this.fill(preparing));
+    else this.catchDiskError(null, () => this.fill(preparing));
   }
 
   private begin(): void {
-    if (!this.events.mayTake(this.wantedBytes)) return this.waitForRoom();
-    this.guarded(null, () => {
-      const creation = this.nextCreation;
-      const file = this.disk.open(preparingName(creation), true);
-      this.preparing = { creation, bytes: this.wantedBytes, file };
-      this.filledTo = 0;
+    if (!this.events.canAllocate(this.wantedBytes)) return this.waitForSpace();
+    this.catchDiskError(null, () => {
+      const segmentNumber = this.nextSegmentNumber;
+      const file = this.disk.open(preparingName(segmentNumber), true);
+      this.preparing = { segmentNumber: segmentNumber, bytes: this.wantedBytes, file };
+      this.filledBytes = 0;
       this.fill(this.preparing);
     });
   }
 
   /** Writes zeros a chunk at a time, off the loop: entries go on meanwhile. */
   private fill(segment: PreparedSegment): void {
-    const isOvertaken = this.filledTo / segment.bytes < this.usedShare;
+    const isOvertaken = this.filledBytes / segment.bytes < this.usedFraction;
     // The disk need not write everything twice when it has the most to do. A sync takes longer
     // where no zeros were written, so only then.
-    if (isOvertaken && this.usedShare > AHEAD_SHARE && segment.file.allocate(segment.bytes))
-      this.filledTo = segment.bytes;
-    const from = this.filledTo;
+    if (isOvertaken && this.usedFraction > LEAD_FRACTION && segment.file.allocate(segment.bytes))
+      this.filledBytes = segment.bytes;
+    const from = this.filledBytes;
     const to = Math.min(from + (isOvertaken ? LATE_CHUNK_BYTES : CHUNK_BYTES), segment.bytes);
     segment.file.writeDurablyAsync(from, ZEROS.subarray(0, to - from), (error) => {
-      this.guarded(error, () => {
-        this.filledTo = to;
+      this.catchDiskError(error, () => {
+        this.filledBytes = to;
         if (to >= segment.bytes) this.publish(segment);
         else if (this.isLate(segment)) this.fill(segment);
-        else this.rest = { ms: PAUSE_MS, untilMs: null };
+        else this.pause = { ms: CHUNK_PAUSE_MS, untilMs: null };
       });
     });
   }
 
   /** True when the segment in use may be full before this one is ready. */
   private isLate({ bytes }: PreparedSegment): boolean {
-    return this.filledTo / bytes < this.usedShare + AHEAD_SHARE;
+    return this.filledBytes / bytes < this.usedFraction + LEAD_FRACTION;
   }
 
   private publish(segment: PreparedSegment): void {
-    this.disk.rename(preparingName(segment.creation), segmentName(segment.creation));
+    this.disk.rename(preparingName(segment.segmentNumber), segmentName(segment.segmentNumber));
     this.disk.syncDirectoryAsync((error) => {
-      this.guarded(error, () => {
-        this.nextCreation = segment.creation + 1;
+      this.catchDiskError(error, () => {
+        this.nextSegmentNumber = segment.segmentNumber + 1;
         this.ready = segment;
         this.preparing = null;
-        this.full = false;
-        this.events.changed();
+        this.isDiskFull = false;
+        this.events.onChange();
       });
     });
   }
 
-  private guarded(error: DiskError | null, go: () => void): void {
-    if (this.closed) return;
+  private catchDiskError(error: DiskError | null, action: () => void): void {
+    if (this.isClosed) return;
     try {
       if (error !== null) throw toDiskError(error, "segment");
-      go();
+      action();
     } catch (thrown) {
-      this.failed(toDiskError(thrown, "segment"));
+      this.handleError(toDiskError(thrown, "segment"));
     }
   }
 
-  private failed(error: DiskError): void {
+  private handleError(error: DiskError): void {
     if (!isDiskFull(error)) {
-      this.events.fatal(error);
+      this.events.onFatal(error);
       return;
     }
     this.preparing?.file.close();
     this.preparing = null;
-    const name = preparingName(this.nextCreation);
+    const name = preparingName(this.nextSegmentNumber);
     if (this.disk.exists(name)) this.disk.remove(name);
-    this.waitForRoom();
+    this.waitForSpace();
   }
 
-  private waitForRoom(): void {
-    this.full = true;
-    this.rest = { ms: FULL_RETRY_MS, untilMs: null };
-    this.events.changed();
+  private waitForSpace(): void {
+    this.isDiskFull = true;
+    this.pause = { ms: DISK_FULL_RETRY_MS, untilMs: null };
+    this.events.onChange();
   }
 }
 
 /** A segment full of zeros that has no name yet, blocking: the first one of a directory and the one
  *  that recovery begins. Throws DiskError. */
-export function fillNow(disk: Disk, creation: number, bytes: number): PreparedSegment {
-  const file = disk.open(preparingName(creation), true);
+export function preallocateSync(disk: Disk, segmentNumber: number, bytes: number): PreparedSegment {
+  const file = disk.open(preparingName(segmentNumber), true);
   for (let from = 0; from < bytes; from += CHUNK_BYTES) {
     file.writeSync(from, ZEROS.subarray(0, Math.min(CHUNK_BYTES, bytes - from)));
   }
-  return { creation, bytes, file };
+  return { segmentNumber: segmentNumber, bytes, file };
 }
 
-/** Names what `fillNow` made, after its head and first batch were written and synced: a segment
+/** Names what `preallocateSync` made, after its head and first batch were written and synced: a segment
  *  that is there and empty says that the one before it was begun for good. Throws DiskError. */
-export function nameNow(disk: Disk, { creation, file }: PreparedSegment): DiskFile {
+export function publishSync(
+  disk: Disk,
+  { segmentNumber: segmentNumber, file }: PreparedSegment,
+): DiskFile {
   file.close();
-  disk.rename(preparingName(creation), segmentName(creation));
+  disk.rename(preparingName(segmentNumber), segmentName(segmentNumber));
   disk.syncDirectory();
-  return disk.open(segmentName(creation), false);
+  return disk.open(segmentName(segmentNumber), false);
 }

@@ -7,95 +7,100 @@ import type { LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, CorruptionError, toDiskError } from "../../os/disk.ts";
 import { MAX_RECORD_BYTES } from "../../protocol/record.ts";
 import type { LogRead } from "../types.ts";
-import { BATCH_HEAD_BYTES } from "./batch-header.ts";
+import { BATCH_HEADER_BYTES } from "./batch-header.ts";
 import { segmentName } from "./file-names.ts";
-import type { ReadMemory } from "./read-buffers.ts";
-import { type Place, type ReadAt, Walk, type WalkedRecord } from "./record-cursor.ts";
+import type { ReadBufferPool } from "./read-buffers.ts";
 import {
-  type BriefHead,
-  briefHeadBytes,
-  decodeBriefHead,
-  decodeSegmentHead,
+  type RecordPosition,
+  type ReadAt,
+  RecordCursor,
+  type StoredRecord,
+} from "./record-cursor.ts";
+import {
+  type BriefHeader,
+  briefHeaderBytes,
+  decodeBriefHeader,
+  decodeSegmentHeader,
   isHeaderOf,
-  type SegmentHead,
-  segmentHeadBytes,
+  type SegmentHeader,
+  segmentHeaderBytes,
 } from "./segment-header.ts";
-import { type Gap, type Scan, scanSegment } from "./segment-scan.ts";
-import { finish, STEP_BYTES, type Steps } from "./steps.ts";
+import { type SegmentCorruption, type SegmentScan, scanSegment } from "./segment-scan.ts";
+import { runToCompletion, STEP_BYTES, type Steps } from "./steps.ts";
 
 /** About this many bytes lie between two places that the index knows. */
-const INDEX_EVERY_BYTES = 32_768;
+const INDEX_INTERVAL_BYTES = 32_768;
 /** The same, while the file is closed. */
-const CLOSED_INDEX_EVERY_BYTES = 1_048_576;
+const CLOSED_INDEX_INTERVAL_BYTES = 1_048_576;
 /** What is read of a head at first; hardly ever is more in front of the sessions. */
-const HEAD_START_BYTES = 4_096;
+const FIRST_READ_BYTES = 4_096;
 /** Read from the file in one step, where all of it is looked at. */
-const PIECE_BYTES = 524_288;
+const SCAN_READ_BYTES = 524_288;
 /** What a disk loses at once. */
 export const BLOCK_BYTES = 4_096;
 
 /** Reads a segment's head. A string is the reason why it cannot be read. Only the newest file may
  *  lack a part of it, its first write having been cut off: that one's is read whole. */
-export function readSegmentHead(file: DiskFile, isNewest: boolean): BriefHead | string {
-  const start = file.readSync(0, HEAD_START_BYTES);
-  const size = segmentHeadBytes(start);
+export function readSegmentHeader(file: DiskFile, isNewest: boolean): BriefHeader | string {
+  const start = file.readSync(0, FIRST_READ_BYTES);
+  const size = segmentHeaderBytes(start);
   if (size === 0) return "invalid segment header";
-  const needed = isNewest ? size : briefHeadBytes(start);
+  const needed = isNewest ? size : briefHeaderBytes(start);
   const bytes = needed <= start.length ? start : file.readSync(0, needed);
-  return isNewest ? decodeSegmentHead(bytes) : decodeBriefHead(bytes);
+  return isNewest ? decodeSegmentHeader(bytes) : decodeBriefHeader(bytes);
 }
 
 export class SegmentFile {
-  readonly head: BriefHead;
+  readonly header: BriefHeader;
   readonly name: string;
   /** Where the next batch goes, while this is the segment in use; else where the last one ended, or
    *  the file. */
   endOffset: number;
   /** The first index that a later segment holds: from there on this one does not count. */
   untilIndex: LogIndex = Number.MAX_SAFE_INTEGER;
-  untilChain = 0;
+  untilChecksum = 0;
   /** Damage known here; empty when none, or not looked at yet. */
-  gaps: readonly Gap[] = [];
+  corruptRanges: readonly SegmentCorruption[] = [];
   readonly seed: number;
   private readonly disk: Disk;
   private file: DiskFile | null;
   /** The sparse index: where records begin, sorted. It is in memory only. What an earlier process
    *  wrote becomes known as it is read. */
-  private places: Place[] = [];
+  private positions: RecordPosition[] = [];
   /** Where the last read ended: the next one often goes on there. */
-  private readOn: Place | null = null;
+  private lastReadEnd: RecordPosition | null = null;
 
-  constructor(disk: Disk, head: BriefHead, seed: number, file: DiskFile | null) {
+  constructor(disk: Disk, header: BriefHeader, seed: number, file: DiskFile | null) {
     this.disk = disk;
-    this.head = withoutSessions(head);
-    this.name = segmentName(head.creation);
+    this.header = toBriefHeader(header);
+    this.name = segmentName(header.segmentNumber);
     this.seed = seed;
     this.file = file;
-    this.endOffset = head.headBytes;
+    this.endOffset = header.headerBytes;
   }
 
   get firstIndex(): LogIndex {
-    return this.head.firstIndex;
+    return this.header.firstIndex;
   }
 
-  headOnDisk(): Uint8Array {
-    const { headBytes } = this.head;
-    return this.readAt(0, headBytes, new Uint8Array(headBytes));
+  readHeaderBytes(): Uint8Array {
+    const { headerBytes } = this.header;
+    return this.readAt(0, headerBytes, new Uint8Array(headerBytes));
   }
 
   /** Verifies the whole header on disk, including the sessions and locks. */
   isHeaderIntact(): boolean {
-    return isHeaderOf(this.headOnDisk(), this.head);
+    return isHeaderOf(this.readHeaderBytes(), this.header);
   }
 
   /** The head with its sessions, from the disk. Throws StorageDamage, or DiskError. */
-  wholeHead(): SegmentHead {
-    const head = decodeSegmentHead(this.headOnDisk());
-    if (typeof head === "string") throw new CorruptionError(head, this.name, 0);
-    return head;
+  readFullHeader(): SegmentHeader {
+    const header = decodeSegmentHeader(this.readHeaderBytes());
+    if (typeof header === "string") throw new CorruptionError(header, this.name, 0);
+    return header;
   }
 
-  opened(): DiskFile {
+  open(): DiskFile {
     this.file ??= this.disk.open(this.name, false);
     return this.file;
   }
@@ -103,7 +108,7 @@ export class SegmentFile {
   /** What the disk refuses of a segment that is written to no more is damage, and no reason to end:
    *  others have copies. So it is given as zeros. */
   private readonly readAt: ReadAt = (position, length, into) => {
-    const file = this.opened();
+    const file = this.open();
     try {
       return file.readSync(position, length, into);
     } catch (thrown) {
@@ -117,158 +122,169 @@ export class SegmentFile {
   close(): void {
     this.file?.close();
     this.file = null;
-    const known = this.places;
-    this.places = [];
-    for (const place of known) this.note(place, CLOSED_INDEX_EVERY_BYTES);
+    const known = this.positions;
+    this.positions = [];
+    for (const position of known) this.addToIndex(position, CLOSED_INDEX_INTERVAL_BYTES);
   }
 
   /** The same with another file, of which nothing is known yet. */
-  renewed(head: BriefHead, bytes: number): SegmentFile {
-    const renewed = new SegmentFile(this.disk, head, this.seed, null);
+  afterRewrite(header: BriefHeader, bytes: number): SegmentFile {
+    const renewed = new SegmentFile(this.disk, header, this.seed, null);
     renewed.endOffset = bytes;
-    const { firstIndex: from, chainBefore } = head;
+    const { firstIndex: from, checksumBefore } = header;
     // It may begin later now.
-    renewed.gaps = this.gaps
-      .filter((gap) => gap.to >= from)
-      .map((gap) => (gap.from < from ? { ...gap, from, chainBefore } : gap));
-    renewed.endBefore(this.untilIndex, this.untilChain);
+    renewed.corruptRanges = this.corruptRanges
+      .filter((range) => range.to >= from)
+      .map((range) => (range.from < from ? { ...range, from, checksumBefore } : range));
+    renewed.endBefore(this.untilIndex, this.untilChecksum);
     return renewed;
   }
 
   /** Gives the room behind the last batch back to the disk, once the next segment is durable. */
-  giveBackRest(): void {
-    this.opened().truncateAsync(this.endOffset);
+  releaseUnusedSpace(): void {
+    this.open().truncateAsync(this.endOffset);
   }
 
   /** Notes where a record begins, unless the index knows a place close before it. */
-  note(place: Place, everyBytes = INDEX_EVERY_BYTES): void {
-    const at = this.placesUpTo(place.firstIndex);
-    const before = this.places[at - 1];
-    if (before === undefined || place.offset - before.offset >= everyBytes)
-      this.places.splice(at, 0, place);
+  addToIndex(position: RecordPosition, intervalBytes = INDEX_INTERVAL_BYTES): void {
+    const at = this.countPositionsUpTo(position.firstIndex);
+    const before = this.positions[at - 1];
+    if (before === undefined || position.offset - before.offset >= intervalBytes)
+      this.positions.splice(at, 0, position);
   }
 
   /** A later segment has replaced the entries from `index` on: nobody asks for them here again. */
-  endBefore(index: LogIndex, chainBefore: number): void {
+  endBefore(index: LogIndex, checksumBefore: number): void {
     this.untilIndex = index;
-    this.untilChain = chainBefore;
-    this.gaps = this.gaps
-      .filter((gap) => gap.from < index)
-      .map((gap) => (gap.to < index ? gap : { ...gap, to: index - 1, chainAfter: chainBefore }));
+    this.untilChecksum = checksumBefore;
+    this.corruptRanges = this.corruptRanges
+      .filter((range) => range.from < index)
+      .map((range) =>
+        range.to < index ? range : { ...range, to: index - 1, checksumAfter: checksumBefore },
+      );
   }
 
   /** Reads and verifies everything; afterwards the index, the gaps and the end are known. */
-  scan(): Scan {
-    this.endOffset = this.opened().size();
-    const scan = finish(this.look());
+  scan(): SegmentScan {
+    this.endOffset = this.open().size();
+    const scan = runToCompletion(this.scanInSteps());
     this.endOffset = scan.endOffset;
     return scan;
   }
 
   /** The same, while a node goes on reading and writing here. */
-  *look(): Steps<Scan> {
+  *scanInSteps(): Steps<SegmentScan> {
     const isLast = this.untilIndex === Number.MAX_SAFE_INTEGER;
-    const size = isLast ? this.endOffset : this.opened().size();
+    const size = isLast ? this.endOffset : this.open().size();
     // Not zeroed first.
     const memory = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
     let end = 0;
-    for (let from = 0; from < size; from += PIECE_BYTES) {
+    for (let from = 0; from < size; from += SCAN_READ_BYTES) {
       if (from > 0) yield;
-      const piece = memory.subarray(from, from + PIECE_BYTES);
-      end += this.readAt(from, piece.length, piece).length;
+      const chunk = memory.subarray(from, from + SCAN_READ_BYTES);
+      end += this.readAt(from, chunk.length, chunk).length;
     }
     const bytes = memory.subarray(0, end);
     const scan = yield* scanSegment({
-      ...this.head,
+      ...this.header,
       name: this.name,
       bytes,
       seed: this.seed,
-      until: isLast ? null : { index: this.untilIndex - 1, chain: this.untilChain },
+      until: isLast ? null : { index: this.untilIndex - 1, checksum: this.untilChecksum },
     });
-    const written = this.places.filter((place) => place.offset >= size);
-    this.places = [...placesOf(scan, this.firstIndex), ...written];
-    this.readOn = null;
-    this.gaps = scan.gaps;
+    const written = this.positions.filter((position) => position.offset >= size);
+    this.positions = [...buildIndex(scan, this.firstIndex), ...written];
+    this.lastReadEnd = null;
+    this.corruptRanges = scan.corruptRanges;
     return scan;
   }
 
   /** Whole records from the one that contains `index`, verified, in `memory`; null when they cannot
    *  be read, or are too far from what the index knows: `find` changes that. */
-  read(index: LogIndex, bytesMax: number, memory: ReadMemory): LogRead | null {
-    if (this.inGap(index)) return null;
-    const start = this.placeBefore(index);
-    const walk = new Walk(this.readAt, start, this.seed, memory);
-    const found: WalkedRecord[] = [];
+  read(index: LogIndex, maxBytes: number, memory: ReadBufferPool): LogRead | null {
+    if (this.isCorruptAt(index)) return null;
+    const start = this.positionBefore(index);
+    const cursor = new RecordCursor(this.readAt, start, this.seed, memory);
+    const records: StoredRecord[] = [];
     let size = 0;
     let skippedBytes = 0;
-    let prevChain = start.chainBefore;
+    let prevChain = start.checksumBefore;
     for (;;) {
-      const before = walk.chain;
-      const next = walk.next(found.length === 0 ? MAX_RECORD_BYTES : bytesMax - size);
-      if (next === null || next.head.firstIndex >= this.untilIndex) break;
-      if (next.head.lastIndex < index) {
-        skippedBytes += next.head.bytes;
+      const before = cursor.checksum;
+      const next = cursor.next(records.length === 0 ? MAX_RECORD_BYTES : maxBytes - size);
+      if (next === null || next.header.firstIndex >= this.untilIndex) break;
+      if (next.header.lastIndex < index) {
+        skippedBytes += next.header.bytes;
         if (skippedBytes < STEP_BYTES && !buggify("short step")) continue;
-        this.readOn = walk.place(next.head.lastIndex + 1);
-        this.note(this.readOn);
+        this.lastReadEnd = cursor.position(next.header.lastIndex + 1);
+        this.addToIndex(this.lastReadEnd);
         return null;
       }
-      if (found.length === 0 && next.head.firstIndex > index) return null;
-      if (found.length === 0) prevChain = before;
-      found.push(next);
-      size += next.head.bytes;
-      this.readOn = walk.place(next.head.lastIndex + 1);
-      if (next.head.lastIndex + 1 >= this.untilIndex || this.inGap(next.head.lastIndex + 1)) break;
+      if (records.length === 0 && next.header.firstIndex > index) return null;
+      if (records.length === 0) prevChain = before;
+      records.push(next);
+      size += next.header.bytes;
+      this.lastReadEnd = cursor.position(next.header.lastIndex + 1);
+      if (
+        next.header.lastIndex + 1 >= this.untilIndex ||
+        this.isCorruptAt(next.header.lastIndex + 1)
+      )
+        break;
     }
-    const first = found[0];
-    const last = found.at(-1);
+    const first = records[0];
+    const last = records.at(-1);
     if (first === undefined || last === undefined) return null;
-    if (this.readOn !== null) this.note(this.readOn);
+    if (this.lastReadEnd !== null) this.addToIndex(this.lastReadEnd);
     return {
-      bytes: joined(found, size, memory),
-      firstIndex: first.head.firstIndex,
-      lastIndex: last.head.lastIndex,
+      bytes: joinRecords(records, size, memory),
+      firstIndex: first.header.firstIndex,
+      lastIndex: last.header.lastIndex,
       prevChain,
     };
   }
 
   /** Afterwards `read` gives the record that contains `index`, or damage is known to hide it. */
-  *find(index: LogIndex, memory: ReadMemory): Steps<void> {
-    for (let nearest = -1; this.placeBefore(index).offset > nearest;) {
+  *seek(index: LogIndex, memory: ReadBufferPool): Steps<void> {
+    for (let nearest = -1; this.positionBefore(index).offset > nearest;) {
       if (nearest >= 0) yield;
-      nearest = this.placeBefore(index).offset;
+      nearest = this.positionBefore(index).offset;
       if (this.read(index, 0, memory) !== null) return;
     }
     // Damage is in the way. Only the whole segment tells its bounds.
-    yield* this.look();
+    yield* this.scanInSteps();
   }
 
-  gapAt(index: LogIndex): Gap | undefined {
-    return this.gaps.find((gap) => index >= gap.from && index <= gap.to);
+  corruptRangeAt(index: LogIndex): SegmentCorruption | undefined {
+    return this.corruptRanges.find((range) => index >= range.from && index <= range.to);
   }
 
-  inGap(index: LogIndex): boolean {
-    return this.gapAt(index) !== undefined;
+  isCorruptAt(index: LogIndex): boolean {
+    return this.corruptRangeAt(index) !== undefined;
   }
 
   /** The nearest known place from which `index` can be reached. */
-  private placeBefore(index: LogIndex): Place {
-    const known = this.places[this.placesUpTo(index) - 1] ?? this.firstPlace();
-    const { readOn } = this;
+  private positionBefore(index: LogIndex): RecordPosition {
+    const known = this.positions[this.countPositionsUpTo(index) - 1] ?? this.firstPosition();
+    const { lastReadEnd: readOn } = this;
     const isNearer =
       readOn !== null && readOn.firstIndex <= index && readOn.firstIndex > known.firstIndex;
     return isNearer ? readOn : known;
   }
 
   /** How many places lie at or before `index`. */
-  private placesUpTo(index: LogIndex): number {
-    return partitionPoint(this.places, (place) => place.firstIndex <= index);
+  private countPositionsUpTo(index: LogIndex): number {
+    return partitionPoint(this.positions, (position) => position.firstIndex <= index);
   }
 
   /** Right behind the head, in front of the first batch. */
-  private firstPlace(): Place {
-    const { firstIndex, headBytes, chainBefore } = this.head;
-    return { firstIndex, offset: headBytes, chainBefore, batchEnd: headBytes };
+  private firstPosition(): RecordPosition {
+    const { firstIndex, headerBytes, checksumBefore } = this.header;
+    return {
+      firstIndex,
+      offset: headerBytes,
+      checksumBefore,
+      batchEnd: headerBytes,
+    };
   }
 }
 
@@ -276,55 +292,64 @@ export class SegmentFile {
  *  failed. */
 function readBlocks(file: DiskFile, position: number, into: Uint8Array): Uint8Array {
   const end = Math.min(position + into.length, file.size());
-  let isRefused = true;
+  let allFailed = true;
   for (let at = position; at < end;) {
     const next = Math.min(end, at - (at % BLOCK_BYTES) + BLOCK_BYTES);
     const block = into.subarray(at - position, next - position);
     try {
       file.readSync(at, block.length, block);
-      isRefused = false;
+      allFailed = false;
     } catch {
       block.fill(0);
     }
     at = next;
   }
-  if (isRefused) file.readSync(0, 1);
+  if (allFailed) file.readSync(0, 1);
   return into.subarray(0, Math.max(0, end - position));
 }
 
-function withoutSessions(head: BriefHead): BriefHead {
-  if (head.derived === null) return head;
-  const { summary, runs, configurations } = head.derived;
-  return { ...head, derived: { summary, runs, configurations } };
+function toBriefHeader(header: BriefHeader): BriefHeader {
+  if (header.snapshot === null) return header;
+  const { summary, termRuns: runs, configurations } = header.snapshot;
+  return { ...header, snapshot: { summary, termRuns: runs, configurations } };
 }
 
 /** The index that a whole segment gives. A reader cannot walk over a gap or a lost seal: behind
  *  one there is a place of its own. What a repair wrote has no room for the gaps that it left. */
-function placesOf(scan: Scan, firstIndex: LogIndex): Place[] {
-  const places: Place[] = [];
+function buildIndex(scan: SegmentScan, firstIndex: LogIndex): RecordPosition[] {
+  const positions: RecordPosition[] = [];
   let end = 0;
   let nextIndex = firstIndex;
-  for (const { head, offset, chainBefore, batchEnd } of scan.records) {
-    const isBehind = offset > end + BATCH_HEAD_BYTES || head.firstIndex !== nextIndex;
-    if (isBehind || offset - (places.at(-1)?.offset ?? 0) >= INDEX_EVERY_BYTES)
-      places.push({ firstIndex: head.firstIndex, offset, chainBefore, batchEnd });
+  for (const { header: head, offset, checksumBefore, batchEnd } of scan.records) {
+    const followsCorruption = offset > end + BATCH_HEADER_BYTES || head.firstIndex !== nextIndex;
+    if (followsCorruption || offset - (positions.at(-1)?.offset ?? 0) >= INDEX_INTERVAL_BYTES)
+      positions.push({
+        firstIndex: head.firstIndex,
+        offset,
+        checksumBefore,
+        batchEnd,
+      });
     end = offset + head.bytes;
     nextIndex = head.lastIndex + 1;
   }
-  return places;
+  return positions;
 }
 
 /** The records' bytes as one: a view where they lie side by side in one window, else a copy. */
-function joined(found: readonly WalkedRecord[], size: number, memory: ReadMemory): Uint8Array {
-  const first = found[0]?.bytes;
-  const last = found.at(-1)?.bytes;
+function joinRecords(
+  records: readonly StoredRecord[],
+  size: number,
+  memory: ReadBufferPool,
+): Uint8Array {
+  const first = records[0]?.bytes;
+  const last = records.at(-1)?.bytes;
   if (first !== undefined && last?.buffer === first.buffer) {
     const bytes = last.byteOffset + last.length - first.byteOffset;
     if (bytes === size) return new Uint8Array(first.buffer, first.byteOffset, size);
   }
-  const bytes = memory.take(size).subarray(0, size);
+  const bytes = memory.borrow(size).subarray(0, size);
   let offset = 0;
-  for (const record of found) {
+  for (const record of records) {
     bytes.set(record.bytes, offset);
     offset += record.bytes.length;
   }

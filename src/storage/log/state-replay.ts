@@ -2,85 +2,94 @@
 
 import { CorruptionError } from "../../os/disk.ts";
 import { readControlCommand, NO_COMMAND, RECORD_KIND } from "../../protocol/record.ts";
-import { Derived } from "../../state/replicated-state.ts";
-import { termInRuns } from "../../state/terms.ts";
+import { ReplicatedState } from "../../state/replicated-state.ts";
+import { termAtIndex } from "../../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";
-import type { Scan } from "./segment-scan.ts";
+import type { SegmentScan } from "./segment-scan.ts";
 
-export interface Replay {
-  readonly derived: Derived;
-  readonly derivedKnown: boolean;
+export interface ReplayedState {
+  readonly state: ReplicatedState;
+  readonly isStateKnown: boolean;
 }
 
 /** From the last head that carries derived values: that is the last segment's, unless damage was
  *  being waited out. */
-export function replayDerived(
+export function replayState(
   segments: readonly SegmentFile[],
   last: SegmentFile,
-  lastScan: Scan,
-  sessionsMax: number,
-): Replay {
-  const from = segments.findLastIndex((segment) => segment.head.derived !== null);
-  const head = segments[from]?.wholeHead().derived;
+  lastScan: SegmentScan,
+  maxSessions: number,
+): ReplayedState {
+  const from = segments.findLastIndex((segment) => segment.header.snapshot !== null);
+  const head = segments[from]?.readFullHeader().snapshot;
   if (head === undefined || head === null)
     throw new CorruptionError(
       "no segment header contains a snapshot of the earlier state",
       last.name,
       68,
     );
-  const earlier = segments.slice(0, from).flatMap((segment) => segment.head.derived ?? []);
+  const earlier = segments.slice(0, from).flatMap((segment) => segment.header.snapshot ?? []);
   const base = segments[0]?.firstIndex ?? 1;
-  const baseTerm = segments[0]?.head.termBefore ?? 0;
-  const all = [...earlier, head];
-  const runs = all.flatMap((entry) => entry.runs).filter((run) => run.firstIndex >= base);
+  const baseTerm = segments[0]?.header.termBefore ?? 0;
+  const snapshots = [...earlier, head];
+  const termRuns = snapshots
+    .flatMap((entry) => entry.termRuns)
+    .filter((run) => run.firstIndex >= base);
   // A term that began before the log does is told by heads that are gone.
-  const goesOn = baseTerm > 0 && from > 0 && runs[0]?.firstIndex !== base;
-  if (goesOn) runs.unshift({ firstIndex: base, term: baseTerm });
+  const continuesBaseTerm = baseTerm > 0 && from > 0 && termRuns[0]?.firstIndex !== base;
+  if (continuesBaseTerm) termRuns.unshift({ firstIndex: base, term: baseTerm });
   // The first head may be another member's: then the next one tells of older members again.
-  const told = all.flatMap((entry) => entry.configurations).toSorted((a, b) => a.index - b.index);
-  const each = told.filter(({ index }, at) => told.findIndex((one) => one.index === index) === at);
-  const inForce = each.findLastIndex((entry) => entry.index < base);
-  const configurations = each.slice(Math.max(0, inForce));
-  const derived = new Derived({ ...head, runs, configurations }, sessionsMax);
-  let derivedKnown = true;
+  const recorded = snapshots
+    .flatMap((entry) => entry.configurations)
+    .toSorted((a, b) => a.index - b.index);
+  const unique = recorded.filter(
+    ({ index }, at) => recorded.findIndex((other) => other.index === index) === at,
+  );
+  const activeAtBase = unique.findLastIndex((entry) => entry.index < base);
+  const configurations = unique.slice(Math.max(0, activeAtBase));
+  const state = new ReplicatedState({ ...head, termRuns, configurations }, maxSessions);
+  let isStateKnown = true;
   for (const segment of segments.slice(from)) {
     const scan = segment === last ? lastScan : segment.scan();
-    if (scan.gaps.length > 0) derivedKnown = false;
-    for (const { head: record, offset } of scan.records) {
-      const decides = record.kind !== RECORD_KIND.user && record.kind !== RECORD_KIND.noop;
-      const decision = decides
-        ? readControlCommand(record.kind, segment.opened().readSync(offset, record.bytes), 0)
+    if (scan.corruptRanges.length > 0) isStateKnown = false;
+    for (const { header: record, offset } of scan.records) {
+      const isCommand = record.kind !== RECORD_KIND.user && record.kind !== RECORD_KIND.noop;
+      const decision = isCommand
+        ? readControlCommand(record.kind, segment.open().readSync(offset, record.bytes), 0)
         : NO_COMMAND;
       if (typeof decision === "string") throw new CorruptionError(decision, segment.name, offset);
-      derived.advance(record, decision);
+      state.apply(record, decision);
     }
     if (segment !== last) segment.close();
   }
-  checkHeads(segments, derived.runs);
-  const first = derived.runs[0]?.firstIndex ?? lastScan.lastIndex + 1;
-  if (derivedKnown && first > base)
+  checkHeaderTerms(segments, state.termRuns);
+  const first = state.termRuns[0]?.firstIndex ?? lastScan.lastIndex + 1;
+  if (isStateKnown && first > base)
     throw new CorruptionError(
-      `${CONTRADICTION}: none records the term of entry ${base}`,
+      `${CONTRADICTION_REASON}: none records the term of entry ${base}`,
       last.name,
       0,
     );
-  return { derived, derivedKnown };
+  return { state, isStateKnown: isStateKnown };
 }
 
 /** What only a bug can have written, of this version or an earlier one. The simulator looks for
  *  this text. */
-export const CONTRADICTION = "segment headers contradict each other";
+export const CONTRADICTION_REASON = "segment headers contradict each other";
 
 /** Each head names the term of the entry in front of it, and all of them tell where terms begin:
  *  that must agree, or a node would vote by a wrong last term. A head that was written while damage
  *  hid entries names a guess. */
-function checkHeads(segments: readonly SegmentFile[], runs: Derived["runs"]): void {
-  const baseTerm = segments[0]?.head.termBefore ?? 0;
-  for (const { head, name } of segments) {
-    const told = termInRuns(runs, head.firstIndex - 1, baseTerm);
-    if (head.derived === null || told === head.termBefore) continue;
+function checkHeaderTerms(
+  segments: readonly SegmentFile[],
+  termRuns: ReplicatedState["termRuns"],
+): void {
+  const baseTerm = segments[0]?.header.termBefore ?? 0;
+  for (const { header: head, name } of segments) {
+    const recorded = termAtIndex(termRuns, head.firstIndex - 1, baseTerm);
+    if (head.snapshot === null || recorded === head.termBefore) continue;
     const entry = `entry ${head.firstIndex - 1} has term ${head.termBefore}`;
-    const reason = `${CONTRADICTION}: ${entry} in this header, but term ${told} in earlier ones`;
+    const reason = `${CONTRADICTION_REASON}: ${entry} in this header, but term ${recorded} in earlier ones`;
     throw new CorruptionError(reason, name, 0);
   }
 }

@@ -11,7 +11,7 @@ export type Steps<T> = Generator<void, T, void>;
 export const STEP_BYTES = 65_536;
 
 /** All steps at once: for a start, and whoever looks at files that no node writes to. */
-export function finish<T>(steps: Generator<unknown, T, void>): T {
+export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -13,23 +13,28 @@ import {
   type RecordFields,
 } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { NameTable } from "../../state/lease-table.ts";
-import { advance, decisionIn, Derived, type DerivedHead } from "../../state/replicated-state.ts";
-import type { SessionRow } from "../../state/session-table.ts";
-import type { Summary } from "../../state/summary.ts";
-import { termInRuns } from "../../state/terms.ts";
-import type { ClosedSegment, DamagedRange, LogLimits, LogRead } from "../types.ts";
+import type { LeaseTable } from "../../state/lease-table.ts";
+import {
+  advance,
+  decodeCommand,
+  ReplicatedState,
+  type StateSnapshot,
+} from "../../state/replicated-state.ts";
+import type { ClientSession } from "../../state/session-table.ts";
+import type { LogSummary } from "../../state/summary.ts";
+import { termAtIndex } from "../../state/terms.ts";
+import type { ClosedSegment, CorruptRange, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
 import { HeaderScrubber } from "./header-scrubber.ts";
-import { ReadMemory } from "./read-buffers.ts";
-import { Repair } from "./repair.ts";
+import { ReadBufferPool } from "./read-buffers.ts";
+import { SegmentRepair } from "./repair.ts";
 import type { SegmentFile } from "./segment-file.ts";
-import { decodeSegmentHead } from "./segment-header.ts";
+import { decodeSegmentHeader } from "./segment-header.ts";
 import { SegmentList } from "./segment-list.ts";
 import { STEP_BYTES, type Steps } from "./steps.ts";
 import { LogWriter, type WriterStart } from "./writer.ts";
 
-const NO_DAMAGE: readonly DamagedRange[] = [];
+const NO_DAMAGE: readonly CorruptRange[] = [];
 /** Between two steps of what takes several turns. */
 const STEP_PAUSE_MS = 1;
 
@@ -51,12 +56,12 @@ interface LostEntries {
 export interface LogStart extends WriterStart {
   /** Oldest first, the last one in use; never empty. */
   readonly segments: readonly SegmentFile[];
-  readonly derived: Derived;
+  readonly state: ReplicatedState;
   /** False while damage lies between the last head with derived values and the end. */
-  readonly derivedKnown: boolean;
+  readonly isStateKnown: boolean;
   /** Where the entries end of the cluster on whose log this one was founded; 0: there is none. */
-  readonly parentIndex: LogIndex;
-  readonly note: LostEntries;
+  readonly predecessorIndex: LogIndex;
+  readonly lostEntries: LostEntries;
 }
 
 export class LogStore {
@@ -68,15 +73,15 @@ export class LogStore {
   baseIndex: LogIndex;
   baseTerm: Term;
   lastIndex: LogIndex;
-  lastChain: number;
+  lastChecksum: number;
   cache: LogCache;
   /** The scrubber of the segment headers. Its owner calls `tick`. */
-  readonly headers: HeaderScrubber;
+  readonly headerScrubber: HeaderScrubber;
   private readonly limits: LogLimits;
   private readonly writer: LogWriter;
-  private readonly repair: Repair;
+  private readonly repair: SegmentRepair;
   private readonly segments: SegmentList;
-  private readonly readMemory = new ReadMemory();
+  private readonly readMemory = new ReadBufferPool();
   /** Looks for an old record, or around damage, a step a turn. */
   private search: Search | null = null;
   /** Reads again what is derived, a step a turn, while that is not known. */
@@ -86,53 +91,53 @@ export class LogStore {
   private nextStepMs: MonotonicMs = 0;
   /** What was acknowledged of this log when a truncation made it unknown what is derived. */
   private heldTo: LogIndex = 0;
-  private derived: Derived;
+  private state: ReplicatedState;
   /** False while damage hides entries that no later head tells of: sessions, terms and
    *  configurations are then a guess. */
-  derivedKnown: boolean;
+  isStateKnown: boolean;
   private baseChain: number;
   private syncedIndex: LogIndex;
   /** What is known to be committed, the base at least. */
-  committedIndex: LogIndex;
+  commitIndex: LogIndex;
   private appendedBytes = 0;
-  private readonly parentIndex: LogIndex;
-  private readonly note: LostEntries;
+  private readonly predecessorIndex: LogIndex;
+  private readonly lostEntries: LostEntries;
 
   constructor(start: LogStart) {
     this.limits = start.limits;
     this.clusterId = start.clusterId;
     this.segments = new SegmentList(start.segments);
-    this.derived = start.derived;
-    this.derivedKnown = start.derivedKnown;
-    this.parentIndex = start.parentIndex;
-    this.note = start.note;
+    this.state = start.state;
+    this.isStateKnown = start.isStateKnown;
+    this.predecessorIndex = start.predecessorIndex;
+    this.lostEntries = start.lostEntries;
     this.lastIndex = start.lastIndex;
-    this.lastChain = start.lastChain;
+    this.lastChecksum = start.lastChecksum;
     this.syncedIndex = start.lastIndex;
-    this.cache = new LogCache(start.lastIndex, start.lastChain, start.limits);
-    const base = this.segments.first.head;
-    this.firstEntry = Math.max(this.segments.current.head.firstEntry, base.firstIndex);
+    this.cache = new LogCache(start.lastIndex, start.lastChecksum, start.limits);
+    const base = this.segments.first.header;
+    this.firstEntry = Math.max(this.segments.active.header.firstEntry, base.firstIndex);
     this.baseIndex = base.firstIndex - 1;
     this.baseTerm = base.termBefore;
-    this.baseChain = base.chainBefore;
-    this.committedIndex = this.baseIndex;
+    this.baseChain = base.checksumBefore;
+    this.commitIndex = this.baseIndex;
     this.writer = new LogWriter(start, this.segments, {
       cache: () => this.cache,
       baseIndex: () => this.baseIndex,
-      lastOwnIndex: () => this.lastOwnIndex,
-      headAt: (firstIndex, from) => this.headAt(firstIndex, from),
-      begun: () => this.begun(),
-      synced: (index) => this.synced(index),
+      lastInternalIndex: () => this.lastOwnIndex,
+      stateBefore: (firstIndex, from) => this.headAt(firstIndex, from),
+      onSegmentDurable: () => this.begun(),
+      onSynced: (index) => this.synced(index),
     });
-    this.headers = new HeaderScrubber(start, this.segments, this.writer);
-    this.repair = new Repair(start.disk, this, this.writer, this.segments);
+    this.headerScrubber = new HeaderScrubber(start, this.segments, this.writer);
+    this.repair = new SegmentRepair(start.disk, this, this.writer, this.segments);
   }
 
   // -------------------------------------------------------------------------------------------
   // Appending and rolling back, in memory.
 
   /** Appends one or more whole records that follow lastIndex; the chain has been verified by the
-   *  caller against lastChain. The bytes are copied: their memory may be written to again on
+   *  caller against lastChecksum. The bytes are copied: their memory may be written to again on
    *  return. `heads`: theirs, where the caller has read them already. */
   append(records: Uint8Array, heads = recordHeadersOf(records)): void {
     let offset = 0;
@@ -141,13 +146,13 @@ export class LogStore {
         head.firstIndex === this.lastIndex + 1,
         () => `cannot append index ${head.firstIndex} after index ${this.lastIndex}`,
       );
-      this.derived.advance(head, decisionIn(records, offset, head));
+      this.state.apply(head, decodeCommand(records, offset, head));
       this.lastIndex = head.lastIndex;
-      this.lastChain = head.chain;
+      this.lastChecksum = head.chain;
       offset += head.bytes;
     }
     assert(offset === records.length, "cannot append a partial record");
-    this.cache.push(records, heads);
+    this.cache.append(records, heads);
     this.appendedBytes += records.length;
   }
 
@@ -159,155 +164,158 @@ export class LogStore {
       firstIndex === this.lastIndex + 1,
       () => `cannot append index ${firstIndex} after index ${this.lastIndex}`,
     );
-    const head = this.cache.make(fields, payloads);
-    this.derived.advance(head, NO_COMMAND);
+    const head = this.cache.appendNew(fields, payloads);
+    this.state.apply(head, NO_COMMAND);
     this.lastIndex = head.lastIndex;
-    this.lastChain = head.chain;
+    this.lastChecksum = head.chain;
     this.appendedBytes += head.bytes;
   }
 
   /** Drops everything from `index` on (a record's first index). Begins a new segment before
-   *  anything later depends on it. `chainBefore`: the chain at `index` - 1 as the leader has it,
+   *  anything later depends on it. `checksumBefore`: the chain at `index` - 1 as the leader has it,
    *  used where damage hides this log's own. */
-  truncate(index: LogIndex, chainBefore?: number): void {
+  truncate(index: LogIndex, checksumBefore?: number): void {
     if (index > this.lastIndex) return;
     assert(
-      index > this.committedIndex,
-      `cannot truncate at index ${index}, which is not above the commit index ${this.committedIndex}`,
+      index > this.commitIndex,
+      `cannot truncate at index ${index}, which is not above the commit index ${this.commitIndex}`,
     );
-    const before = this.chainAt(index - 1);
+    const before = this.checksumAt(index - 1);
     // In a gap nothing here says where a record begins: the leader's chain does, and closes it.
-    const chain = before?.chain ?? chainBefore;
+    const chain = before?.checksum ?? checksumBefore;
     assert(
       chain !== undefined && (before?.lastIndex ?? index - 1) === index - 1,
       `cannot truncate at index ${index}, because no record starts there`,
     );
-    if (this.derived.canRollback(index)) this.derived.rollback(index);
+    if (this.state.canRollback(index)) this.state.rollback(index);
     else {
       // Below the last head of a process before: no undo is in memory.
-      if (this.derivedKnown) this.heldTo = index - 1;
-      this.derived = this.derivedBefore(index)?.derived ?? this.derived;
-      this.derivedKnown = false;
+      if (this.isStateKnown) this.heldTo = index - 1;
+      this.state = this.derivedBefore(index)?.derived ?? this.state;
+      this.isStateKnown = false;
     }
     this.search = null;
     this.lastIndex = index - 1;
-    this.lastChain = chain;
+    this.lastChecksum = chain;
     this.cache.truncate(index, chain);
     this.syncedIndex = Math.min(this.syncedIndex, index - 1);
     this.writer.truncate(index, chain);
     this.appendedBytes = this.writer.writtenBytes + this.pendingBytes();
-    if (!this.derivedKnown) this.beginReplay();
+    if (!this.isStateKnown) this.beginReplay();
   }
 
-  /** Replaces everything by a snapshot head (bytes as given by `snapshotHead` elsewhere). */
-  install(bytes: Uint8Array): void {
-    const head = decodeSegmentHead(bytes);
+  /** Replaces everything by a snapshot head (bytes as given by `readSnapshot` elsewhere). */
+  installSnapshot(bytes: Uint8Array): void {
+    const head = decodeSegmentHeader(bytes);
     assert(typeof head !== "string", "cannot install a malformed snapshot");
-    assert(head.derived !== null, "cannot install a snapshot that has no state");
+    assert(head.snapshot !== null, "cannot install a snapshot that has no state");
     assert(head.clusterId === this.clusterId, "cannot install a snapshot of another cluster");
     assert(
-      head.firstIndex > this.committedIndex,
+      head.firstIndex > this.commitIndex,
       `the snapshot before index ${head.firstIndex} must be newer than the log`,
     );
-    const before = head.derived.configurations.at(-1);
+    const before = head.snapshot.configurations.at(-1);
     const configurations = before === undefined ? [] : [before];
-    this.derived = new Derived(
-      { ...head.derived, runs: [], configurations },
-      this.limits.sessionsMax,
+    this.state = new ReplicatedState(
+      { ...head.snapshot, termRuns: [], configurations },
+      this.limits.maxSessions,
     );
-    this.derivedKnown = true;
+    this.isStateKnown = true;
     this.replay = null;
     this.baseIndex = head.firstIndex - 1;
     this.baseTerm = head.termBefore;
-    this.baseChain = head.chainBefore;
+    this.baseChain = head.checksumBefore;
     this.lastIndex = this.baseIndex;
-    this.lastChain = this.baseChain;
-    this.committedIndex = this.baseIndex;
+    this.lastChecksum = this.baseChain;
+    this.commitIndex = this.baseIndex;
     this.syncedIndex = this.baseIndex;
-    this.cache = new LogCache(this.lastIndex, this.lastChain, this.limits);
+    this.cache = new LogCache(this.lastIndex, this.lastChecksum, this.limits);
     this.writer.install(this.baseIndex, this.baseChain);
     this.appendedBytes = this.writer.writtenBytes;
   }
 
   /** Tells how far rollback is impossible: undo information below is dropped. */
-  committed(index: LogIndex): void {
-    this.committedIndex = Math.max(this.committedIndex, Math.min(index, this.lastIndex));
+  markCommitted(index: LogIndex): void {
+    this.commitIndex = Math.max(this.commitIndex, Math.min(index, this.lastIndex));
     this.settle();
   }
 
   /** Lets entries before `firstEntry` go that were committed everywhere, before this log has the
    *  record that says so. */
-  letGo(firstEntry: LogIndex): void {
-    this.writer.trim(Math.min(firstEntry, this.committedIndex, this.syncedIndex));
+  trimBefore(firstEntry: LogIndex): void {
+    this.writer.trim(Math.min(firstEntry, this.commitIndex, this.syncedIndex));
   }
 
   /** Only what is committed and durable can no longer be rolled back, nor be missing from a
    *  head. */
   private settle(): void {
-    const settled = Math.min(this.committedIndex, this.syncedIndex);
-    const { trim } = this.derived.settle(settled);
+    const settled = Math.min(this.commitIndex, this.syncedIndex);
+    const { trim } = this.state.settle(settled);
     // After a start the last head may tell of a newer one. What a parent let go may be here.
-    if (trim.index <= settled && trim.index > this.parentIndex) this.writer.trim(trim.firstEntry);
-    if (this.damagedTo > 0) this.maybeForgetDamage();
+    if (trim.index <= settled && trim.index > this.predecessorIndex)
+      this.writer.trim(trim.firstEntry);
+    if (this.lostUpTo > 0) this.maybeForgetDamage();
   }
 
   /** Whatever this node ever acknowledged is durable here again, and whole or known committed.
    *  Known committed is not enough: this node's lost copy may be one of those that were counted. */
   private maybeForgetDamage(): void {
-    if (this.writer.installing || this.syncedIndex < this.damagedTo) return;
-    const isWhole = this.derivedKnown && this.damage.length === 0;
-    if (isWhole || this.committedIndex >= this.damagedTo) this.note.clear();
+    if (this.writer.isInstalling || this.syncedIndex < this.lostUpTo) return;
+    const isWhole = this.isStateKnown && this.corruptRanges.length === 0;
+    if (isWhole || this.commitIndex >= this.lostUpTo) this.lostEntries.clear();
   }
 
   /** Removes the note of how far the corrupt log reached. The caller must know that this log now
    *  holds, durably, every lost entry that was or may still be committed. */
-  forgetLostEntries(): void {
+  clearLostEntries(): void {
     this.heldTo = 0;
-    this.note.clear();
+    this.lostEntries.clear();
   }
 
   private pendingBytes(): number {
     const { writtenIndex } = this.writer;
     if (writtenIndex >= this.lastIndex) return 0;
-    return this.cache.take(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER)?.bytes ?? 0;
+    return (
+      this.cache.collect(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER)?.bytes ?? 0
+    );
   }
 
   // -------------------------------------------------------------------------------------------
   // Reading.
 
   /** What the whole log says, committed or not. */
-  get summary(): Summary {
-    return this.derived.summary;
+  get summary(): LogSummary {
+    return this.state.summary;
   }
 
   /** The last record by which the cluster looks after itself, such as one that cures a full
    *  disk. */
   get lastOwnIndex(): LogIndex {
     const { runs, configurations } = this;
-    const { keep, trim } = this.summary;
+    const { retention: keep, trim } = this.summary;
     const members = configurations.at(-1)?.index ?? 0;
     return Math.max(runs.at(-1)?.firstIndex ?? 0, members, keep.index, trim.index);
   }
 
   /** Of all records that ever were: the same at every node with the same log. */
   get grownBytes(): number {
-    return this.derived.summary.recordBytes;
+    return this.state.summary.recordBytes;
   }
 
   /** Of those that are still here. */
   get recordBytes(): number {
-    return this.grownBytes - (this.segments.first.head.derived?.summary.recordBytes ?? 0);
+    return this.grownBytes - (this.segments.first.header.snapshot?.summary.recordBytes ?? 0);
   }
 
   /** Oldest first, for whoever decides what to let go. */
   get closedSegments(): readonly ClosedSegment[] {
-    const places = this.segments.all.flatMap(({ head: { firstIndex, derived } }) => {
+    const places = this.segments.all.flatMap(({ header: { firstIndex, snapshot: derived } }) => {
       return derived === null ? [] : [{ firstIndex, ...derived.summary }];
     });
     return places.slice(1).map((next, at) => ({
       firstIndex: places[at]!.firstIndex,
       lastIndex: next.firstIndex - 1,
-      lastUserIndex: next.lastUserIndex,
+      lastClientIndex: next.lastClientIndex,
       recordBytes: next.recordBytes - places[at]!.recordBytes,
       newestTimeMs: next.newestTimeMs,
     }));
@@ -315,56 +323,56 @@ export class LogStore {
 
   /** The term of the last entry. */
   get lastTerm(): Term {
-    return this.derived.runs.at(-1)?.term ?? this.baseTerm;
+    return this.state.termRuns.at(-1)?.term ?? this.baseTerm;
   }
 
-  get runs(): Derived["runs"] {
-    return this.derived.runs;
+  get runs(): ReplicatedState["termRuns"] {
+    return this.state.termRuns;
   }
 
-  get configurations(): Derived["configurations"] {
-    return this.derived.configurations;
+  get configurations(): ReplicatedState["configurations"] {
+    return this.state.configurations;
   }
 
   /** The last entry of a user at or below `index`, which is not below what was given to
-   *  `committed`. */
+   *  `markCommitted`. */
   lastUserIndexAt(index: LogIndex): LogIndex {
-    return this.derived.summaryAt(index).lastUserIndex;
+    return this.state.summaryAt(index).lastClientIndex;
   }
 
-  session(clientId: string): SessionRow | undefined {
-    return this.derived.sessions.get(clientId);
+  session(clientId: string): ClientSession | undefined {
+    return this.state.sessions.get(clientId);
   }
 
   /** Returns a copy of the session table, encoded as in a segment header; at most 2 MiB. */
   encodeSessions(): Uint8Array {
-    return this.derived.sessions.encode(new Map());
+    return this.state.sessions.encode(new Map());
   }
 
   /** Who holds what, by this log. */
-  get names(): NameTable {
-    return this.derived.names;
+  get names(): LeaseTable {
+    return this.state.leases;
   }
 
   /** Records held in memory, bytes, and clients remembered. */
   get sizes(): { readonly cacheBytes: number; readonly sessions: number } {
-    return { cacheBytes: this.cache.bytes, sessions: this.derived.sessions.size };
+    return { cacheBytes: this.cache.bytes, sessions: this.state.sessions.size };
   }
 
   /** An installed snapshot is not on the disk yet, and is not handed on before. */
   get isInstalling(): boolean {
-    return this.writer.installing;
+    return this.writer.isInstalling;
   }
 
   /** Returns the first segment's header, which is the snapshot, or null if it is corrupt. */
-  snapshotHead(): Uint8Array | null {
+  readSnapshot(): Uint8Array | null {
     assert(!this.isInstalling, "cannot send a snapshot that is still being installed");
-    return this.headers.read(this.segments.first);
+    return this.headerScrubber.read(this.segments.first);
   }
 
   /** Whether the snapshot is known to be corrupt beyond repair. */
   get isSnapshotCorrupt(): boolean {
-    return this.headers.corrupt.includes(this.segments.first);
+    return this.headerScrubber.corrupt.includes(this.segments.first);
   }
 
   /** The last index that is durable here. */
@@ -377,32 +385,32 @@ export class LogStore {
    *  do not change in this turn; who needs them longer copies them. */
   read(index: LogIndex, bytesMax: number): LogRead | null {
     if (index <= this.baseIndex || index > this.lastIndex) return null;
-    return this.cache.read(index, bytesMax) ?? this.readStored(index, bytesMax);
+    return this.cache.read(index, bytesMax) ?? this.readFromDisk(index, bytesMax);
   }
 
   /** The same from the disk, which may have rotted, though memory holds it. */
-  readStored(index: LogIndex, bytesMax: number): LogRead | null {
-    const segment = this.segments.of(index);
+  readFromDisk(index: LogIndex, bytesMax: number): LogRead | null {
+    const segment = this.segments.containing(index);
     if (segment === undefined) return null;
-    const most = Math.min(bytesMax, this.limits.cacheBytesMax);
+    const most = Math.min(bytesMax, this.limits.maxCacheBytes);
     const read = (): LogRead | null => segment.read(index, most, this.readMemory);
     const found = this.guarded(segment, read);
-    if (found !== null || segment.inGap(index)) return found;
+    if (found !== null || segment.isCorruptAt(index)) return found;
     const isOther = this.search !== null;
-    this.search ??= { segment, steps: segment.find(index, this.readMemory), done: () => {} };
+    this.search ??= { segment, steps: segment.seek(index, this.readMemory), done: () => {} };
     this.searchOn();
     if (this.search !== null) return null;
     // The search for another record has just ended, so this one's can begin.
-    return isOther ? this.readStored(index, bytesMax) : this.guarded(segment, read);
+    return isOther ? this.readFromDisk(index, bytesMax) : this.guarded(segment, read);
   }
 
-  /** What `read` or `chainAt` did not give just now may be there in a later turn: to look for an
+  /** What `read` or `checksumAt` did not give just now may be there in a later turn: to look for an
    *  old record takes several. Or it is gone, and that is not durable yet. Nor does a disk that has
    *  failed prove any damage. */
-  isSought(index: LogIndex): boolean {
-    if (this.writer.stopped) return true;
+  isReadPending(index: LogIndex): boolean {
+    if (this.writer.isStopped) return true;
     if (index <= this.baseIndex) return index >= this.firstEntry;
-    return this.search !== null && this.segments.of(index)?.inGap(index) === false;
+    return this.search !== null && this.segments.containing(index)?.isCorruptAt(index) === false;
   }
 
   private searchOn(): void {
@@ -425,39 +433,43 @@ export class LogStore {
       this.writer.fail(toDiskError(thrown, segment.name));
       return null;
     } finally {
-      this.segments.read(segment);
+      this.segments.markRead(segment);
     }
   }
 
   /** All that was read has been sent or copied: its memory may be used again. */
-  endTurn(): void {
-    this.readMemory.endTurn();
+  releaseReadBuffers(): void {
+    this.readMemory.releaseAll();
   }
 
   /** The chain of the record that contains `index` and the last index of that record; undefined
    *  when unknown. */
-  chainAt(index: LogIndex): { readonly chain: number; readonly lastIndex: LogIndex } | undefined {
-    if (index === this.lastIndex) return { chain: this.lastChain, lastIndex: index };
-    if (index === this.baseIndex) return { chain: this.baseChain, lastIndex: index };
+  checksumAt(
+    index: LogIndex,
+  ): { readonly checksum: number; readonly lastIndex: LogIndex } | undefined {
+    if (index === this.lastIndex) return { checksum: this.lastChecksum, lastIndex: index };
+    if (index === this.baseIndex) return { checksum: this.baseChain, lastIndex: index };
     if (index < this.baseIndex || index > this.lastIndex) return undefined;
-    const recent = this.cache.chainAt(index);
+    const recent = this.cache.checksumAt(index);
     if (recent !== undefined) return recent;
     const old = this.read(index, 1);
     if (old === null) return undefined;
     const head = readRecordHeader(old.bytes, 0);
-    return typeof head === "string" ? undefined : { chain: head.chain, lastIndex: head.lastIndex };
+    return typeof head === "string"
+      ? undefined
+      : { checksum: head.chain, lastIndex: head.lastIndex };
   }
 
   // -------------------------------------------------------------------------------------------
   // Making durable (writer.ts).
 
-  get writing(): boolean {
-    return this.writer.writing;
+  get isFlushing(): boolean {
+    return this.writer.isFlushing;
   }
 
   /** The name of the segment that is written to. */
-  get currentFile(): string {
-    return this.segments.current.name;
+  get activeSegmentName(): string {
+    return this.segments.active.name;
   }
 
   get unflushedBytes(): number {
@@ -470,8 +482,8 @@ export class LogStore {
   }
 
   /** How long its disk took for each sync, ms. */
-  get syncs(): Histogram {
-    return this.writer.syncs;
+  get syncLatency(): Histogram {
+    return this.writer.syncLatency;
   }
 
   /** Writes the batch that has collected, if none is in flight: calls `started` synchronously to
@@ -500,27 +512,30 @@ export class LogStore {
     this.writer.close();
   }
 
-  /** What a segment beginning at `firstIndex` has in its head; `from`: see `toldFrom`. */
+  /** What a segment beginning at `firstIndex` has in its head; `from`: see `historyStart`. */
   headAt(
     firstIndex: LogIndex,
     from: LogIndex,
-  ): { readonly derived: DerivedHead | null; readonly termBefore: Term } {
-    const derived = this.derivedKnown ? this.derived.headAt(firstIndex, from) : null;
-    return { derived, termBefore: termInRuns(this.derived.runs, firstIndex - 1, this.baseTerm) };
+  ): { readonly snapshot: StateSnapshot | null; readonly termBefore: Term } {
+    const derived = this.isStateKnown ? this.state.snapshotBefore(firstIndex, from) : null;
+    return {
+      snapshot: derived,
+      termBefore: termAtIndex(this.state.termRuns, firstIndex - 1, this.baseTerm),
+    };
   }
 
   /** The head of the segment in use is durable, and so is what it says to be gone. */
   begun(): void {
-    this.headers.handleDurable(this.segments.current);
-    this.firstEntry = Math.max(this.firstEntry, this.segments.current.head.firstEntry);
-    const { firstIndex, termBefore, chainBefore } = this.segments.first.head;
-    if (this.writer.installing || firstIndex - 1 <= this.baseIndex) return;
+    this.headerScrubber.handleDurable(this.segments.active);
+    this.firstEntry = Math.max(this.firstEntry, this.segments.active.header.firstEntry);
+    const { firstIndex, termBefore, checksumBefore: checksumBefore } = this.segments.first.header;
+    if (this.writer.isInstalling || firstIndex - 1 <= this.baseIndex) return;
     this.baseIndex = firstIndex - 1;
     this.baseTerm = termBefore;
-    this.baseChain = chainBefore;
-    this.derived.trim(this.baseIndex);
+    this.baseChain = checksumBefore;
+    this.state.trim(this.baseIndex);
     // What hid something may be gone.
-    if (!this.derivedKnown) this.beginReplay();
+    if (!this.isStateKnown) this.beginReplay();
   }
 
   /** Everything up to `index` is durable. */
@@ -534,41 +549,41 @@ export class LogStore {
   // Damage.
 
   /** Damage that is not repaired yet, oldest first. */
-  get damage(): readonly DamagedRange[] {
+  get corruptRanges(): readonly CorruptRange[] {
     // Asked in every turn, and there is hardly ever any.
     if (!this.mayHaveGaps) return NO_DAMAGE;
-    const damage = this.segments.all.flatMap((segment) => this.repair.damageOf(segment));
-    this.mayHaveGaps = damage.length > 0;
-    return damage;
+    const corruptRanges = this.segments.all.flatMap((segment) => this.repair.damageOf(segment));
+    this.mayHaveGaps = corruptRanges.length > 0;
+    return corruptRanges;
   }
 
   /** Where the log has to begin to be rid of all damage, for only whole segments go. Null: there is
    *  none, or some in the segment that is written to. */
-  get soundFrom(): LogIndex | null {
-    const last = this.segments.all.findLast(({ gaps }) => gaps.length > 0);
-    return last === undefined || last === this.segments.current ? null : last.untilIndex;
+  get intactFrom(): LogIndex | null {
+    const last = this.segments.all.findLast(({ corruptRanges: gaps }) => gaps.length > 0);
+    return last === undefined || last === this.segments.active ? null : last.untilIndex;
   }
 
   /** How far the log reached in which damage was found, until all of that is durable here again;
    *  0: nothing of that kind. Kept on the disk. */
-  get damagedTo(): LogIndex {
-    return this.note.index;
+  get lostUpTo(): LogIndex {
+    return this.lostEntries.index;
   }
 
   /** Takes what another member sends for the first gap: records, or the head that its log begins
    *  with. Calls `repaired` when the chain closed on both sides, and all is durable and was read
    *  again. */
-  fillGap(bytes: Uint8Array, repaired: () => void): void {
-    if (this.replay !== null || this.writer.stopped) return;
+  repairFrom(bytes: Uint8Array, repaired: () => void): void {
+    if (this.replay !== null || this.writer.isStopped) return;
     this.replay = this.repair.take(bytes, (segment, gap) => {
       const done = (): void => {
-        if (segment.inGap(gap.from)) return;
-        if (!this.derivedKnown) this.beginReplay();
+        if (segment.isCorruptAt(gap.from)) return;
+        if (!this.isStateKnown) this.beginReplay();
         this.settle();
         repaired();
       };
       // It counts as repaired when all of it was read again.
-      this.search = { segment, steps: segment.look(), done };
+      this.search = { segment, steps: segment.scanInSteps(), done };
       this.searchOn();
     });
     this.replayOn();
@@ -599,8 +614,8 @@ export class LogStore {
     let restedAt = this.appendedBytes;
     for (let index = before.firstIndex; index <= this.lastIndex;) {
       const found = this.read(index, STEP_BYTES);
-      if (found === null && this.segments.of(index)?.inGap(index) === true) {
-        this.note.raise(this.heldTo);
+      if (found === null && this.segments.containing(index)?.isCorruptAt(index) === true) {
+        this.lostEntries.raise(this.heldTo);
         this.heldTo = 0;
         return;
       }
@@ -619,32 +634,35 @@ export class LogStore {
     derived.trim(this.baseIndex);
     // Another member's head tells no terms in front of it: `begun` comes when those entries are
     // gone.
-    if ((derived.runs[0]?.firstIndex ?? this.lastIndex + 1) > this.baseIndex + 1) return;
-    this.derived = derived;
-    this.derivedKnown = true;
+    if ((derived.termRuns[0]?.firstIndex ?? this.lastIndex + 1) > this.baseIndex + 1) return;
+    this.state = derived;
+    this.isStateKnown = true;
     this.settle();
   }
 
   /** What the last head in front of `index` tells that has derived values, and where it stands;
    *  null when it cannot be read. */
-  private derivedBefore(index: LogIndex): { firstIndex: LogIndex; derived: Derived } | null {
+  private derivedBefore(
+    index: LogIndex,
+  ): { firstIndex: LogIndex; derived: ReplicatedState } | null {
     // Segments behind a truncation are there until the next write, and tell of what is gone.
     const headMax = Math.min(index, this.writer.writtenIndex + 1);
     const from = this.segments.all.findLast((segment) => {
-      return segment.head.derived !== null && segment.firstIndex <= headMax;
+      return segment.header.snapshot !== null && segment.firstIndex <= headMax;
     });
     assert(from !== undefined, "the header of the first log segment has no snapshot");
     // Repairs the header if it is corrupt.
-    this.headers.read(from);
-    const head = this.guarded(from, () => from.wholeHead().derived);
+    this.headerScrubber.read(from);
+    const head = this.guarded(from, () => from.readFullHeader().snapshot);
     if (head === null) return null;
     const { firstIndex } = from;
     // Where the log begins nothing counts that was held to be in front.
-    const isBefore = (index: LogIndex): boolean => from.head.previous > 0 && index < firstIndex;
-    const runs = this.derived.runs.filter((run) => isBefore(run.firstIndex));
-    const held = this.derived.configurations.filter((entry) => isBefore(entry.index));
+    const isBefore = (index: LogIndex): boolean =>
+      from.header.previousSegment > 0 && index < firstIndex;
+    const runs = this.state.termRuns.filter((run) => isBefore(run.firstIndex));
+    const held = this.state.configurations.filter((entry) => isBefore(entry.index));
     const configurations = held.length > 0 ? held : head.configurations;
-    const told = { ...head, runs, configurations };
-    return { firstIndex, derived: new Derived(told, this.limits.sessionsMax) };
+    const told = { ...head, termRuns: runs, configurations };
+    return { firstIndex, derived: new ReplicatedState(told, this.limits.maxSessions) };
   }
 }

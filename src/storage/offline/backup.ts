@@ -20,14 +20,14 @@ import {
   orNull,
   CorruptionError,
 } from "../../os/disk.ts";
-import type { NameRow } from "../../protocol/leases.ts";
+import type { Lease } from "../../protocol/leases.ts";
 import {
   readControlCommand,
   recordHeadersOf,
   startsSuccessorCluster,
   verifyRecords,
 } from "../../protocol/record.ts";
-import { Derived, type DerivedHead, advance } from "../../state/replicated-state.ts";
+import { ReplicatedState, type StateSnapshot, advance } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { CLUSTER_NAME_FILE } from "../backup-name.ts";
 import {
@@ -50,19 +50,19 @@ import {
 } from "../directory/identity.ts";
 import {
   BACKUP_INCARNATION,
-  BATCH_HEAD_BYTES,
+  BATCH_HEADER_BYTES,
   batchSeed,
-  encodeBatchHead,
+  encodeBatchHeader,
 } from "../log/batch-header.ts";
-import { preparingName, segmentNames, segmentName } from "../log/file-names.ts";
-import { findLog, NOT_WHOLE } from "../log/find-segments.ts";
-import { ReadMemory } from "../log/read-buffers.ts";
-import { readSegmentHead, type SegmentFile } from "../log/segment-file.ts";
-import { encodeSegmentHead, type SegmentHead } from "../log/segment-header.ts";
+import { preparingName, listSegmentNames, segmentName } from "../log/file-names.ts";
+import { findLog, INCOMPLETE_FILE_REASON } from "../log/find-segments.ts";
+import { ReadBufferPool } from "../log/read-buffers.ts";
+import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
+import { encodeSegmentHeader, type SegmentHeader } from "../log/segment-header.ts";
 import { SegmentList } from "../log/segment-list.ts";
-import { gapText } from "../log/segment-scan.ts";
-import { replayDerived } from "../log/state-replay.ts";
-import { finish } from "../log/steps.ts";
+import { formatCorruption } from "../log/segment-scan.ts";
+import { replayState } from "../log/state-replay.ts";
+import { runToCompletion } from "../log/steps.ts";
 import { openStore, type StoreProblem } from "../open.ts";
 import { type LogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
@@ -87,7 +87,7 @@ export function findMissingEntries(disk: Disk, lastIndex: LogIndex): CorruptionE
 /** Reports whether a directory has the files of a backup, even if none of them can be read. */
 export function isBackupDirectory(disk: Disk): boolean {
   const isNode = disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE);
-  return !isNode && segmentNames(disk).length > 0;
+  return !isNode && listSegmentNames(disk).length > 0;
 }
 
 /** The reason why the segments of a directory without an owner cannot be read. */
@@ -111,9 +111,9 @@ export function logOwnerOf(
   }
   // A node's that has lost its identity is no backup.
   if (disk.exists(IDENTITY_FILE) || disk.exists(HARD_STATE_FILE)) return null;
-  for (const name of segmentNames(disk)) {
+  for (const name of listSegmentNames(disk)) {
     const file = disk.open(name, false);
-    const head = readSegmentHead(file, false);
+    const head = readSegmentHeader(file, false);
     file.close();
     if (typeof head !== "string")
       return { clusterId: head.clusterId, incarnation: BACKUP_INCARNATION };
@@ -130,7 +130,7 @@ export class OfflineLog {
   readonly corruption: CorruptionError | null;
   readonly #segments: SegmentList;
   /** No turn ends here, so what was read stays as it is. */
-  readonly #memory = new ReadMemory();
+  readonly #memory = new ReadBufferPool();
   /** The last segment whose header was verified in full. */
   #verified: SegmentFile | null = null;
 
@@ -143,7 +143,7 @@ export class OfflineLog {
     this.clusterId = clusterId;
     this.corruption = damage;
     this.#segments = segments;
-    this.firstIndex = Math.max(segments.first.firstIndex, segments.current.head.firstEntry);
+    this.firstIndex = Math.max(segments.first.firstIndex, segments.active.header.firstEntry);
     this.lastIndex = lastIndex;
   }
 
@@ -151,7 +151,7 @@ export class OfflineLog {
    *  front of that entry. Throws StorageDamage, or DiskError. */
   static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
     const owner = logOwnerOf(disk);
-    const [oldest] = segmentNames(disk);
+    const [oldest] = listSegmentNames(disk);
     if (oldest === undefined) return null;
     if (owner === null) throw new CorruptionError(ownerlessReason(disk), oldest, 0);
     const lost: CorruptionError[] = [];
@@ -161,8 +161,8 @@ export class OfflineLog {
     if (missing !== null) note(missing);
     const list = new SegmentList(segments);
     // `read` never reaches the last segment if that one holds no entry.
-    if (list.current.firstIndex > scan.lastIndex && !list.current.isHeaderIntact())
-      note(new CorruptionError(CORRUPT_HEADER, list.current.name, 0));
+    if (list.active.firstIndex > scan.lastIndex && !list.active.isHeaderIntact())
+      note(new CorruptionError(CORRUPT_HEADER, list.active.name, 0));
     const log = new OfflineLog(owner.clusterId, list, scan.lastIndex, lost[0] ?? null);
     return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
   }
@@ -170,41 +170,41 @@ export class OfflineLog {
   /** Whole records from the one that contains `index`, at least one, at most `bytesMax` beyond the
    *  first. Throws StorageDamage, or DiskError. */
   read(index: LogIndex, bytesMax: number): LogRead {
-    const segment = this.#segments.of(index);
+    const segment = this.#segments.containing(index);
     assert(segment !== undefined, () => `entry ${index} is not in the log`);
     if (segment !== this.#verified && !segment.isHeaderIntact())
       throw new CorruptionError(CORRUPT_HEADER, segment.name, 0);
     this.#verified = segment;
     const read = (): LogRead | null => segment.read(index, bytesMax, this.#memory);
     let found = read();
-    if (found === null && !segment.inGap(index)) {
-      finish(segment.find(index, this.#memory));
+    if (found === null && !segment.isCorruptAt(index)) {
+      runToCompletion(segment.seek(index, this.#memory));
       found = read();
     }
-    this.#segments.read(segment);
+    this.#segments.markRead(segment);
     if (found !== null) return found;
-    const gap = segment.gaps.find(({ from, to }) => from <= index && index <= to);
-    const reason = gap === undefined ? `entry ${index} cannot be read` : gapText(gap);
+    const gap = segment.corruptRanges.find(({ from, to }) => from <= index && index <= to);
+    const reason = gap === undefined ? `entry ${index} cannot be read` : formatCorruption(gap);
     throw new CorruptionError(reason, segment.name, gap?.offset ?? 0);
   }
 
   /** What the entries in front of the first one have left: clients, locks, readers and jobs. Throws
    *  StorageDamage, or DiskError. */
-  stateBeforeFirstEntry(): DerivedHead {
+  stateBeforeFirstEntry(): StateSnapshot {
     const { first } = this.#segments;
-    const derived = new Derived(first.wholeHead().derived!);
+    const derived = new ReplicatedState(first.readFullHeader().snapshot!);
     const { firstIndex } = this.read(this.firstIndex, 0);
     for (let next = first.firstIndex; next < firstIndex;) {
       const { bytes, lastIndex } = this.read(next, STEP_BYTES);
       advance(derived, bytes);
       next = lastIndex + 1;
     }
-    const { names, ...head } = derived.headAt(firstIndex, firstIndex);
+    const { leases: names, ...head } = derived.snapshotBefore(firstIndex, firstIndex);
     // A backup that was cut short may know later positions, and a child has those indexes again.
     const rows = names.rows.map((row) =>
       (row.position ?? 0) > this.lastIndex ? { ...row, position: this.lastIndex } : row,
     );
-    return { ...head, names: { ...names, rows } };
+    return { ...head, leases: { ...names, rows } };
   }
 
   close(): void {
@@ -228,7 +228,7 @@ export class OfflineLog {
 // deleted the file that the earlier one would rename.
 
 /** A segment that has grown so large is closed. */
-const SEGMENT_BYTES = LOG_LIMITS.segmentBytesMax;
+const SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
 /** A backup's heads would grow with the number of clients. All but the last one count as forgotten
  *  there; `restore` finds the others again in the records. */
 const SESSIONS_MAX = 1;
@@ -268,14 +268,14 @@ interface Held {
   lastIndex: LogIndex;
   lastChain: number;
   lastTerm: Term;
-  derived: Derived;
+  derived: ReplicatedState;
   /** Null: there is none yet. */
-  newest: Pick<SegmentHead, "creation" | "firstIndex" | "logStart"> | null;
+  newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "logStart"> | null;
 }
 
 /** The segment that is being written. */
 interface Begun {
-  readonly head: Omit<SegmentHead, "headBytes">;
+  readonly head: Omit<SegmentHeader, "headerBytes">;
   readonly seed: number;
   /** The temporary name of `file`. */
   readonly name: string;
@@ -305,7 +305,7 @@ export class BackupWriter {
   }
 
   /** Begins a log where there is none, as that directory's own. */
-  static begin(disk: Disk, owner: LogOwner, derived: Derived, runId = ""): BackupWriter {
+  static begin(disk: Disk, owner: LogOwner, derived: ReplicatedState, runId = ""): BackupWriter {
     const empty = { firstIndex: 1, lastIndex: 0, lastChain: 0, lastTerm: 0, newest: null };
     return new BackupWriter(disk, owner, { ...empty, firstEntry: 1, derived }, runId);
   }
@@ -316,10 +316,10 @@ export class BackupWriter {
   static open(disk: Disk, founding: BootstrapRecord, runId = ""): BackupWriter | string {
     const owner = { clusterId: logIdOf(founding), incarnation: BACKUP_INCARNATION };
     const names = disk.list();
-    if (segmentNames(disk).length === 0) {
+    if (listSegmentNames(disk).length === 0) {
       const other = names.find((name) => !HARMLESS.some((known) => known.test(name)));
       if (other !== undefined) return `the directory contains unrelated files, such as "${other}"`;
-      const derived = new Derived(initialStateOf(founding), SESSIONS_MAX);
+      const derived = new ReplicatedState(initialStateOf(founding), SESSIONS_MAX);
       return BackupWriter.begin(disk, owner, derived, runId);
     }
     const there = logOwnerOf(disk);
@@ -356,11 +356,11 @@ export class BackupWriter {
    * @param firstIndex - The index at which the backup starts.
    */
   setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
-    const head = this.#held.derived.headAt(firstIndex, 0);
+    const head = this.#held.derived.snapshotBefore(firstIndex, 0);
     // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
     // must reject its retries instead of appending them again.
-    const summary = { ...head.summary, forgottenAt: firstIndex - 1 };
-    this.#held.derived = new Derived({ ...head, summary }, SESSIONS_MAX);
+    const summary = { ...head.summary, evictedUpTo: firstIndex - 1 };
+    this.#held.derived = new ReplicatedState({ ...head, summary }, SESSIONS_MAX);
     this.#trimmedSessions = sessionsBefore(rows, firstIndex);
   }
 
@@ -370,7 +370,7 @@ export class BackupWriter {
    *  not trimmed. Throws DiskError. */
   add(
     { bytes, firstIndex, prevChain }: LogRead,
-    names: readonly NameRow[] = [],
+    names: readonly Lease[] = [],
     firstEntry = firstIndex,
   ): string | null {
     const held = this.#held;
@@ -382,7 +382,7 @@ export class BackupWriter {
         lastIndex: firstIndex - 1,
         lastChain: prevChain,
       });
-      if (firstIndex > 1) held.derived.names.presume(names, firstIndex);
+      if (firstIndex > 1) held.derived.leases.seedFromLater(names, firstIndex);
     }
     const verified = verifyRecords(bytes, held.lastChain, held.lastIndex + 1);
     if ("reason" in verified) return verified.reason;
@@ -415,12 +415,12 @@ export class BackupWriter {
     // A seal: without it the last batch could not be told from one that was cut off.
     this.#put(this.#begun, NOTHING);
     const segmentBytes = this.#begun.offset;
-    file.writeSync(0, encodeSegmentHead({ ...head, segmentBytes }));
+    file.writeSync(0, encodeSegmentHeader({ ...head, segmentBytes }));
     file.fsyncSync();
     // Some shares cannot rename an open file.
     file.close();
     try {
-      this.#disk.rename(name, segmentName(head.creation));
+      this.#disk.rename(name, segmentName(head.segmentNumber));
     } catch (thrown) {
       throw thrown instanceof DiskFailure && thrown.code === "ENOENT"
         ? new ConcurrentBackup()
@@ -444,35 +444,35 @@ export class BackupWriter {
   #begin(): Begun {
     const { newest, firstIndex, lastIndex, lastChain, lastTerm, derived } = this.#held;
     const { clusterId, incarnation } = this.#owner;
-    const creation = (newest?.creation ?? 0) + 1;
+    const segmentNumber = (newest?.segmentNumber ?? 0) + 1;
     // Files that were deleted here may still be in a copy, or come back.
     const logStart = newest?.logStart ?? firstIndex;
-    const state = derived.headAt(lastIndex + 1, newest?.firstIndex ?? 0);
+    const state = derived.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
     const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
     const head = {
       segmentBytes: 0,
-      creation,
+      segmentNumber,
       clusterId,
       firstIndex: lastIndex + 1,
       termBefore: lastTerm,
-      chainBefore: lastChain,
+      checksumBefore: lastChain,
       firstBatch: 1,
       logStart,
       firstEntry: this.#held.firstEntry,
-      previous: newest?.creation ?? 0,
-      derived: { ...state, sessions },
+      previousSegment: newest?.segmentNumber ?? 0,
+      snapshot: { ...state, sessions },
     };
-    const name = preparingName(creation) + (this.#runId === "" ? "" : `.${this.#runId}`);
+    const name = preparingName(segmentNumber) + (this.#runId === "" ? "" : `.${this.#runId}`);
     if (this.#disk.exists(name)) this.#disk.remove(name);
     const file = this.#disk.open(name, true);
-    const seed = batchSeed(clusterId, incarnation, creation);
-    return { head, seed, name, file, offset: encodeSegmentHead(head).length, number: 1 };
+    const seed = batchSeed(clusterId, incarnation, segmentNumber);
+    return { head, seed, name, file, offset: encodeSegmentHeader(head).length, number: 1 };
   }
 
   /** Makes sure that no other run can finish the segment that this run has just begun. */
   #excludeOtherRuns({ head, name }: Begun): void {
     const disk = this.#disk;
-    const isFinished = (): boolean => disk.exists(segmentName(head.creation));
+    const isFinished = (): boolean => disk.exists(segmentName(head.segmentNumber));
     const others = temporaryNames(disk).filter((other) => other !== name);
     // Two runs that start together must not delete each other's files, so the lower name wins.
     const yields = others.some((other) => other < name && !this.#leftovers.includes(other));
@@ -491,12 +491,18 @@ export class BackupWriter {
 
   #put(segment: Begun, records: Uint8Array): void {
     const { file, seed, offset, number } = segment;
-    const { lastIndex, lastChain: chainBefore } = this.#held;
-    const first = number === 1;
-    const batch = { first, length: records.length, number, firstIndex: lastIndex + 1, chainBefore };
-    file.writeSync(offset, encodeBatchHead(batch, seed));
-    file.writeSync(offset + BATCH_HEAD_BYTES, records);
-    segment.offset += BATCH_HEAD_BYTES + records.length;
+    const { lastIndex, lastChain: checksumBefore } = this.#held;
+    const isFirst = number === 1;
+    const batch = {
+      isFirst,
+      length: records.length,
+      number,
+      firstIndex: lastIndex + 1,
+      checksumBefore,
+    };
+    file.writeSync(offset, encodeBatchHeader(batch, seed));
+    file.writeSync(offset + BATCH_HEADER_BYTES, records);
+    segment.offset += BATCH_HEADER_BYTES + records.length;
     segment.number += 1;
   }
 }
@@ -504,10 +510,10 @@ export class BackupWriter {
 /** Reports whether the given cluster wrote the first segment of a backup. That segment's header
  *  records the initial members of the cluster, whose incarnations are unique. */
 function wasStartedBy(disk: Disk, { founders }: BootstrapRecord): boolean {
-  const file = disk.open(segmentNames(disk)[0]!, false);
-  const head = readSegmentHead(file, true);
+  const file = disk.open(listSegmentNames(disk)[0]!, false);
+  const head = readSegmentHeader(file, true);
   file.close();
-  const [initial] = typeof head === "string" ? [] : (head.derived?.configurations ?? []);
+  const [initial] = typeof head === "string" ? [] : (head.snapshot?.configurations ?? []);
   const incarnation = founders[0]?.incarnation;
   return initial?.members.some((member) => member.incarnation === incarnation) ?? false;
 }
@@ -519,25 +525,25 @@ function temporaryNames(disk: Disk): readonly string[] {
 /** Throws StorageDamage where the end is not whole: what came behind it could not be read. */
 function heldBy(disk: Disk, owner: LogOwner): Held {
   // Listed first, because a segment that a concurrent run adds during the scan is not corrupt.
-  const names = segmentNames(disk);
+  const names = listSegmentNames(disk);
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
   const list = new SegmentList(segments);
-  const { first, current: last } = list;
-  const [gap] = scan.gaps;
-  if (gap !== undefined) throw new CorruptionError(gapText(gap), last.name, gap.offset);
+  const { first, active: last } = list;
+  const [gap] = scan.corruptRanges;
+  if (gap !== undefined) throw new CorruptionError(formatCorruption(gap), last.name, gap.offset);
   const reached = segments.map(({ name }) => name);
   const other = names.find((name) => !reached.includes(name));
-  if (other !== undefined) throw new CorruptionError(NOT_WHOLE, other, 0);
-  const { derived } = replayDerived(segments, last, scan, SESSIONS_MAX);
+  if (other !== undefined) throw new CorruptionError(INCOMPLETE_FILE_REASON, other, 0);
+  const { state: derived } = replayState(segments, last, scan, SESSIONS_MAX);
   list.close();
   return {
     firstIndex: first.firstIndex,
-    firstEntry: last.head.firstEntry,
+    firstEntry: last.header.firstEntry,
     lastIndex: scan.lastIndex,
-    lastChain: scan.lastChain,
-    lastTerm: derived.runs.at(-1)?.term ?? first.head.termBefore,
+    lastChain: scan.lastChecksum,
+    lastTerm: derived.termRuns.at(-1)?.term ?? first.header.termBefore,
     derived,
-    newest: last.head,
+    newest: last.header,
   };
 }
 
@@ -570,7 +576,7 @@ export function* restore(
   const owner = { clusterId: source.clusterId, incarnation: founder.incarnation };
   // The old configuration is kept, as in `recover`, so that status knows how many voters the old
   // cluster had. The new cluster's first record replaces it before the node starts.
-  const copy = BackupWriter.begin(disk, owner, new Derived(source.stateBeforeFirstEntry()));
+  const copy = BackupWriter.begin(disk, owner, new ReplicatedState(source.stateBeforeFirstEntry()));
   const earlier: LogIndex[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);
@@ -604,7 +610,14 @@ export function recover(
   const onFatal = ({ message }: DiskError): void => {
     throw new CorruptionError(message, ".", 0);
   };
-  const options = { disk, clusterId, incarnation: logIncarnation, founding, limits, nowMs: 0 };
+  const options = {
+    disk,
+    clusterId,
+    incarnation: logIncarnation,
+    bootstrapRecord: founding,
+    limits,
+    nowMs: 0,
+  };
   // It may be a copy. A start makes durable only what else it reads.
   syncFiles(disk);
   const store = openStore({ ...options, onFatal });

@@ -19,18 +19,18 @@ import {
   type IdentityProblem,
 } from "../directory/identity.ts";
 import { countEntriesBetween } from "../directory/successor.ts";
-import { segmentNames, creationOf, segmentName } from "../log/file-names.ts";
+import { listSegmentNames, parseSegmentName, segmentName } from "../log/file-names.ts";
 import {
   findLog,
-  lookAt,
-  NOT_WHOLE,
+  classifyFile,
+  INCOMPLETE_FILE_REASON,
   scanDirectory,
   type ScanOptions,
-  ZEROS,
+  ONLY_ZEROS_REASON,
 } from "../log/find-segments.ts";
 import { isHeaderRepairable } from "../log/header-copies.ts";
 import { SegmentFile } from "../log/segment-file.ts";
-import { gapText, type Scan } from "../log/segment-scan.ts";
+import { formatCorruption, type SegmentScan } from "../log/segment-scan.ts";
 import { LOG_LIMITS } from "../types.ts";
 import {
   isBackupDirectory,
@@ -68,7 +68,7 @@ export function inspect(directory: string): Inspection | null {
 
 /** The same through an open disk. */
 export function inspectDisk(disk: Disk): Inspection | null {
-  if (!disk.exists(IDENTITY_FILE) && segmentNames(disk).length === 0) return null;
+  if (!disk.exists(IDENTITY_FILE) && listSegmentNames(disk).length === 0) return null;
   const read = readIdentity(disk);
   const identity = read === null ? null : read.ok ? read.identity : read.found;
   const owner = logOwnerOf(disk, identity);
@@ -103,16 +103,16 @@ function endOfLog(
   const options = { disk, ...owner, limits: LOG_LIMITS };
   return whileFilesGo(disk, (creations) => {
     for (const creation of creations.toReversed()) {
-      const segment = lookAt(options, creation, creation === creations.at(-1));
+      const segment = classifyFile(options, creation, creation === creations.at(-1));
       const problem = segment instanceof CorruptionError ? segment.message : "";
       const scan = segment instanceof SegmentFile ? tryScan(segment) : problem;
       if (typeof scan === "string" && isUnsupportedFormatReason(scan))
         return { ...UNKNOWN, unsupportedReason: scan };
       if (!(segment instanceof SegmentFile) || typeof scan === "string") continue;
-      if (scan.nextBatch === segment.head.firstBatch) continue;
+      if (scan.nextBatch === segment.header.firstBatch) continue;
       const { lastIndex } = scan;
-      const { firstEntry } = segment.head;
-      const lastTerm = scan.records.at(-1)?.head.term ?? segment.head.termBefore;
+      const { firstEntry } = segment.header;
+      const lastTerm = scan.records.at(-1)?.header.term ?? segment.header.termBefore;
       return {
         entries: countEntriesBetween(parent, firstEntry - 1, lastIndex),
         lastIndex,
@@ -124,7 +124,7 @@ function endOfLog(
 }
 
 /** A string is the reason why it cannot be read. */
-function tryScan(segment: SegmentFile): Scan | string {
+function tryScan(segment: SegmentFile): SegmentScan | string {
   try {
     return segment.scan();
   } catch (thrown) {
@@ -140,7 +140,7 @@ function tryScan(segment: SegmentFile): Scan | string {
 function whileFilesGo<T>(disk: Disk, look: (creations: readonly number[]) => T): T {
   for (let looks = 1; ; looks += 1) {
     try {
-      return look(disk.list().flatMap((name) => creationOf(name) ?? []));
+      return look(disk.list().flatMap((name) => parseSegmentName(name) ?? []));
     } catch (thrown) {
       if (!isGone(thrown) || looks === LOOKS_MAX) throw thrown;
     }
@@ -199,7 +199,7 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
   if (read?.ok === false) files.push(report(IDENTITY_FILE, "damaged", read.reason, 0));
   else if (read !== null && !isRunning)
     files.push(report(IDENTITY_FILE, "good", read.isCopy ? COPIED : null));
-  const logs = segmentNames(disk);
+  const logs = listSegmentNames(disk);
   const votes = logs.length > 0 || disk.exists(HARD_STATE_FILE);
   if (votes && !isBackup && !isRunning) files.push(verifyHardState(disk));
   if (owner !== null) {
@@ -228,11 +228,11 @@ const COPIED =
 /** Its files are whole from the moment on in which they have their names. */
 function ofBackup(file: FileReport): FileReport {
   if (file.verdict !== "torn" && file.verdict !== "prepared") return file;
-  return { ...file, verdict: "damaged", reason: NOT_WHOLE, offset: file.offset ?? 0 };
+  return { ...file, verdict: "damaged", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
 }
 
 function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
-  const creation = creationOf(file.file);
+  const creation = parseSegmentName(file.file);
   if (file.verdict !== "damaged" || creation === null) return file;
   if (!isHeaderRepairable(options, creation)) return file;
   const reason = `${file.reason}; the node repairs this header from a spare copy when it runs`;
@@ -303,13 +303,13 @@ function verifySegments(options: ScanOptions, isRunning: boolean): readonly File
       reports.unshift(report(name, "replaced"));
     } else {
       // Where the one between them is lost, `next` does not say where this one ends.
-      if (next !== null && next.head.previous <= creation)
-        found.endBefore(next.firstIndex, next.head.chainBefore);
+      if (next !== null && next.header.previousSegment <= creation)
+        found.endBefore(next.firstIndex, next.header.checksumBefore);
       const verified = verifySegment(found);
       reports.unshift(verified);
       if (verified.verdict !== "torn" || verified.entries > 0 || next !== null) next = found;
     }
-    logStart = Math.max(logStart, next?.head.logStart ?? 0);
+    logStart = Math.max(logStart, next?.header.logStart ?? 0);
     if (found instanceof SegmentFile) found.close();
   }
   return reports;
@@ -323,7 +323,12 @@ function headless(
 ): FileReport {
   if (found instanceof CorruptionError) return report(name, "damaged", found.message, found.offset);
   if (isLost)
-    return report(name, "damaged", found === "blank" ? ZEROS : "the segment header is missing", 0);
+    return report(
+      name,
+      "damaged",
+      found === "blank" ? ONLY_ZEROS_REASON : "the segment header is missing",
+      0,
+    );
   if (found === "blank") return report(name, "prepared");
   return report(name, "torn", INCOMPLETE_WRITE, 0);
 }
@@ -331,15 +336,15 @@ function headless(
 function verifySegment(segment: SegmentFile): FileReport {
   const range = { file: segment.name, firstIndex: segment.firstIndex, lastIndex: null, entries: 0 };
   try {
-    segment.wholeHead();
+    segment.readFullHeader();
     const scan = segment.scan();
     const lastIndex = Math.min(scan.lastIndex, segment.untilIndex - 1);
     const found = { ...range, lastIndex, entries: lastIndex - segment.firstIndex + 1 };
-    const gap = scan.gaps[0];
+    const gap = scan.corruptRanges[0];
     if (gap !== undefined) {
-      const corruptRange = { from: gap.from, to: scan.gaps.at(-1)!.to };
+      const corruptRange = { from: gap.from, to: scan.corruptRanges.at(-1)!.to };
       const { offset } = gap;
-      return { ...found, verdict: "damaged", reason: gapText(gap), offset, corruptRange };
+      return { ...found, verdict: "damaged", reason: formatCorruption(gap), offset, corruptRange };
     }
     if (scan.torn === null) return { ...found, verdict: "good", reason: null, offset: null };
     return {

@@ -126,11 +126,11 @@ export class FakeCluster {
   }
 
   /** So many others have sent something since that this client's row is gone. */
-  forget(clientId: string, forgottenAt: number): void {
+  forget(clientId: string, evictedUpTo: number): void {
     for (let at = 0; at < 20; at++) this.host.noop();
     this.host.commitIndex = this.host.lastIndex;
     this.host.forgotten.add(clientId);
-    this.host.forgottenAt = forgottenAt;
+    this.host.evictedUpTo = evictedUpTo;
   }
 
   /** Whoever reads before that entry is told that it is gone. */

@@ -6,7 +6,7 @@ import { expect } from "vitest";
 import { endOfNonZeroBytes } from "../../../src/protocol/bytes.ts";
 import { encodeMembers, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { readIdentity } from "../../../src/storage/directory/identity.ts";
-import { BATCH_HEAD_BYTES } from "../../../src/storage/log/batch-header.ts";
+import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
 import { inspectDisk, verifyDisk } from "../../../src/storage/offline/inspect.ts";
 import {
   begunAsMember,
@@ -33,14 +33,14 @@ async function directory() {
     if (term % 9 === 0)
       log.append(nextRecord(log, term, [encodeMembers(CONFIGURATION.members)], change));
     await written(log, term, ["x".repeat((term * 97) % 900)]);
-    chains.set(log.lastIndex, log.lastChain);
+    chains.set(log.lastIndex, log.lastChecksum);
   }
   log.close();
   hardStates.close();
   const inUse = disk
     .list()
     .findLast((name) => name.endsWith("log") && usedOf(disk, name).length > 0)!;
-  return { disk, chains, inUse, seal: usedOf(disk, inUse).subarray(-BATCH_HEAD_BYTES) };
+  return { disk, chains, inUse, seal: usedOf(disk, inUse).subarray(-BATCH_HEADER_BYTES) };
 }
 
 /** What there is in front of prepared zeros. */
@@ -79,8 +79,8 @@ export async function recover(directories: number, seed?: number): Promise<void>
       const { log, hardStates, hardState, notes } = store;
       expect(hardState.term).toBe(TERM);
       const isLost = ([index, chain]: readonly [number, number]): boolean =>
-        log.chainAt(index)?.chain !== chain &&
-        !log.damage.some(({ from, to }) => from <= index && index <= to);
+        log.checksumAt(index)?.checksum !== chain &&
+        !log.corruptRanges.some(({ from, to }) => from <= index && index <= to);
       // Without the last seal the end looks torn: then it is cut, and that is said.
       const isSealed = contentsOf(disk, original.inUse).includes(original.seal);
       if (isSealed || notes.length === 0) expect([...original.chains].filter(isLost)).toEqual([]);
@@ -90,7 +90,7 @@ export async function recover(directories: number, seed?: number): Promise<void>
       hardStates.close();
       const again = tryOpen(disk);
       if (again.ok) expect(again.log.lastIndex).toBe(log.lastIndex);
-      else expect(log.damage).not.toEqual([]);
+      else expect(log.corruptRanges).not.toEqual([]);
     },
   );
   await fc.assert(recovered, { numRuns: directories, ...(seed === undefined ? {} : { seed }) });

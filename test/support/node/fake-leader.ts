@@ -11,8 +11,8 @@ import {
 } from "../../../src/protocol/record.ts";
 import type { RejectionCode } from "../../../src/protocol/requests.ts";
 import type { Role } from "../../../src/raft/types.ts";
-import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
-import type { SessionRow } from "../../../src/state/session-table.ts";
+import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
+import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
 
 /** So many entries that are all alike. */
@@ -24,7 +24,7 @@ export function payloadsOf(count: number): Uint8Array {
 export class FakeLeader {
   heads: RecordHeader[] = [];
   commitIndex = 0;
-  forgottenAt = 0;
+  evictedUpTo = 0;
   acceptsEntries = true;
   isShort = false;
   term = 1;
@@ -45,7 +45,7 @@ export class FakeLeader {
   readonly baseIndex = 0;
   readonly unflushedBytes = 0;
   uncommittedBytes = 0;
-  readonly names = new NameTable(NO_NAMES);
+  readonly names = new LeaseTable(NO_LEASES);
 
   /** What a queue before it is given. */
   get parts(): MemberParts {
@@ -69,7 +69,7 @@ export class FakeLeader {
     return this;
   }
 
-  get lastUserIndex(): number {
+  get lastClientIndex(): number {
     return this.lastUserIndexAt(Infinity);
   }
   lastUserIndexAt(index: number): number {
@@ -78,7 +78,7 @@ export class FakeLeader {
         ?.lastIndex ?? 0
     );
   }
-  session(clientId: string): SessionRow | undefined {
+  session(clientId: string): ClientSession | undefined {
     if (this.forgotten.has(clientId)) return undefined;
     const last = this.heads.findLast(
       (head) => head.clientId === clientId && head.kind === RECORD_KIND.user,
@@ -104,7 +104,12 @@ export class FakeLeader {
       ({ lastIndex } = head);
     }
     const firstIndex = this.heads[from]?.firstIndex ?? 0;
-    return { bytes: new Uint8Array(Buffer.concat(records)), firstIndex, lastIndex, prevChain: 0 };
+    return {
+      bytes: new Uint8Array(Buffer.concat(records)),
+      firstIndex,
+      lastIndex,
+      prevChain: 0,
+    };
   }
   termAt(index: number): number | undefined {
     return this.recordAt(index)?.term;
@@ -112,7 +117,7 @@ export class FakeLeader {
   readIndex(readId: number): boolean {
     return this.askedHere.push(readId) > 0;
   }
-  isSought(): boolean {
+  isReadPending(): boolean {
     return false;
   }
   holdersOf(): readonly number[] {

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { assert } from "../../../src/base/assert.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { Member } from "../../../src/node/replica/replica.ts";
-import type { NameChange } from "../../../src/protocol/leases.ts";
+import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import {
   computeChecksum,
   readControlCommand,
@@ -26,12 +26,12 @@ import {
 } from "../../../src/storage/directory/hard-state.ts";
 import { IDENTITY_FILE } from "../../../src/storage/directory/identity.ts";
 import {
-  BATCH_HEAD_BYTES,
+  BATCH_HEADER_BYTES,
   batchSeed,
-  readBatchHead,
+  readBatchHeader,
 } from "../../../src/storage/log/batch-header.ts";
-import { creationOf, segmentName } from "../../../src/storage/log/file-names.ts";
-import { decodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import { parseSegmentName, segmentName } from "../../../src/storage/log/file-names.ts";
+import { decodeSegmentHeader } from "../../../src/storage/log/segment-header.ts";
 import type { MemoryDisk } from "../storage/fake-disk.ts";
 import type { Machine } from "./host.ts";
 
@@ -205,7 +205,7 @@ class DurableLog {
   /** A file became durable: reads what is new in it. Files that are no segments say nothing. */
   synced(path: string, incarnation: Incarnation): void {
     // A segment's file keeps the name under which it was opened while it was prepared.
-    const creation = creationOf(path.replace(".preparing", ".log"));
+    const creation = parseSegmentName(path.replace(".preparing", ".log"));
     if (creation === null || creation < (this.#place?.creation ?? 0)) return;
     const bytes = this.#disk.durableBytes(segmentName(creation));
     if (bytes === null) return;
@@ -216,20 +216,20 @@ class DurableLog {
   /** A segment counts once its head and first batch are there; it then replaces whatever was held
    *  from its first index on. */
   #begin(bytes: Uint8Array, creation: number, incarnation: Incarnation): boolean {
-    const head = decodeSegmentHead(bytes);
-    if (typeof head === "string" || head.creation !== creation) return false;
+    const head = decodeSegmentHeader(bytes);
+    if (typeof head === "string" || head.segmentNumber !== creation) return false;
     const seed = batchSeed(head.clusterId, incarnation, creation);
-    const first = readBatchHead(bytes, head.headBytes, seed);
-    if (first === null || !first.first) return false;
-    const { firstIndex, chainBefore: chain, firstBatch: number } = head;
-    const kept = head.previous === 0 ? 1 : firstIndex;
+    const first = readBatchHeader(bytes, head.headerBytes, seed);
+    if (first === null || !first.isFirst) return false;
+    const { firstIndex, checksumBefore: chain, firstBatch: number } = head;
+    const kept = head.previousSegment === 0 ? 1 : firstIndex;
     this.#entries.length = Math.min(this.#entries.length, kept);
     while (this.#entries.length < firstIndex) this.#entries.push(undefined);
-    const base = head.derived?.configurations.at(-1) ?? null;
+    const base = head.snapshot?.configurations.at(-1) ?? null;
     this.#place = {
       creation,
       seed,
-      offset: head.headBytes,
+      offset: head.headerBytes,
       number,
       index: firstIndex,
       chain,
@@ -241,9 +241,9 @@ class DurableLog {
   /** Takes the next batch; false when none is there that belongs there, whole. */
   #readBatch(bytes: Uint8Array, place: Place): boolean {
     if (!isNext(bytes, place) && !this.#passLostSeal(bytes, place)) return false;
-    const batch = readBatchHead(bytes, place.offset, place.seed);
+    const batch = readBatchHeader(bytes, place.offset, place.seed);
     if (batch === null) return false;
-    const from = place.offset + BATCH_HEAD_BYTES;
+    const from = place.offset + BATCH_HEADER_BYTES;
     const end = from + batch.length;
     const records: DurableRecord[] = [];
     let before = this.at(place.index - 1);
@@ -271,7 +271,7 @@ class DurableLog {
    *  seals was synced. A process that is started again goes on behind it. */
   #passLostSeal(bytes: Uint8Array, place: Place): boolean {
     const { offset, number } = place;
-    Object.assign(place, { offset: offset + BATCH_HEAD_BYTES, number: number + 1 });
+    Object.assign(place, { offset: offset + BATCH_HEADER_BYTES, number: number + 1 });
     if (isNext(bytes, place)) return true;
     Object.assign(place, { offset, number });
     return false;
@@ -279,12 +279,12 @@ class DurableLog {
 }
 
 function isNext(bytes: Uint8Array, { offset, seed, number, index, chain }: Place): boolean {
-  const batch = readBatchHead(bytes, offset, seed);
+  const batch = readBatchHeader(bytes, offset, seed);
   return (
     batch !== null &&
     batch.number === number &&
     batch.firstIndex === index &&
-    batch.chainBefore === chain
+    batch.checksumBefore === chain
   );
 }
 
@@ -302,7 +302,7 @@ export interface DurableRecord {
   /** Entries below go once it is committed; null: it is no trim. */
   readonly firstEntry: LogIndex | null;
   /** What becomes of a name; null: nothing. */
-  readonly change: NameChange | null;
+  readonly change: LeaseChange | null;
   /** `payloadHash` of each entry of a client; null for an entry of the cluster itself. */
   readonly payloads: readonly (string | null)[];
   /** Over all of the body, so that contents can be compared without trusting the chain. */
@@ -433,11 +433,11 @@ export class CommittedLog {
     const { commitIndex } = core;
     if (commitIndex <= (this.#seen.get(core) ?? log.baseIndex)) return null;
     this.#seen.set(core, commitIndex);
-    const place = log.chainAt(commitIndex);
+    const place = log.checksumAt(commitIndex);
     const term = core.termAt(commitIndex);
     // Damage hides it from the process itself.
     if (place === undefined || term === undefined) return null;
-    const { chain, lastIndex: recordEnd } = place;
+    const { checksum: chain, lastIndex: recordEnd } = place;
     const record = this.#disks.tree.find(recordEnd, term, chain);
     const isFresh = commitIndex > this.lastIndex && record !== null;
     const fresh = isFresh ? this.#extend(record) : [];

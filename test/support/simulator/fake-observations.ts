@@ -69,9 +69,9 @@ export class DoctoredMember {
     return this.chains.at(-1) ?? 0;
   }
 
-  chainAt(index: LogIndex): ReturnType<NodeMember["log"]["chainAt"]> {
+  chainAt(index: LogIndex): ReturnType<NodeMember["log"]["checksumAt"]> {
     const chain = this.chains[index - 1];
-    return chain === undefined ? undefined : { chain, lastIndex: index };
+    return chain === undefined ? undefined : { checksum: chain, lastIndex: index };
   }
 
   matchIndexOf(id: NodeId): LogIndex | null {
@@ -98,7 +98,7 @@ export class DoctoredWorld {
   readonly machines = new Map();
   readonly plan = {
     ...{ clients: 1, outstanding: 1, timings: { heartbeatMs: 50 } },
-    limits: { sessionsMax: 64, cacheBytesMax: 65_536 },
+    limits: { maxSessions: 64, maxCacheBytes: 65_536 },
   };
   readonly #check: Check;
   readonly #disks = new Map<NodeId, object>();

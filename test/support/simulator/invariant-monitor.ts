@@ -78,7 +78,7 @@ export class Watch {
   #hasChanged(glance: Glance, { core, log }: Member): boolean {
     const { role, term, commitIndex, durableIndex } = core;
     const matched = role === "leader" ? sumOfMatched(core) : 0;
-    const { lastIndex, lastChain } = log;
+    const { lastIndex, lastChecksum: lastChain } = log;
     const now = [core, role, term, commitIndex, durableIndex, lastIndex, lastChain, matched];
     const isSame = now.every((value, at) => value === glance.seen[at]);
     glance.seen = now;
@@ -126,7 +126,7 @@ export interface Invariant {
  *  hides something of its log, so that nothing can be compared; else that is a broken promise. */
 export function hiddenText(
   { id }: Machine,
-  { damage, baseIndex }: Member["log"],
+  { corruptRanges: damage, baseIndex }: Member["log"],
   index: LogIndex,
 ): string | null {
   if (damage.length > 0 || index <= baseIndex) return null;

@@ -237,7 +237,7 @@ export class Healer {
     }
     const areHealed = () => this.#stillIn(rotten).every(({ id }) => spoiled.get(id) !== ROT);
     if (await this.#soon(areHealed)) return true;
-    const endsAt = Math.max(...rotten.map(({ process }) => process?.member?.log.damagedTo ?? 0));
+    const endsAt = Math.max(...rotten.map(({ process }) => process?.member?.log.lostUpTo ?? 0));
     const isShort = () =>
       this.#members().every((one) => one.process!.member!.log.lastIndex < endsAt);
     while (isShort()) if (!(await this.#sends())) return false;

@@ -11,9 +11,9 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import type { Claimed, ClaimOptions } from "../../../src/client/leases.ts";
 import { RaftError } from "../../../src/client/types.ts";
 import { PERIOD_ELECTIONS } from "../../../src/node/replica/leases.ts";
-import { type HeldLock, PERIOD_MS } from "../../../src/protocol/leases.ts";
+import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
-import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./durable-state.ts";
 import type { Operation } from "./history.ts";
@@ -56,7 +56,7 @@ export class LockUsers {
     this.#operations = operations;
     this.#random = cluster.stream("lock users");
     this.#untilMs = untilMs;
-    this.#periodMs = Math.max(PERIOD_MS, PERIOD_ELECTIONS * cluster.electionMs);
+    this.#periodMs = Math.max(DEFAULT_TTL_MS, PERIOD_ELECTIONS * cluster.electionMs);
     this.#somebody = cluster.addClient();
   }
 
@@ -72,13 +72,13 @@ export class LockUsers {
   judge({ committed }: Evidence): readonly string[] {
     const records: DurableRecord[] = [];
     for (let at = committed.tip; at !== null; at = at.before) records.push(at);
-    const table = new NameTable(NO_NAMES);
+    const table = new LeaseTable(NO_LEASES);
     const found = [...this.#contradictions];
     for (const { head, payloads, change } of records.reverse()) {
       if (change !== null) table.apply(change, head.firstIndex, head.timeMs);
       for (const payload of payloads) {
         const lock = this.#entries.get(payload ?? "");
-        if (lock === undefined || table.holds(lock)) continue;
+        if (lock === undefined || table.isHeld(lock)) continue;
         found.push(`entry ${head.firstIndex} was added under ${lock.name} ${lock.token}, too late`);
       }
     }

@@ -48,11 +48,11 @@ export function timingsOf(heartbeatMs: number): RaftTimings {
 /** Small segments and pages, so that their borders are crossed often and memory is used again; few
  *  sessions, so that some are forgotten. */
 export const LIMITS: LogLimits = {
-  segmentBytesMin: 16_384,
-  segmentBytesMax: 65_536,
-  cacheBytesMax: 16_384,
+  minSegmentBytes: 16_384,
+  maxSegmentBytes: 65_536,
+  maxCacheBytes: 16_384,
   cachePageBytes: 4_096,
-  sessionsMax: 64,
+  maxSessions: 64,
 };
 
 /** Where half of all logs begin: the entries before are gone. */
@@ -89,7 +89,7 @@ export function swarmPlan(
     disk: maybe(random, 0.5) ? FAST_DISK : slowDisk(random, timings.electionMinMs),
     limits: {
       ...LIMITS,
-      ...(maybe(random, 0.2) && { sessionsMax: 4 }),
+      ...(maybe(random, 0.2) && { maxSessions: 4 }),
       ...(seed % 2 === 0 && { firstIndex: LATE_START }),
     },
     datagramBytes: pick(random, [1_200, 1_200, 9_000, 60_000]),

@@ -2,7 +2,7 @@
  *  the faults end, healed, and judged. */
 
 import type { NodeEvent } from "../../../src/node/events.ts";
-import { CONTRADICTION } from "../../../src/storage/log/state-replay.ts";
+import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
 import { Cluster } from "./cluster.ts";
 import { Healer, type Liveness } from "./liveness.ts";
 import { INVARIANTS } from "./invariants/index.ts";
@@ -52,7 +52,7 @@ export async function simulate(plan: Plan, watcher: RunWatcher = {}): Promise<Ru
     onEvent: (machine, event) => watcher.onEvent?.(machine, event, cluster.nowMs),
     onEnd: (machine, end) => {
       const text = "text" in end ? end.text : "";
-      if (end.type === "bug" || text.includes(CONTRADICTION))
+      if (end.type === "bug" || text.includes(CONTRADICTION_REASON))
         violations.push(`node ${machine.id} ended by a bug: ${text}`);
       cluster.schedule.at(cluster.nowMs + cluster.electionMs, () => {
         if (!healer.heldDown.has(machine)) machine.start();

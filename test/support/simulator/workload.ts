@@ -152,7 +152,7 @@ export class Workload {
         : large < 0.02
           ? between(random, 1_000, 65_536)
           : between(random, 1, 200);
-    const canName = this.#cluster.plan.limits.sessionsMax >= NAMED_SESSIONS_MIN;
+    const canName = this.#cluster.plan.limits.maxSessions >= NAMED_SESSIONS_MIN;
     if (roll < 0.25 && canName)
       return this.#newWish(count, bytes, null, `order ${this.#wishes + 1}`);
     const back = pick(random, [0, 0, 0, 1, 5]);

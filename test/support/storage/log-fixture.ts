@@ -15,11 +15,11 @@ import {
 } from "../../../src/protocol/record.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { clusterIdOf, writeIdentity } from "../../../src/storage/directory/identity.ts";
-import { creationOf } from "../../../src/storage/log/file-names.ts";
+import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   createStore,
-  type OpenStore,
+  type OpenedStore,
   openStore,
   type StoreOptions,
   type StoreProblem,
@@ -60,11 +60,11 @@ export const FOUNDED = { founding: FOUNDING, foundedMs: 1, member: true };
 export const MEMBER = { ...FRESH_IDENTITY, ...FOUNDED, cluster: "raft", id: 1 };
 
 export const SMALL: LogLimits = {
-  segmentBytesMin: 16_384,
-  segmentBytesMax: 65_536,
-  cacheBytesMax: 4_096,
+  minSegmentBytes: 16_384,
+  maxSegmentBytes: 65_536,
+  maxCacheBytes: 4_096,
   cachePageBytes: 2_048,
-  sessionsMax: 8,
+  maxSessions: 8,
 };
 
 type More = Partial<StoreOptions>;
@@ -74,7 +74,7 @@ export function options(disk: Disk, limits = SMALL, more: More = {}): StoreOptio
     disk,
     clusterId: CLUSTER_ID,
     incarnation: INCARNATION,
-    founding: FOUNDING,
+    bootstrapRecord: FOUNDING,
     nowMs: 0,
     onFatal: ({ message }) => {
       throw new Error(`unexpected: ${message}`);
@@ -90,14 +90,14 @@ export function create(disk: Disk, limits = SMALL): void {
 }
 
 /** Opens what must open. */
-export function open(disk: Disk, limits = SMALL, more?: More): OpenStore {
+export function open(disk: Disk, limits = SMALL, more?: More): OpenedStore {
   const store = tryOpen(disk, limits, more);
   if (!store.ok)
     throw new Error(`${store.problem}: ${store.reason} (${store.file} ${store.offset})`);
   return store;
 }
 
-export function tryOpen(disk: Disk, limits = SMALL, more?: More): OpenStore | StoreProblem {
+export function tryOpen(disk: Disk, limits = SMALL, more?: More): OpenedStore | StoreProblem {
   return openStore(options(disk, limits, more));
 }
 
@@ -126,7 +126,7 @@ export function nextRecord(
     clientId,
     firstSequence,
   };
-  return encodeRecord(head, encodePayloads(payloads), log.lastChain);
+  return encodeRecord(head, encodePayloads(payloads), log.lastChecksum);
 }
 
 export function appendText(
@@ -146,7 +146,7 @@ export function appendText(
 }
 
 /** A new log on a disk of its own. */
-export function begun(limits = SMALL, more?: More): OpenStore & { readonly disk: MemoryDisk } {
+export function begun(limits = SMALL, more?: More): OpenedStore & { readonly disk: MemoryDisk } {
   const disk = new MemoryDisk();
   create(disk, limits);
   return { ...open(disk, limits, more), disk };
@@ -173,7 +173,7 @@ export function flush(log: LogStore, done: (id: number) => void = () => {}, id =
 
 /** Flushes until nothing is pending. */
 export async function flushed(log: LogStore): Promise<void> {
-  while (log.writing || log.unflushedBytes > 0)
+  while (log.isFlushing || log.unflushedBytes > 0)
     await new Promise<void>((resolve) => {
       if (!flush(log, () => resolve())) setTimeout(resolve, 1);
     });
@@ -185,10 +185,10 @@ const TURNS_MAX = 10_000;
 /** What `read` gives once the log has looked for it, a step a turn. */
 export function found(log: LogStore, index: number, bytesMax = 1): LogRead | null {
   let read = log.read(index, bytesMax);
-  for (let turn = 1; read === null && log.isSought(index); turn += 1) {
+  for (let turn = 1; read === null && log.isReadPending(index); turn += 1) {
     if (turn > TURNS_MAX) throw new Error(`entry ${index} is sought for ever`);
     log.tick(turn);
-    log.endTurn();
+    log.releaseReadBuffers();
     read = log.read(index, bytesMax);
   }
   return read;
@@ -197,7 +197,7 @@ export function found(log: LogStore, index: number, bytesMax = 1): LogRead | nul
 /** Offers what another member sends; true when that healed a gap. */
 export async function heal(log: LogStore, records: Uint8Array): Promise<boolean> {
   const healed: boolean[] = [];
-  log.fillGap(records, () => healed.push(true));
+  log.repairFrom(records, () => healed.push(true));
   // The segment is written anew, a step a turn.
   for (let turn = 0; turn < 50 && healed.length === 0; turn += 1) {
     log.tick(0);
@@ -263,7 +263,7 @@ export function flipInside(disk: MemoryDisk, records: Uint8Array): void {
  *  behind it. */
 export function overfull(disk: MemoryDisk): readonly string[] {
   return disk.list().filter((name) => {
-    if (creationOf(name) === null) return false;
+    if (parseSegmentName(name) === null) return false;
     const file = disk.open(name, false);
     const [bytes, segmentBytes] = [file.size(), readU64(file.readSync(0, 24), 16)];
     file.close();

@@ -5,7 +5,7 @@ import { expect } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/os/disk.ts";
-import { type NameChange, nameChange, type NameRow } from "../../../src/protocol/leases.ts";
+import { type LeaseChange, leaseChange, type Lease } from "../../../src/protocol/leases.ts";
 import {
   type ControlCommand,
   readControlCommand,
@@ -18,14 +18,17 @@ import {
   type RecordKind,
 } from "../../../src/protocol/record.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
-import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
-import { Derived } from "../../../src/state/replicated-state.ts";
-import type { SessionRow } from "../../../src/state/session-table.ts";
-import type { Summary } from "../../../src/state/summary.ts";
+import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
+import { ReplicatedState } from "../../../src/state/replicated-state.ts";
+import type { ClientSession } from "../../../src/state/session-table.ts";
+import type { LogSummary } from "../../../src/state/summary.ts";
 import { initialStateOf } from "../../../src/storage/directory/identity.ts";
-import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+} from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
-import type { OpenStore } from "../../../src/storage/open.ts";
+import type { OpenedStore } from "../../../src/storage/open.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import {
   CLUSTER_ID,
@@ -59,7 +62,7 @@ export class Model {
   readonly disk: MemoryDisk;
   readonly tasks: (() => void)[] = [];
   readonly random: () => number;
-  store: OpenStore;
+  store: OpenedStore;
   /** The log in memory, record by record, with those in front of its base. */
   kept: Kept[] = [];
   /** Logs that a crash may bring back because no write after their truncation was acknowledged. */
@@ -165,11 +168,11 @@ export class Model {
     const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
     const rest = { periodMs: 5_000, position: null, after: lastIndex };
     const token = this.log.names.get(name)?.token ?? 1;
-    const change: NameChange =
+    const change: LeaseChange =
       this.random() < 0.5
         ? { type: "claim", name, kind: "reader", holder, ...rest }
         : { type: "release", name, token, forgets: this.random() < 0.5 };
-    return { kind: RECORD_KIND[change.type], payload: encode(nameChange, change) };
+    return { kind: RECORD_KIND[change.type], payload: encode(leaseChange, change) };
   }
 
   private keep(record: Uint8Array): void {
@@ -204,7 +207,7 @@ export class Model {
   /** Until nothing is under way; then all that was to be written is. */
   settle(): void {
     while (this.tasks.length > 0) this.runTask();
-    expect(this.log.writing).toBe(false);
+    expect(this.log.isFlushing).toBe(false);
   }
 
   commit(): void {
@@ -216,7 +219,7 @@ export class Model {
     for (const record of this.kept)
       if (record.head.lastIndex <= this.commitIndex)
         this.trimmedTo = Math.max(this.trimmedTo, decisionOf(record).firstEntry ?? 1);
-    this.log.committed(this.commitIndex);
+    this.log.markCommitted(this.commitIndex);
   }
 
   truncate(): void {
@@ -241,7 +244,7 @@ export class Model {
     this.truncations += 1;
     this.installedAt = this.truncations;
     this.kept = this.kept.filter(({ head }) => head.lastIndex <= before.lastIndex);
-    this.log.install(this.headBehind(before));
+    this.log.installSnapshot(this.headBehind(before));
     this.trimmedTo = Math.max(this.trimmedTo, before.lastIndex + 1);
     this.commitIndex = before.lastIndex;
     this.ackedIndex = Math.min(this.ackedIndex, before.lastIndex);
@@ -250,28 +253,28 @@ export class Model {
   /** Of another member's segment, which begins behind that record. */
   protected headBehind(before: RecordHeader): Uint8Array {
     const firstIndex = before.lastIndex + 1;
-    const derived = new Derived(initialStateOf(FOUNDING), SMALL.sessionsMax);
+    const derived = new ReplicatedState(initialStateOf(FOUNDING), SMALL.maxSessions);
     for (const record of this.kept)
-      if (record.head.lastIndex < firstIndex) derived.advance(record.head, decisionOf(record));
-    return encodeSegmentHead({
-      segmentBytes: this.limits.segmentBytesMin,
-      creation: 1 + this.pick(1_000),
+      if (record.head.lastIndex < firstIndex) derived.apply(record.head, decisionOf(record));
+    return encodeSegmentHeader({
+      segmentBytes: this.limits.minSegmentBytes,
+      segmentNumber: 1 + this.pick(1_000),
       clusterId: CLUSTER_ID,
       firstIndex,
       termBefore: before.term,
-      chainBefore: before.chain,
+      checksumBefore: before.chain,
       firstBatch: 1 + this.pick(1_000),
       logStart: 1 + this.pick(firstIndex),
       firstEntry: 1 + this.pick(firstIndex),
-      previous: this.pick(1_000),
-      derived: derived.headAt(firstIndex, 1 + this.pick(firstIndex)),
+      previousSegment: this.pick(1_000),
+      snapshot: derived.snapshotBefore(firstIndex, 1 + this.pick(firstIndex)),
     });
   }
 
   /** Some old record, wherever it is. */
   read(): void {
     this.log.read(1 + this.pick(this.log.lastIndex), 1);
-    this.log.endTurn();
+    this.log.releaseReadBuffers();
   }
 
   tick(): void {
@@ -299,7 +302,7 @@ export class Model {
     this.older = [];
     this.ackedIndex = log.lastIndex;
     this.commitIndex = Math.min(this.commitIndex, log.lastIndex);
-    log.committed(this.commitIndex);
+    log.markCommitted(this.commitIndex);
     this.term = Math.max(this.term, this.store.hardState.term);
     this.check();
   }
@@ -318,31 +321,31 @@ export class Model {
       runsOf(kept.filter((record) => !isPast(record))),
       configurationsOf(kept, baseIndex),
     ]);
-    expect(log.summary.keep).toEqual(summaryOf(kept).keep);
+    expect(log.summary.retention).toEqual(summaryOf(kept).retention);
     expect(namesIn(log.names)).toEqual(namesOf(kept));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstEntry;
     if (this.installedAt !== null) return;
     expect(log.firstEntry).toBeGreaterThan(baseIndex);
-    const snapshot = decodeSegmentHead(log.snapshotHead()!);
-    if (typeof snapshot === "string" || snapshot.derived === null) throw new Error("no snapshot");
+    const snapshot = decodeSegmentHeader(log.readSnapshot()!);
+    if (typeof snapshot === "string" || snapshot.snapshot === null) throw new Error("no snapshot");
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
-    const { summary } = snapshot.derived;
-    const derived = new Derived(snapshot.derived, SMALL.sessionsMax);
+    const { summary } = snapshot.snapshot;
+    const derived = new ReplicatedState(snapshot.snapshot, SMALL.maxSessions);
     const session = derived.sessions.get.bind(derived.sessions);
     expectTold({ summary, session }, kept.filter(isPast));
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
-    expect(namesIn(derived.names)).toEqual(namesOf(kept.filter(isPast)));
+    expect(namesIn(derived.leases)).toEqual(namesOf(kept.filter(isPast)));
   }
 }
 
 /** What was acknowledged is there; what else is there was once the log; nothing is called damage.
  *  All records, with those in front of the log's base. */
 export function foundBy(
-  { log, voteFromCommitIndex }: OpenStore,
+  { log, voteFromCommitIndex }: OpenedStore,
   { logs, ackedIndex, gone }: Promised,
 ): Kept[] {
-  expect([log.damage, voteFromCommitIndex]).toEqual([[], 0]);
+  expect([log.corruptRanges, voteFromCommitIndex]).toEqual([[], 0]);
   expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
   expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
   expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
@@ -356,12 +359,12 @@ export function foundBy(
 }
 
 /** The rows by their names. */
-function namesIn(table: NameTable): ReadonlyMap<string, NameRow> {
-  return new Map([...table.open].map((row) => [row.name, row]));
+function namesIn(table: LeaseTable): ReadonlyMap<string, Lease> {
+  return new Map([...table.active].map((row) => [row.name, row]));
 }
 
-function namesOf(records: readonly Kept[]): ReadonlyMap<string, NameRow> {
-  const table = new NameTable(NO_NAMES);
+function namesOf(records: readonly Kept[]): ReadonlyMap<string, Lease> {
+  const table = new LeaseTable(NO_LEASES);
   for (const record of records) {
     const { change } = decisionOf(record);
     if (change !== undefined) table.apply(change, record.head.firstIndex, record.head.timeMs);
@@ -392,8 +395,8 @@ function configurationsOf(records: readonly Kept[], baseIndex: LogIndex): readon
 }
 
 /** What of a summary has nothing to do with clients. */
-function summaryOf(records: readonly Kept[]): Omit<Summary, "lastUserIndex" | "forgottenAt"> {
-  let { trim, keep, format } = initialStateOf(FOUNDING).summary;
+function summaryOf(records: readonly Kept[]): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
+  let { trim, retention: keep, format } = initialStateOf(FOUNDING).summary;
   for (const record of records) {
     const { firstIndex: index } = record.head;
     const { firstEntry, keep: rule, format: raised = format } = decisionOf(record);
@@ -404,24 +407,24 @@ function summaryOf(records: readonly Kept[]): Omit<Summary, "lastUserIndex" | "f
   }
   const recordBytes = records.reduce((sum, { head }) => sum + head.bytes, 0);
   const newestTimeMs = Math.max(0, ...records.map(({ head }) => head.timeMs));
-  return { trim, keep, recordBytes, newestTimeMs, format };
+  return { trim, retention: keep, recordBytes, newestTimeMs, format };
 }
 
 /** Sessions and users' entries as these records make them. */
 function expectTold(told: Pick<LogStore, "session" | "summary">, records: readonly Kept[]): void {
   const users = records.flatMap(({ head }) => (head.kind === RECORD_KIND.user ? [head] : []));
-  const sessions = new Map<string, SessionRow>();
-  let forgottenAt = 0;
+  const sessions = new Map<string, ClientSession>();
+  let evictedUpTo = 0;
   for (const { clientId, firstSequence, count, lastIndex } of users) {
     sessions.delete(clientId);
     sessions.set(clientId, { lastSequence: firstSequence + count - 1, lastIndex });
-    if (sessions.size <= SMALL.sessionsMax) continue;
+    if (sessions.size <= SMALL.maxSessions) continue;
     const [oldest = "", row] = [...sessions.entries()][0] ?? [];
-    forgottenAt = Math.max(forgottenAt, row?.lastIndex ?? 0);
+    evictedUpTo = Math.max(evictedUpTo, row?.lastIndex ?? 0);
     sessions.delete(oldest);
   }
-  expect(told.summary.lastUserIndex).toBe(users.at(-1)?.lastIndex ?? 0);
-  expect(told.summary.forgottenAt).toBe(forgottenAt);
+  expect(told.summary.lastClientIndex).toBe(users.at(-1)?.lastIndex ?? 0);
+  expect(told.summary.evictedUpTo).toBe(evictedUpTo);
   for (const { clientId } of users) expect(told.session(clientId)).toEqual(sessions.get(clientId));
 }
 

@@ -16,7 +16,7 @@ import {
 } from "../../../src/cli/supervisor/lease-runner.ts";
 import type { Ended } from "../../../src/cli/supervisor/watchdog.ts";
 import { type LogEntry, RaftError } from "../../../src/client/types.ts";
-import type { NameKind, NameRow } from "../../../src/protocol/leases.ts";
+import type { LeaseKind, Lease } from "../../../src/protocol/leases.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 import { pageOf } from "../../support/http/fake-log.ts";
 import { at } from "../../support/cli/cli-fixture.ts";
@@ -107,7 +107,7 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
   return { time, calls, count, said, runs, claimants, holder, signal };
 }
 
-function row(changes: Partial<NameRow> = {}): NameRow {
+function row(changes: Partial<Lease> = {}): Lease {
   return {
     name: "vip",
     kind: "lock",
@@ -464,7 +464,7 @@ describe("raft consume", () => {
 });
 
 describe("the list of", () => {
-  const list = (kind: NameKind, rows: readonly NameRow[], lastEntry = 4_112): readonly string[] =>
+  const list = (kind: LeaseKind, rows: readonly Lease[], lastEntry = 4_112): readonly string[] =>
     renderNames(kind, rows, { nowMs: at(14, 10), countFrom: 1, lastEntry, parent: null }).split(
       "\n",
     );

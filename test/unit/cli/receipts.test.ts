@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { entryLine, receiptText, summaryLine } from "../../../src/cli/output/receipts.ts";
 import { entryJson } from "../../../src/client/json.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import type { NameChange } from "../../../src/protocol/leases.ts";
+import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import { receipt } from "../../support/cli/cli-fixture.ts";
 
 function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): LogEntry {
@@ -62,7 +62,7 @@ describe("an entry of raft log", () => {
   } as const;
   const lease = { name: "x", token: 4 };
 
-  it.each<[NameChange, string, object]>([
+  it.each<[LeaseChange, string, object]>([
     [
       { ...claim, kind: "reader" },
       'consumer "x" started by ana@lab-07',

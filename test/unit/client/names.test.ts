@@ -74,7 +74,7 @@ describe("a name of the user's own", () => {
     const { clientId } = parseRequestId(NAME.requestId);
     expect(cluster.host.heads.at(-1)?.clientId).toBe(clientId);
     cluster.host.forgotten.add(clientId);
-    cluster.host.forgottenAt = at;
+    cluster.host.evictedUpTo = at;
     cluster.host.commitIndex = at;
     const error = await failure(cluster, sent);
     expect(error.exitCode).toBe(8);
@@ -86,7 +86,7 @@ describe("a name of the user's own", () => {
     const { cluster, client } = await connectedWith("first");
     for (let at = 0; at < 20; at++) cluster.host.noop();
     cluster.host.commitIndex = cluster.host.lastIndex;
-    cluster.host.forgottenAt = cluster.host.lastIndex;
+    cluster.host.evictedUpTo = cluster.host.lastIndex;
     await cluster.time.settled(client.send("x", NAME));
     expect(cluster.committed()).toEqual(["first", "x"]);
   });

@@ -124,7 +124,7 @@ describe("send", () => {
       const { clientId = "" } = cluster.host.heads.at(-1) ?? {};
       cluster.forget(clientId, 15);
       await cluster.time.settled(client.send("second"));
-      cluster.host.forgottenAt = cluster.host.lastIndex + 5;
+      cluster.host.evictedUpTo = cluster.host.lastIndex + 5;
       for (let at = 0; at < 20; at++) cluster.host.noop();
       cluster.host.commitIndex = cluster.host.lastIndex;
       const last = cluster.host.heads.findLast(({ kind }) => kind === RECORD_KIND.user)?.lastIndex;

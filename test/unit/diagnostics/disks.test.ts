@@ -42,7 +42,7 @@ describe("the time until a disk is full", () => {
     return {
       ...place,
       recordBytes: 1e9,
-      lastUserIndex: place.lastIndex,
+      lastClientIndex: place.lastIndex,
       newestTimeMs: (at + 1) * DAY_MS,
     };
   });

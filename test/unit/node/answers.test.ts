@@ -62,7 +62,7 @@ function ask(world: MemberWorld, step: number, answer: Answer): boolean {
   const clientId = String(isLarge ? 100 + step : rolls.below(20)).padStart(32, "0");
   const { lastSequence = 0 } = log.session(clientId) ?? {};
   const firstSequence = Math.max(1, lastSequence + rolls.below(4));
-  const ifLast = rolls.oneIn(4) ? Math.max(0, log.summary.lastUserIndex - rolls.below(2)) : null;
+  const ifLast = rolls.oneIn(4) ? Math.max(0, log.summary.lastClientIndex - rolls.below(2)) : null;
   const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
   const request = { clientId, firstSequence, count: 1, bornAt: 0, ifLast, payloads };
   member.appends.offer({ type: "append", ...request }, answer, nowMs);

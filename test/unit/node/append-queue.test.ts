@@ -175,7 +175,7 @@ describe("the leader's append queue", () => {
   it("a forgotten session is refused, never executed again", () => {
     const { leader, offer, answers } = new QueueStage();
     for (let at = 0; at < 10; at++) leader.noop();
-    leader.forgottenAt = 5;
+    leader.evictedUpTo = 5;
     leader.commitIndex = 5;
     offer(A, 1, { bornAt: 4, name: "old" });
     offer(A, 3, { bornAt: 4, name: "old too" });
@@ -187,7 +187,7 @@ describe("the leader's append queue", () => {
   it("nobody is called forgotten while the leader knows of less than was forgotten", () => {
     const { leader, offer, answers } = new QueueStage();
     for (let at = 0; at < 10; at++) leader.noop();
-    leader.forgottenAt = 5;
+    leader.evictedUpTo = 5;
     leader.commitIndex = 4;
     offer(A, 1, { bornAt: 4, name: "as late as can be" });
     expect(answers()).toEqual(["as late as can be busy"]);
@@ -297,7 +297,11 @@ class Stage {
   goesOn(nowMs: number): boolean {
     const { role, commitIndex, unflushedBytes, writing } = this;
     const core = { role, commitIndex, lastIndex: 7 } as Core;
-    return this.groupCommit.goesOn(core, { unflushedBytes, writing } as LogStore, nowMs);
+    return this.groupCommit.goesOn(
+      core,
+      { unflushedBytes, isFlushing: writing } as LogStore,
+      nowMs,
+    );
   }
 }
 
@@ -333,7 +337,7 @@ it("never waits for as much as the leader may have in flight to it", () => {
   const groupCommit = new GroupCommit(212_992);
   const core = { role: "follower", commitIndex: 7, lastIndex: 7 } as Core;
   const goesOn = (unflushedBytes: number): boolean =>
-    groupCommit.goesOn(core, { unflushedBytes, writing: false } as LogStore, 100);
+    groupCommit.goesOn(core, { unflushedBytes, isFlushing: false } as LogStore, 100);
   expect(goesOn(50_000)).toBe(true);
   expect(goesOn(212_992 / 4)).toBe(false);
 });

@@ -16,15 +16,15 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
     closedSegments: closed.map((recordBytes, at) => ({
       firstIndex: at * 10 + 1,
       lastIndex: at * 10 + 10,
-      lastUserIndex: at * 10 + 10,
+      lastClientIndex: at * 10 + 10,
       recordBytes,
       newestTimeMs: at + 1,
     })),
     recordBytes: closed.reduce((sum, bytes) => sum + bytes, inUse),
     firstEntry,
-    committedIndex: 0,
-    names: { open: [] },
-    summary: { trim: { index: 0, firstEntry }, keep: { index: 0, rule: ALL } },
+    commitIndex: 0,
+    names: { active: [] },
+    summary: { trim: { index: 0, firstEntry }, retention: { index: 0, rule: ALL } },
   };
 }
 
@@ -83,24 +83,24 @@ describe("a rule that is typed", () => {
     const { keeping, written, log } = leader();
     const answer = { index: 34, response: { type: "kept", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.summary.keep = { index: 33, rule };
+    log.summary.retention = { index: 33, rule };
     log.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([
       { kind: RECORD_KIND.keep, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
-    log.summary.keep = { index: 40, rule: ALL };
+    log.summary.retention = { index: 40, rule: ALL };
     expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
     expect(written).toHaveLength(2);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {
     const { keeping, written, log } = leader();
-    log.summary.keep = { index: 33, rule };
+    log.summary.retention = { index: 33, rule };
     keeping.look(0);
     expect(written).toEqual([]);
-    log.summary.keep = { index: 32, rule };
+    log.summary.retention = { index: 32, rule };
     keeping.look(0);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
     log.summary.trim = { index: 33, firstEntry: 11 };
@@ -110,7 +110,7 @@ describe("a rule that is typed", () => {
 
   it("waits for a leader that knows what it inherited", () => {
     const { keeping, written, log, core } = leader();
-    log.summary.keep = { index: 5, rule };
+    log.summary.retention = { index: 5, rule };
     core.commitIndex = 31;
     keeping.look(0);
     expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
@@ -143,7 +143,7 @@ describe("entries that are let go once", () => {
 it("entries go by their age once most voters have agreed on the time for long enough", () => {
   const { keeping, log, written, time } = leader();
   expect(keeping.isTimeless).toBe(false);
-  log.summary.keep = { index: 5, rule: { bytes: null, ageMs: 5 } };
+  log.summary.retention = { index: 5, rule: { bytes: null, ageMs: 5 } };
   keeping.look(0);
   expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
   time.steady = 8;

@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { Member } from "../../../src/node/replica/replica.ts";
-import type { NameAsk } from "../../../src/protocol/leases.ts";
+import type { LeaseRequest } from "../../../src/protocol/leases.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
 import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
@@ -35,7 +35,7 @@ class Lab {
     return log.names.get("vip")?.token;
   }
 
-  ask(ask: NameAsk): readonly Response[] {
+  ask(ask: LeaseRequest): readonly Response[] {
     const told: Response[] = [];
     this.leader!.offerName(ask, (response) => void told.push(response), this.world.nowMs);
     return told;

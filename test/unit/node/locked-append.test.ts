@@ -2,7 +2,7 @@
  *  of tests are those of other designs' mistakes. */
 
 import { describe, expect, it } from "vitest";
-import type { NameChange } from "../../../src/protocol/leases.ts";
+import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import { A, QueueStage } from "../../support/node/append-queue-fixture.ts";
 
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
@@ -23,7 +23,7 @@ class ReleasedLock extends QueueStage {
   }
 
   /** Puts a record into the log. */
-  #change(change: NameChange): void {
+  #change(change: LeaseChange): void {
     this.leader.noop();
     this.leader.names.apply(change, this.leader.lastIndex, 0);
   }

@@ -8,10 +8,10 @@ import type { MemberParts } from "../../../src/node/replica/replica.ts";
 import { type Answer, refused } from "../../../src/node/responses.ts";
 import {
   hasUnknownOutcome,
-  type NameAsk,
-  nameChange,
-  type NameKind,
-  REMEMBERED_JOBS_MAX,
+  type LeaseRequest,
+  leaseChange,
+  type LeaseKind,
+  MAX_FINISHED_JOBS,
 } from "../../../src/protocol/leases.ts";
 import {
   decodeControlCommand,
@@ -19,24 +19,24 @@ import {
   type RecordKind,
 } from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
-import { NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 
 const T = 5_000;
 const HOUR_MS = 3_600_000;
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
-function claim(holder: typeof ANA, kind: NameKind = "lock"): NameAsk {
+function claim(holder: typeof ANA, kind: LeaseKind = "lock"): LeaseRequest {
   const rest = { name: "vip", periodMs: T, position: null, after: 1_000_000 };
   return { type: "claim", kind, holder, ...rest };
 }
 
-const look = (token: number): NameAsk => ({ type: "look", name: "vip", token });
+const look = (token: number): LeaseRequest => ({ type: "look", name: "vip", token });
 
 /** A leader since the time 0, of whose log nothing is committed but by `commit`. */
 class Leader {
   nowMs = 0;
-  readonly log = { acceptsEntries: true, lastIndex: 10, names: new NameTable(NO_NAMES) };
+  readonly log = { acceptsEntries: true, lastIndex: 10, names: new LeaseTable(NO_LEASES) };
   readonly core = { commitIndex: 10 };
   /** Questions whose round is under way. */
   readonly rounds: Answer[] = [];
@@ -67,12 +67,12 @@ class Leader {
   }
 
   /** The token of a claim that was written; null: it was not. */
-  claim(holder: typeof ANA, kind?: NameKind): number | null {
+  claim(holder: typeof ANA, kind?: LeaseKind): number | null {
     return this.names.offer(claim(holder, kind), () => {}, this.nowMs)?.index ?? null;
   }
 
   /** What is said to a question once a round confirms this leader, or (false) deposes it. */
-  ask(ask: NameAsk, isConfirmed = true): Response | undefined {
+  ask(ask: LeaseRequest, isConfirmed = true): Response | undefined {
     const told: Response[] = [];
     expect(this.names.offer(ask, (response) => void told.push(response), this.nowMs)).toBeNull();
     this.answerRounds(isConfirmed);
@@ -265,7 +265,7 @@ describe("a question", () => {
     leader.claim(ANA);
     leader.commit();
     const release = { type: "release", name: "vip", token: 11, forgets: false } as const;
-    leader.append(RECORD_KIND.release, encode(nameChange, release));
+    leader.append(RECORD_KIND.release, encode(leaseChange, release));
     expect(leader.holder).toBeUndefined();
     expect(leader.ask({ type: "look", name: null, token: 0 })).toMatchObject({ rows: [{}] });
   });
@@ -322,7 +322,7 @@ describe("a leader with 1,024 unfinished jobs", () => {
 
   it("forgets an unfinished job by the same limit as a finished one", () => {
     const leader = leaderWithFullTable();
-    for (let at = 0; at < REMEMBERED_JOBS_MAX; at++) startJob(leader, `later ${at}`);
+    for (let at = 0; at < MAX_FINISHED_JOBS; at++) startJob(leader, `later ${at}`);
     expect(leader.log.names.get("job 0")).toBeDefined();
     startJob(leader, "one more");
     expect(leader.log.names.get("job 0")).toBeUndefined();

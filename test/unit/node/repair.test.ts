@@ -14,10 +14,10 @@ const ANSWER = { type: "heal", firstIndex: 5, bytes: new Uint8Array(0) } as cons
 function setUp(): { repair: Repair; log: { from: number; brings: number } } {
   const log = { from: 5, brings: 0 };
   const store = {
-    get damage() {
+    get corruptRanges() {
       return log.from > 7 ? [] : [{ from: log.from, to: 7 }];
     },
-    fillGap(_: Uint8Array, repaired: () => void) {
+    repairFrom(_: Uint8Array, repaired: () => void) {
       log.from += log.brings;
       if (log.from > 7) repaired();
     },
@@ -55,7 +55,7 @@ describe("repair", () => {
 });
 
 it("what was let go is answered with the head of this log, up to the last entry in front of it", () => {
-  const log = { baseIndex: 10, firstEntry: 12, snapshotHead: () => ANSWER.bytes, read: () => null };
+  const log = { baseIndex: 10, firstEntry: 12, readSnapshot: () => ANSWER.bytes, read: () => null };
   const repair = new Repair(log as unknown as LogStore);
   const supplied = [10, 11].map((from) => repair.supply({ type: "needRecords", from, to: 20 }));
   expect(supplied).toMatchObject([{ type: "heal", firstIndex: 11 }, null]);
@@ -80,11 +80,11 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   };
   await write();
   let nowMs = 1_000;
-  const readStored: LogStore["readStored"] = (...wanted) => {
+  const readFromDisk: LogStore["readFromDisk"] = (...wanted) => {
     nowMs += STEP_MS;
-    return log.readStored(...wanted);
+    return log.readFromDisk(...wanted);
   };
-  const slow = Object.create(log, { readStored: { value: readStored } }) as LogStore;
+  const slow = Object.create(log, { readFromDisk: { value: readFromDisk } }) as LogStore;
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
   const scrub = new Scrub(slow, { ...clock, after: () => () => {}, defer: () => {} });
   /** Runs until a round has ended; gives the part of that time that went into it. */
@@ -96,7 +96,7 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
       nowMs = turnMs;
       log.tick(nowMs);
       scrub.tick();
-      log.endTurn();
+      log.releaseReadBuffers();
       workedMs += nowMs - turnMs + TURN_MS;
       if (scrub.endedMs !== endedMs) return workedMs / (nowMs - beganMs);
     }
@@ -106,10 +106,10 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   flipInside(disk, records[80]!);
   flipInside(disk, records[20]!);
   expect(round()).toBeLessThan(0.02);
-  expect(log.damage).toMatchObject([{ from: 21, to: 21 }]);
+  expect(log.corruptRanges).toMatchObject([{ from: 21, to: 21 }]);
   flipInside(disk, records[40]!);
   expect(scrub.nextDeadlineMs()).toBeGreaterThan(DAY_MS);
   round();
-  expect(log.damage.map(({ from }) => from)).toEqual([21, 41, 81]);
+  expect(log.corruptRanges.map(({ from }) => from)).toEqual([21, 41, 81]);
   log.close();
 });

@@ -17,7 +17,10 @@ import {
 import type { AppendOrder } from "../../../src/raft/types.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+} from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
@@ -69,19 +72,19 @@ function follower(
   };
   const log = {
     lastIndex: held.length,
-    lastChain: held.length === 0 ? SEED : chainOf(held.at(-1) ?? new Uint8Array(8)),
-    chainAt: (index: number) => {
+    lastChecksum: held.length === 0 ? SEED : chainOf(held.at(-1) ?? new Uint8Array(8)),
+    checksumAt: (index: number) => {
       const bytes = held[index - 1];
-      return bytes === undefined ? undefined : { chain: chainOf(bytes), lastIndex: index };
+      return bytes === undefined ? undefined : { checksum: chainOf(bytes), lastIndex: index };
     },
     read: (index: number) => {
       const bytes = held[index - 1];
       return bytes === undefined ? null : { bytes, firstIndex: index, lastIndex: index };
     },
-    isSought: () => false,
+    isReadPending: () => false,
     truncate: (index: number, chain: number) => done.push(`truncate ${index} behind ${chain}`),
     append: (bytes: Uint8Array) => done.push(`append ${bytes.length}`),
-    letGo: (firstEntry: number) => done.push(`let go before ${firstEntry}`),
+    trimBefore: (firstEntry: number) => done.push(`let go before ${firstEntry}`),
   };
   return { core: core as unknown as Core, log: log as unknown as LogStore, stepped, done };
 }
@@ -216,7 +219,7 @@ describe("a leader's send order", () => {
           read.push(index, bytesMax);
           return { bytes: second, firstIndex: 2, lastIndex: 2, prevChain: 9 };
         },
-        chainAt: (index: number) => ({ chain: 77, lastIndex: index }),
+        checksumAt: (index: number) => ({ checksum: 77, lastIndex: index }),
       },
       endpoint: {
         send: (_: unknown, frame: Frame, isBackground: boolean) =>
@@ -273,7 +276,7 @@ describe("the comparison of committed chains", () => {
     expect(check.differs(at(3, 1))).toBe(false);
     const behind = { commitIndex: 1, termAt: () => 1 } as unknown as Core;
     expect(new ChainCheck(behind, log).differs(at(2, 1))).toBe(false);
-    const seeking = { chainAt: () => undefined } as unknown as LogStore;
+    const seeking = { checksumAt: () => undefined } as unknown as LogStore;
     expect(new ChainCheck(core, seeking).differs(at(2, 1))).toBe(false);
   });
 
@@ -349,7 +352,7 @@ it("sends a follower that is behind its old records last", () => {
 // say anything.
 
 const { log } = begun();
-const whole = log.snapshotHead()!;
+const whole = log.readSnapshot()!;
 const configuration = { index: 0, members: [] };
 
 function snapshot(bytes: Uint8Array, lastIndex = 0, lastTerm = 0): string | null {
@@ -374,11 +377,11 @@ describe("a snapshot's head", () => {
   });
 
   it("is dropped when it is another cluster's, or says nothing of what lies before it", () => {
-    const head = decodeSegmentHead(whole);
+    const head = decodeSegmentHeader(whole);
     if (typeof head === "string") throw new Error(head);
-    const foreign = encodeSegmentHead({ ...head, clusterId: "ab".repeat(16) });
+    const foreign = encodeSegmentHeader({ ...head, clusterId: "ab".repeat(16) });
     expect(snapshot(foreign)).toContain("another cluster");
-    expect(snapshot(encodeSegmentHead({ ...head, derived: null }))).toContain(
+    expect(snapshot(encodeSegmentHeader({ ...head, snapshot: null }))).toContain(
       "does not contain the replicated state",
     );
   });

@@ -5,8 +5,8 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { segmentNames } from "../../../src/storage/log/file-names.ts";
-import { readSegmentHead } from "../../../src/storage/log/segment-file.ts";
+import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
+import { readSegmentHeader } from "../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { BackupWriter, ConcurrentBackup, OfflineLog } from "../../../src/storage/offline/backup.ts";
 import { verifyDisk } from "../../../src/storage/offline/inspect.ts";
@@ -106,8 +106,10 @@ describe("a backup", () => {
     }
     // No head tells what those before it do.
     const told = disk.list().flatMap((name) => {
-      const head = readSegmentHead(disk.open(name, false), true);
-      return typeof head === "string" ? [] : (head.derived?.runs.map(({ term }) => term) ?? []);
+      const head = readSegmentHeader(disk.open(name, false), true);
+      return typeof head === "string"
+        ? []
+        : (head.snapshot?.termRuns.map(({ term }) => term) ?? []);
     });
     expect(told).toEqual([...new Set(told)]);
     const before = filesOf(disk);
@@ -249,7 +251,7 @@ describe("two concurrent backup runs", () => {
       for (const name of order) runs[name as "a" | "b"].next();
       expect(finishedAt).not.toEqual([]);
       expect(opened(disk).lastIndex).toBe(Math.max(...finishedAt));
-      expect(disk.list()).toEqual(segmentNames(disk));
+      expect(disk.list()).toEqual(listSegmentNames(disk));
       expect(verifyDisk(disk).ok).toBe(true);
     }
   });
@@ -284,7 +286,7 @@ describe("damage in a backup", () => {
       backUp(log, disk);
       await grow(log, 5);
     }
-    return { disk, names: segmentNames(disk) };
+    return { disk, names: listSegmentNames(disk) };
   }
 
   it("of any bit is seen by verify, which names the file", async () => {
@@ -341,7 +343,7 @@ describe("a stopped node's log", () => {
 
   it("is read without changing anything, a copy's too", async () => {
     const { disk, all } = await stopped();
-    expect(segmentNames(disk).length).toBeGreaterThan(3);
+    expect(listSegmentNames(disk).length).toBeGreaterThan(3);
     const before = filesOf(disk);
     expect(heldTexts(disk)).toEqual(all);
     expect(heldTexts(disk.copy())).toEqual(all);
@@ -357,7 +359,7 @@ describe("a stopped node's log", () => {
     expect(log?.read(21, 0).firstIndex).toBe(21);
     log?.close();
     // Without its head a segment tells nothing: what is asked for may lie behind it.
-    disk.overwrite(segmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
+    disk.overwrite(listSegmentNames(disk)[0] ?? "", 20, new Uint8Array(8));
     expect(() => heldTexts(disk)).toThrow(CorruptionError);
     const rest = heldTexts(disk, 50);
     expect(rest.length).toBeGreaterThan(10);
@@ -367,7 +369,7 @@ describe("a stopped node's log", () => {
   it("is read up to its last segment where that one is lost", async () => {
     const { disk, all } = await stopped();
     const isUsed = (name: string): boolean => /[1-9a-f]/.test(filesOf(disk).get(name) ?? "");
-    const newest = segmentNames(disk).findLast(isUsed) ?? "";
+    const newest = listSegmentNames(disk).findLast(isUsed) ?? "";
     disk.overwrite(newest, 20, new Uint8Array(8));
     expect(OfflineLog.open(disk, undefined, SMALL)?.corruption).toMatchObject({ file: newest });
     const rest = heldTexts(disk);

@@ -4,7 +4,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../../src/base/buggify.ts";
 import { type Disk, type DiskError, DiskFailure } from "../../../src/os/disk.ts";
-import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import { BLOCK_BYTES } from "../../../src/storage/log/segment-file.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
@@ -32,7 +32,7 @@ describe("a stopped log", () => {
   it("that lost any of its files is refused", async () => {
     const entries = Array.from({ length: 30 }, (_, at) => `${at} ${"x".repeat(2_000)}`);
     const origin = await sealedLog(entries);
-    const used = segmentNames(origin);
+    const used = listSegmentNames(origin);
     expect(used.length).toBeGreaterThan(3);
     for (const name of used.slice(0, -1)) {
       const disk = origin.copy();
@@ -47,7 +47,7 @@ describe("a stopped log", () => {
 describe("damage", () => {
   it("that is not repaired does not keep a node from following, nor from restarting", async () => {
     const disk = await sealedLog(ENTRIES);
-    const last = segmentNames(disk).at(-2) ?? "";
+    const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
     for (let start = 0; start < 3; start += 1) {
       const store = open(disk);
@@ -67,8 +67,8 @@ it("what a disk that has failed does not give is not called damaged", async () =
     disk.faults.push({ operation: "read", path: ".log", code: "EIO", after: 0 });
   expect(log.read(1, 1)).toBeNull();
   expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
-  expect(log.isSought(1)).toBe(true);
-  expect(log.damage).toEqual([]);
+  expect(log.isReadPending(1)).toBe(true);
+  expect(log.corruptRanges).toEqual([]);
 });
 
 describe("a restart", () => {
@@ -77,9 +77,9 @@ describe("a restart", () => {
     await written(first.log, 1, ["x"]);
     disk.crash();
     open(disk).log.close();
-    const files = segmentNames(disk);
+    const files = listSegmentNames(disk);
     for (let start = 0; start < 3; start += 1) open(disk).log.close();
-    expect(segmentNames(disk)).toEqual(files);
+    expect(listSegmentNames(disk)).toEqual(files);
   });
 });
 
@@ -115,7 +115,7 @@ it.each([
   disk.crash();
   ({ log } = open(disk));
   expect(log.lastIndex).toBe(index + 1);
-  expect(log.damage).toMatchObject([{ from: index, to: index }]);
+  expect(log.corruptRanges).toMatchObject([{ from: index, to: index }]);
   expect(await heal(log, rotten)).toBe(true);
   expect(texts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
   log.close();
@@ -159,8 +159,8 @@ it("is damage that others repair, wherever it lies in an old segment", async () 
       onFatal: (error) => void failed.push(error),
     });
     for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
-    for (; log.damage.length > 0 && healed < 100; healed++) {
-      const copy = whole.readStored(log.damage[0]!.from, 1 << 20)!.bytes.slice();
+    for (; log.corruptRanges.length > 0 && healed < 100; healed++) {
+      const copy = whole.readFromDisk(log.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
       await heal(log, copy);
     }
     expect(failed, `block ${block}`).toEqual([]);
@@ -176,8 +176,8 @@ it("is repaired by several answers, also where each comes once more when the nex
   const { log } = open(spoilt(await sealedLog(ENTRIES), 1));
   for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
   let late: Uint8Array | null = null;
-  for (let answers = 0; answers < 10 && log.damage.length > 0; answers++) {
-    const next = whole.readStored(log.damage[0]!.from, 1)!.bytes.slice();
+  for (let answers = 0; answers < 10 && log.corruptRanges.length > 0; answers++) {
+    const next = whole.readFromDisk(log.corruptRanges[0]!.from, 1)!.bytes.slice();
     await heal(log, next);
     if (late !== null) await heal(log, late);
     late = next;
@@ -190,7 +190,7 @@ it("is repaired in the segment in use, though nothing more is appended", async (
   const right = await written(log, 1, ["x".repeat(200)]);
   await written(log, 1, ["two"]);
   flipInside(disk, right);
-  expect(log.readStored(1, 1)).toBeNull();
+  expect(log.readFromDisk(1, 1)).toBeNull();
   // The first answer ends the segment.
   await heal(log, right);
   expect(await heal(log, right)).toBe(true);
@@ -210,8 +210,8 @@ it("brings no segment back that was let go while it was written anew", async () 
   flipInside(disk, right);
   expect(found(log, 2)).toBeNull();
   await heal(log, right);
-  log.committed(ENTRIES.length);
-  log.letGo(ENTRIES.length);
+  log.markCommitted(ENTRIES.length);
+  log.trimBefore(ENTRIES.length);
   await settled();
   const left = (): readonly string[] => disk.list().filter((name) => name.startsWith(OLD));
   expect(left()).toEqual([`${OLD}.healing`]);
@@ -230,7 +230,7 @@ it("is not filled with what was never committed, also where more damage follows 
   first.close();
   for (const record of right) flipInside(disk, record);
   const { log } = open(disk);
-  expect(log.damage.map(({ from }) => from)).toEqual([2, 3]);
+  expect(log.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
   expect(await heal(log, wrong)).toBe(false);
   for (const record of right) await heal(log, record);
   expect(texts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
@@ -245,7 +245,7 @@ describe("a truncation", () => {
     const right = found(log, 2)!.bytes.slice();
     flipInside(disk, right);
     expect(found(log, 2)).toBeNull();
-    log.fillGap(right, () => {});
+    log.repairFrom(right, () => {});
     log.truncate(8);
     for (let turn = 0; turn < 50; turn++) {
       log.tick(0);
@@ -254,7 +254,7 @@ describe("a truncation", () => {
     disk.powerCut(() => 1);
     const { log: after } = open(disk);
     for (let index = 1; index <= after.lastIndex; index++) found(after, index);
-    expect(after.damage.filter(({ from }) => from !== 2)).toEqual([]);
+    expect(after.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
   it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
@@ -267,14 +267,14 @@ describe("a truncation", () => {
     open(disk).log.close();
     flipInside(disk, right);
     const { log, voteFromCommitIndex } = open(disk);
-    expect([log.derivedKnown, voteFromCommitIndex, log.damage]).toEqual([true, 0, []]);
+    expect([log.isStateKnown, voteFromCommitIndex, log.corruptRanges]).toEqual([true, 0, []]);
     log.truncate(5);
-    expect([log.derivedKnown, log.damagedTo]).toEqual([false, 4]);
+    expect([log.isStateKnown, log.lostUpTo]).toEqual([false, 4]);
     await written(log, 2, ["new"], { sequence: 5 });
-    expect(log.derivedKnown).toBe(false);
-    expect(log.damage).toMatchObject([{ from: 3 }]);
+    expect(log.isStateKnown).toBe(false);
+    expect(log.corruptRanges).toMatchObject([{ from: 3 }]);
     expect(await heal(log, right)).toBe(true);
-    expect([log.derivedKnown, log.damagedTo]).toEqual([true, 0]);
+    expect([log.isStateKnown, log.lostUpTo]).toEqual([true, 0]);
     expect(log.session(CLIENT)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
     log.close();
   });
@@ -294,30 +294,30 @@ describe("a truncation", () => {
     const { log } = open(disk, LOG_LIMITS);
     const chain = found(log, 18 * 60)?.prevChain;
     log.truncate(17 * 60 + 1, chain);
-    expect(log.derivedKnown).toBe(false);
+    expect(log.isStateKnown).toBe(false);
     for (let turn = 1; turn <= 30; turn += 1) {
       log.tick(turn);
       for (let at = 0; at < 2; at += 1) keptBytes += appendText(log, 2, entries).length;
       await flushed(log);
-      log.endTurn();
+      log.releaseReadBuffers();
     }
-    expect([log.derivedKnown, log.grownBytes]).toEqual([true, keptBytes]);
+    expect([log.isStateKnown, log.grownBytes]).toEqual([true, keptBytes]);
     log.close();
   });
 
   it("back behind the last head is taken in no longer once a snapshot replaces the log", async () => {
-    const limits = { ...SMALL, segmentBytesMin: 65_536 };
+    const limits = { ...SMALL, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
     const { log } = open(await sealedLog(entries, limits), limits);
-    const empty = open(await sealedLog([])).log.snapshotHead()!;
+    const empty = open(await sealedLog([])).log.readSnapshot()!;
     const chain = found(log, 17)?.prevChain;
     setBuggify((place) => place === "short step");
     log.truncate(17, chain);
-    expect(log.derivedKnown).toBe(false);
-    log.install(empty);
+    expect(log.isStateKnown).toBe(false);
+    log.installSnapshot(empty);
     setBuggify(null);
     log.tick(1);
-    expect([log.lastIndex, log.summary.lastUserIndex, log.session(CLIENT)]).toEqual([
+    expect([log.lastIndex, log.summary.lastClientIndex, log.session(CLIENT)]).toEqual([
       0,
       0,
       undefined,
@@ -352,7 +352,7 @@ describe("a truncation", () => {
             expect(found(log, rotten), when).toBe(null);
             expect(await heal(log, right), when).toBe(true);
           }
-          expect([when, texts(log), log.damage]).toEqual([when, kept, []]);
+          expect([when, texts(log), log.corruptRanges]).toEqual([when, kept, []]);
           log.close();
         }
   });

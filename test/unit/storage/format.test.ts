@@ -9,7 +9,7 @@ import {
   unsupportedFormatReason,
 } from "../../../src/protocol/format.ts";
 import { encodeFormat } from "../../../src/protocol/record.ts";
-import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
+import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
 import { type LogStore } from "../../../src/storage/log/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
@@ -100,7 +100,7 @@ describe("a log that a later release has written to", () => {
     await append(log, 10);
     disk.crash();
     for (const name of disk.list().filter((path) => /\.(log|preparing)$/.test(path))) {
-      if (segmentHeadBytes(contentsOf(disk, name)) === 0) disk.remove(name);
+      if (segmentHeaderBytes(contentsOf(disk, name)) === 0) disk.remove(name);
     }
     expectRefused(disk);
     expect(texts(open(disk).log)).toHaveLength(11);

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
-import { nameChange } from "../../../src/protocol/leases.ts";
+import { leaseChange } from "../../../src/protocol/leases.ts";
 import { encodeRetention, RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StoreOptions } from "../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
@@ -25,7 +25,7 @@ import {
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 /** What is left of the disk is kept for the cluster itself. */
-const KEPT_FREE: Partial<StoreOptions> = { mayTake: (_, need) => need !== "entries" };
+const KEPT_FREE: Partial<StoreOptions> = { canAllocate: (_, need) => need !== "entries" };
 
 it("damage waits on a full disk, and is repaired when there is room", async () => {
   const { disk, right } = await rottenLog();
@@ -37,7 +37,7 @@ it("damage waits on a full disk, and is repaired when there is room", async () =
   const files = disk.list();
   disk.capacityBytes = disk.usedBytes() + 100;
   for (let tries = 0; tries < 2; tries += 1) expect(await heal(log, right)).toBe(false);
-  expect(log.damage).toMatchObject([{ from: 2, to: 2 }]);
+  expect(log.corruptRanges).toMatchObject([{ from: 2, to: 2 }]);
   expect(disk.list()).toEqual(files);
   disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   expect(await heal(log, right)).toBe(true);
@@ -48,9 +48,9 @@ it("damage waits on a full disk, and is repaired when there is room", async () =
 it("damage is repaired from what is kept free of a disk: until then its node has no vote", async () => {
   const { disk, right } = await rottenLog();
   const { log } = open(disk, SMALL, KEPT_FREE);
-  expect([log.derivedKnown, log.acceptsEntries]).toEqual([false, false]);
+  expect([log.isStateKnown, log.acceptsEntries]).toEqual([false, false]);
   expect(await heal(log, right)).toBe(true);
-  expect([log.derivedKnown, log.acceptsEntries]).toEqual([true, false]);
+  expect([log.isStateKnown, log.acceptsEntries]).toEqual([true, false]);
   log.close();
 });
 
@@ -66,23 +66,23 @@ it("damage that waits for room holds up no entry that has some", async () => {
   appendText(log, 1, ["more"]);
   flush(log);
   await settled();
-  expect([log.writing, log.unflushedBytes]).toEqual([false, 0]);
+  expect([log.isFlushing, log.unflushedBytes]).toEqual([false, 0]);
   log.close();
 });
 
 it("damage that waits for room leaves a deletion what that needs", async () => {
-  const { disk, log } = begun(SMALL, { mayTake: (_, need) => need === "deletion" });
+  const { disk, log } = begun(SMALL, { canAllocate: (_, need) => need === "deletion" });
   const right = await written(log, 1, ["x".repeat(200)]);
   for (let at = 0; at < 6; at += 1) await written(log, 1, ["x".repeat(1_000)]);
   flipInside(disk, right);
   const files = disk.list();
   expect(found(log, 1)).toBe(null);
   for (let turn = 0; turn < 30; turn += 1) {
-    log.fillGap(right, () => {});
+    log.repairFrom(right, () => {});
     log.tick(turn * 100);
     await settled();
   }
-  expect([disk.list(), log.damage.length]).toEqual([files, 1]);
+  expect([disk.list(), log.corruptRanges.length]).toEqual([files, 1]);
   log.close();
 });
 
@@ -110,7 +110,7 @@ it("a log that waits for room opens after a crash, though there is none", async 
   disk.capacityBytes = disk.usedBytes() + 100;
   let acknowledged = 0;
   // A leader goes on sending to a follower whose disk is full.
-  for (let at = 1; !log.writing; at += 1) {
+  for (let at = 1; !log.isFlushing; at += 1) {
     appendText(log, 1, [`${at} ${"x".repeat(1_000)}`]);
     flush(log, (id) => (acknowledged = id), at);
     await pass(20);
@@ -143,14 +143,14 @@ it("what is kept free of a disk is for what the cluster says to itself, with all
   // A lock takes nothing of it either.
   const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
   const times = { periodMs: 5_000, position: null, after: 20 };
-  const claim = encode(nameChange, { type: "claim", name: "vip", kind: "lock", holder, ...times });
+  const claim = encode(leaseChange, { type: "claim", name: "vip", kind: "lock", holder, ...times });
   log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.claim }));
   await pass();
-  expect([log.acceptsEntries, log.writing]).toEqual([false, true]);
+  expect([log.acceptsEntries, log.isFlushing]).toEqual([false, true]);
   const rule = encodeRetention({ bytes: 5, ageMs: null });
   log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.keep }));
   await pass();
-  expect([log.writing, written.at(-1)]).toEqual([false, 22]);
+  expect([log.isFlushing, written.at(-1)]).toEqual([false, 22]);
   log.close();
 });
 
@@ -175,7 +175,7 @@ it("stops of the worst kind take no room for good", async () => {
 });
 
 it("a long log has longer segments, not as many more", async () => {
-  const limits = { ...LOG_LIMITS, segmentBytesMin: 16_384 };
+  const limits = { ...LOG_LIMITS, minSegmentBytes: 16_384 };
   const { disk, log } = begun(limits);
   for (let entries = 0; entries < 6 * MIB; entries += 40_000) {
     await written(log, 1, ["x".repeat(40_000)]);
@@ -188,7 +188,7 @@ it("a log takes 9 MiB at least, and at no moment a third more than its entries b
   let nowMs = 0;
   for (let entries = 0; entries < 100 * MIB; entries += ENTRY.length) {
     await written(log, 1, [ENTRY]);
-    log.committed(log.lastIndex);
+    log.markCommitted(log.lastIndex);
     for (let turn = 0; turn < 10; turn++) log.tick((nowMs += 10));
     expect(disk.usedBytes() / MIB).toBeLessThan(9 + (entries / MIB) * (4 / 3));
   }

@@ -4,8 +4,12 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { HARD_STATE_FILE, loadSlots } from "../../../src/storage/directory/hard-state.ts";
 import { wipeDisk } from "../../../src/storage/directory/identity.ts";
-import { segmentNames, creationOf, headerCopyName } from "../../../src/storage/log/file-names.ts";
-import { segmentHeadBytes } from "../../../src/storage/log/segment-header.ts";
+import {
+  listSegmentNames,
+  parseSegmentName,
+  headerCopyName,
+} from "../../../src/storage/log/file-names.ts";
+import { segmentHeaderBytes } from "../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   begun,
@@ -27,7 +31,7 @@ const POSITIONS = [
 
 /** Runs the scrubber over every segment at least once. */
 function scrub(log: LogStore): void {
-  for (let step = 0; step < 10; step += 1) log.headers.tick(step);
+  for (let step = 0; step < 10; step += 1) log.headerScrubber.tick(step);
 }
 
 /** Returns an open log of three segments whose headers have copies. */
@@ -35,18 +39,18 @@ async function scrubbedLog() {
   const store = begun();
   for (const entry of ENTRIES) await written(store.log, 1, [entry]);
   scrub(store.log);
-  const names = segmentNames(store.disk).filter((name) => name <= store.log.currentFile);
+  const names = listSegmentNames(store.disk).filter((name) => name <= store.log.activeSegmentName);
   expect(names).toHaveLength(3);
   return { ...store, names };
 }
 
 function headerOf(disk: MemoryDisk, name: string): Buffer {
   const bytes = contentsOf(disk, name);
-  return bytes.subarray(0, segmentHeadBytes(bytes));
+  return bytes.subarray(0, segmentHeaderBytes(bytes));
 }
 
 function copyOf(name: string): string {
-  return headerCopyName(creationOf(name)!);
+  return headerCopyName(parseSegmentName(name)!);
 }
 
 describe("a corrupt segment header", () => {
@@ -59,7 +63,7 @@ describe("a corrupt segment header", () => {
       scrub(log);
       expect(headerOf(disk, name).equals(header), `byte ${byte}`).toBe(true);
     }
-    expect(log.headers.repaired).toBe(header.length);
+    expect(log.headerScrubber.repaired).toBe(header.length);
   });
 
   it.each(POSITIONS)("does not prevent a start if it is in the %s segment", async (_, position) => {
@@ -83,7 +87,7 @@ describe("a corrupt segment header", () => {
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
     const started = open(disk).log;
     expect(started.lastIndex).toBe(ENTRIES.length);
-    expect(started.damage).toHaveLength(1);
+    expect(started.corruptRanges).toHaveLength(1);
   });
 
   it("loses no entry if the power fails at any point of the repair", async () => {
@@ -107,13 +111,13 @@ describe("a corrupt segment header", () => {
     const { disk, log, names } = await scrubbedLog();
     const header = headerOf(disk, names[0]!);
     disk.flipBit(names[0]!, 800);
-    expect(header.equals(log.snapshotHead()!)).toBe(true);
+    expect(header.equals(log.readSnapshot()!)).toBe(true);
   });
 
   it("is reported and never sent if its copy is corrupt too", async () => {
     const { disk, log, names } = await scrubbedLog();
     for (const name of [names[0]!, copyOf(names[0]!)]) disk.flipBit(name, 800);
-    expect(log.snapshotHead()).toBeNull();
+    expect(log.readSnapshot()).toBeNull();
     expect(log.isSnapshotCorrupt).toBe(true);
     log.close();
     expect(tryOpen(disk)).toMatchObject({ problem: "damaged", file: names[0] });
@@ -166,8 +170,8 @@ describe("the copy of a header", () => {
 
   it("is deleted with its segment, and by a wipe", async () => {
     const { disk, log, names } = await scrubbedLog();
-    log.committed(log.lastIndex);
-    log.letGo(log.lastIndex);
+    log.markCommitted(log.lastIndex);
+    log.trimBefore(log.lastIndex);
     for (let turn = 0; turn < 50 && disk.exists(names[0]!); turn += 1) await settled();
     expect(names.map((name) => disk.exists(copyOf(name)))).toEqual([false, false, true]);
     log.close();

@@ -10,7 +10,7 @@ import {
 } from "../../../src/protocol/record.ts";
 import { LogCache } from "../../../src/storage/log/cache.ts";
 
-const LIMITS = { cacheBytesMax: 1_048_576, cachePageBytes: 4_096 };
+const LIMITS = { maxCacheBytes: 1_048_576, cachePageBytes: 4_096 };
 /** Two of them do not fit into one page. */
 const PAYLOADS = encodePayloads([new Uint8Array(3_000).fill(7)]);
 
@@ -28,36 +28,36 @@ describe("records in memory", () => {
       const record = encodeRecord(fieldsAt(index), PAYLOADS, chain);
       const head = readRecordHeader(record, 0);
       if (typeof head === "string") throw new Error(head);
-      copied.push(record, [head]);
-      expect(made.make(fieldsAt(index), PAYLOADS)).toEqual(head);
+      copied.append(record, [head]);
+      expect(made.appendNew(fieldsAt(index), PAYLOADS)).toEqual(head);
       chain = head.chain;
       expect(made.read(index, 0)).toEqual(copied.read(index, 0));
     }
-    expect(made.take(1, 3, Infinity)).toEqual(copied.take(1, 3, Infinity));
+    expect(made.collect(1, 3, Infinity)).toEqual(copied.collect(1, 3, Infinity));
     expect(made.bytes).toBe(copied.bytes);
   });
 
   it("do not change where others take the place of those that were truncated", () => {
     const cache = new LogCache(0, 5, LIMITS);
-    cache.make(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
+    cache.appendNew(fieldsAt(1), encodePayloads([new Uint8Array(9)]));
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
     const before = view.slice();
     cache.truncate(1, 5);
-    cache.make({ ...fieldsAt(1), term: 2 }, encodePayloads([new Uint8Array(9)]));
+    cache.appendNew({ ...fieldsAt(1), term: 2 }, encodePayloads([new Uint8Array(9)]));
     expect(view).toEqual(before);
   });
 
   it("do not change before the second sync after they fell out, and are used again then", () => {
-    const cache = new LogCache(0, 5, { ...LIMITS, cacheBytesMax: 1 });
-    for (const index of [1, 2]) cache.make(fieldsAt(index), PAYLOADS);
+    const cache = new LogCache(0, 5, { ...LIMITS, maxCacheBytes: 1 });
+    for (const index of [1, 2]) cache.appendNew(fieldsAt(index), PAYLOADS);
     const view = cache.read(1, 0)?.bytes ?? new Uint8Array(0);
     const before = view.slice();
     cache.evict(2);
     expect(cache.read(1, 0)).toBeNull();
-    cache.make(fieldsAt(3), PAYLOADS);
+    cache.appendNew(fieldsAt(3), PAYLOADS);
     expect(view).toEqual(before);
     cache.evict(2);
-    cache.make(fieldsAt(4), PAYLOADS);
+    cache.appendNew(fieldsAt(4), PAYLOADS);
     expect(cache.read(4, 0)?.bytes.buffer).toBe(view.buffer);
   });
 });

@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { Disk } from "../../../src/os/disk.ts";
-import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import {
@@ -20,7 +20,7 @@ import {
 import { MemoryDisk } from "../../support/storage/fake-disk.ts";
 
 const SESSIONS = 1_000;
-const LIMITS = { ...SMALL, segmentBytesMin: 65_536, sessionsMax: SESSIONS };
+const LIMITS = { ...SMALL, minSegmentBytes: 65_536, maxSessions: SESSIONS };
 /** What a start may read of a segment that it does not write to. */
 const PAGE_BYTES = 4_096;
 /** What may stay in memory of each segment; its sessions alone are 32,000 bytes. */
@@ -47,11 +47,11 @@ function heldBytes(log: LogStore, disk: Disk): number {
 
 /** Makes the log longer by `count` segments. */
 async function grow(log: LogStore, disk: MemoryDisk, count: number): Promise<void> {
-  const wanted = segmentNames(disk).length + count;
-  while (segmentNames(disk).length < wanted) {
+  const wanted = listSegmentNames(disk).length + count;
+  while (listSegmentNames(disk).length < wanted) {
     for (let at = 0; at < 15; at++) appendText(log, 1, ["x".repeat(900)]);
     await flushed(log);
-    log.committed(log.lastIndex);
+    log.markCommitted(log.lastIndex);
   }
 }
 
@@ -85,9 +85,9 @@ it("a log of ten times as many segments takes a page of reading for each, and no
 it("a head that tells of hundreds of terms is read whole, though that takes more than a page", async () => {
   const { disk, log } = begun(LIMITS);
   for (let term = 1; term <= 300; term++) appendText(log, term, ["x"]);
-  for (const wanted = segmentNames(disk).length + 3; segmentNames(disk).length < wanted;) {
+  for (const wanted = listSegmentNames(disk).length + 3; listSegmentNames(disk).length < wanted;) {
     await written(log, 300, ["x".repeat(15_000)]);
-    log.committed(log.lastIndex);
+    log.markCommitted(log.lastIndex);
   }
   log.close();
   expect(open(disk, LIMITS).log.runs).toEqual(log.runs);
@@ -109,7 +109,7 @@ it("what has collected behind a slow sync is written in pieces that do not hold 
       file.fsyncAsync(done);
     },
   }));
-  const { log } = open(disk, { ...LOG_LIMITS, segmentBytesMin: LOG_LIMITS.segmentBytesMax });
+  const { log } = open(disk, { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes });
   const entries = Array.from({ length: 10 }, () => "x".repeat(100_000));
   for (let at = 0; at < 12; at += 1) appendText(log, 1, entries);
   await flushed(log);

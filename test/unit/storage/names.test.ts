@@ -5,10 +5,13 @@
 import { describe, expect, it } from "vitest";
 import { packedBytes } from "../../../src/base/schema.ts";
 import { FRAME_BYTES_MAX } from "../../../src/protocol/frames.ts";
-import type { NameChange, NameKind } from "../../../src/protocol/leases.ts";
-import { type NamesHead, NameTable, NO_NAMES } from "../../../src/state/lease-table.ts";
+import type { LeaseChange, LeaseKind } from "../../../src/protocol/leases.ts";
+import { type LeaseSnapshot, LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { initialStateOf } from "../../../src/storage/directory/identity.ts";
-import { decodeSegmentHead, encodeSegmentHead } from "../../../src/storage/log/segment-header.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+} from "../../../src/storage/log/segment-header.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
@@ -17,9 +20,9 @@ import { CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
-type Claim = Extract<NameChange, { type: "claim" }>;
+type Claim = Extract<LeaseChange, { type: "claim" }>;
 
-function claim(kind: NameKind, holder = ANA, more: Partial<Claim> = {}): Claim {
+function claim(kind: LeaseKind, holder = ANA, more: Partial<Claim> = {}): Claim {
   const usual = { name: "vip", periodMs: 5_000, position: null, after: 1_000 };
   return { type: "claim", kind, holder, ...usual, ...more };
 }
@@ -31,12 +34,12 @@ const position = { type: "position", name: "vip" } as const;
 
 /** "ana lock", "ben reader from 5", "release", "position 7": the latter by who claimed at index
  *  11. */
-function changeOf(text: string): NameChange {
+function changeOf(text: string): LeaseChange {
   const [what = "", kind = "", how = "", number] = text.split(" ");
   if (what === "ana" || what === "ben") {
     const more = { ...(how === "from" && { position: Number(number) }) };
     const late = { ...(how === "after" && { after: Number(number) }) };
-    return claim(kind as NameKind, what === "ana" ? ANA : BEN, { ...more, ...late });
+    return claim(kind as LeaseKind, what === "ana" ? ANA : BEN, { ...more, ...late });
   }
   if (what === "position") return { ...position, token: 11, position: Number(kind) };
   return { ...{ release, forget, done }[what as "done"], token: 11 };
@@ -93,7 +96,7 @@ it.each<[string, string, object | undefined]>([
   ["... that is done stays so", "ana once, done, forget", {}],
   ["... is not done by a lock", "ana lock, done", { done: null }],
 ])("%s", (_, changes, expected) => {
-  const table = new NameTable(NO_NAMES);
+  const table = new LeaseTable(NO_LEASES);
   for (const [at, text] of changes.split(", ").entries())
     table.apply(changeOf(text), 11 + at, 100 + at);
   const row = table.get("vip");
@@ -102,17 +105,17 @@ it.each<[string, string, object | undefined]>([
 });
 
 /** Every name as long as it may be, held by somebody with a long name. */
-function longClaim(kind: NameKind, at: number, index: number): Claim {
+function longClaim(kind: LeaseKind, at: number, index: number): Claim {
   const name = `${kind} ${at} `.padEnd(64, "x");
   const userHost = "somebody@a-machine-with-a-long-name.local".slice(0, 40);
   return claim(kind, { ...ANA, userHost }, { name, periodMs: 600_000, after: index });
 }
 
 /** 1,024 readers, as many jobs that run, and 10,000 that are done. */
-function fullTable(): { readonly table: NameTable; readonly next: number } {
-  const table = new NameTable(NO_NAMES);
+function fullTable(): { readonly table: LeaseTable; readonly next: number } {
+  const table = new LeaseTable(NO_LEASES);
   let index = 2 ** 40;
-  const add = (kind: NameKind, at: number): void => {
+  const add = (kind: LeaseKind, at: number): void => {
     const change = longClaim(kind, at, index);
     table.apply(change, ++index, 1_700_000_000_000);
     if (at >= 10_000) return;
@@ -130,45 +133,45 @@ describe("a full table", () => {
 
   it("22: refuses one more, and pushes nobody out who is at work", () => {
     for (const kind of ["once", "reader", "lock"] as const)
-      expect(table.after(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
-    expect([...table.open]).toHaveLength(2_048);
+      expect(table.preview(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
+    expect([...table.active]).toHaveLength(2_048);
   });
 
   it("forgets the job that was done first, and has it again when that is taken back", () => {
-    const before = table.upTo(next - 1);
+    const before = table.snapshotAt(next - 1);
     const [first, second] = before.rows.filter((row) => row.done !== null);
-    const { name, token } = [...table.open].find((row) => row.kind === "once")!;
+    const { name, token } = [...table.active].find((row) => row.kind === "once")!;
     table.apply({ ...done, name, token }, next, 1);
     expect([table.get(first!.name), table.get(second!.name)]).toEqual([undefined, second]);
     expect(table.get(first!.name, next - 1)).toEqual(first);
-    expect(sorted(table.upTo(next - 1))).toEqual(sorted(before));
+    expect(sorted(table.snapshotAt(next - 1))).toEqual(sorted(before));
     table.rollback(next);
-    const doneNames = ({ rows }: NamesHead): readonly string[] =>
+    const doneNames = ({ rows }: LeaseSnapshot): readonly string[] =>
       rows.flatMap((row) => (row.done === null ? [] : row.name));
-    expect(doneNames(table.upTo(next))).toEqual(doneNames(before));
+    expect(doneNames(table.snapshotAt(next))).toEqual(doneNames(before));
   });
 
   it("fits into the head of a segment beside all sessions, and that into a frame", () => {
-    const names = table.upTo(next);
-    const sessions = new Uint8Array(LOG_LIMITS.sessionsMax * 32);
+    const names = table.snapshotAt(next);
+    const sessions = new Uint8Array(LOG_LIMITS.maxSessions * 32);
     const head = {
       segmentBytes: 33_554_432,
-      creation: 7,
+      segmentNumber: 7,
       clusterId: CLUSTER_ID,
       firstIndex: next + 1,
       termBefore: 1,
-      chainBefore: 1,
+      checksumBefore: 1,
       firstBatch: 1,
       logStart: 1,
       firstEntry: 1,
-      previous: 6,
-      derived: { ...initialStateOf(FOUNDING), sessions, names },
+      previousSegment: 6,
+      snapshot: { ...initialStateOf(FOUNDING), sessions, leases: names },
     };
-    const bytes = encodeSegmentHead(head);
-    const read = decodeSegmentHead(bytes);
-    expect(typeof read === "string" ? read : read.derived?.names).toEqual(names);
+    const bytes = encodeSegmentHeader(head);
+    const read = decodeSegmentHeader(bytes);
+    expect(typeof read === "string" ? read : read.snapshot?.leases).toEqual(names);
     const at = { term: 1, round: 1, lastIndex: next, lastTerm: 1 };
-    const [configuration] = head.derived.configurations;
+    const [configuration] = head.snapshot.configurations;
     const message = { type: "installSnapshot", ...at, configuration: configuration! } as const;
     const frame = encodeFrame({ type: "raft", message, bytes });
     expect(packedBytes(frame)).toBeLessThan(FRAME_BYTES_MAX);
@@ -176,7 +179,7 @@ describe("a full table", () => {
 });
 
 it("a start takes in a segment full of positions, of which it does not know what is settled", () => {
-  const table = new NameTable(NO_NAMES);
+  const table = new LeaseTable(NO_LEASES);
   table.apply(claim("reader", ANA, { position: 0 }), 1, 1);
   // A look at all of them for each takes minutes.
   const count = 300_000;
@@ -188,12 +191,12 @@ it("a start takes in a segment full of positions, of which it does not know what
 });
 
 /** Anything that may be asked of three names. */
-function anyChange(rolls: Rolls, index: number): NameChange {
+function anyChange(rolls: Rolls, index: number): LeaseChange {
   const name = rolls.pick(["a", "b", "c"]);
   const kind = rolls.pick(["lock", "reader", "once"] as const);
   const after = index - 1 - rolls.below(8);
   const token = Math.max(1, index - 1 - rolls.below(8));
-  return rolls.pick<NameChange>([
+  return rolls.pick<LeaseChange>([
     claim(kind, rolls.pick([ANA, BEN]), { name, after }),
     { ...release, name, token },
     { ...forget, name, token },
@@ -203,15 +206,15 @@ function anyChange(rolls: Rolls, index: number): NameChange {
 }
 
 /** Only jobs that are done have an order. */
-function sorted({ rows, freed }: NamesHead): NamesHead {
-  return { freed, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+function sorted({ rows, maxReleasedToken: freed }: LeaseSnapshot): LeaseSnapshot {
+  return { maxReleasedToken: freed, rows: rows.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
 it("what is taken back was never there, and the past is told as it was", () => {
   for (let seed = 1; seed <= 100; seed++) {
     const rolls = new Rolls(seed);
-    const table = new NameTable(NO_NAMES);
-    let log: NameChange[] = [];
+    const table = new LeaseTable(NO_LEASES);
+    let log: LeaseChange[] = [];
     let settled = 0;
     for (let step = 0; step < 200; step++) {
       const turn = rolls.below(20);
@@ -229,9 +232,9 @@ it("what is taken back was never there, and the past is told as it was", () => {
       }
       if (!rolls.oneIn(5)) continue;
       const upTo = settled + rolls.below(log.length - settled + 1);
-      const fresh = new NameTable(NO_NAMES);
+      const fresh = new LeaseTable(NO_LEASES);
       for (const [at, change] of log.slice(0, upTo).entries()) fresh.apply(change, at + 1, 1);
-      expect(sorted(table.upTo(upTo))).toEqual(sorted(fresh.upTo(upTo)));
+      expect(sorted(table.snapshotAt(upTo))).toEqual(sorted(fresh.snapshotAt(upTo)));
       for (const name of ["a", "b", "c"]) expect(table.get(name, upTo)).toEqual(fresh.get(name));
     }
   }

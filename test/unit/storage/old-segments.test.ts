@@ -22,11 +22,11 @@ import type { MemoryDisk } from "../../support/storage/fake-disk.ts";
 const BATCH_MAGIC = "RFB2";
 
 const LIMITS = {
-  segmentBytesMin: 1_048_576,
-  segmentBytesMax: 1_048_576,
-  cacheBytesMax: 65_536,
+  minSegmentBytes: 1_048_576,
+  maxSegmentBytes: 1_048_576,
+  maxCacheBytes: 65_536,
   cachePageBytes: 16_384,
-  sessionsMax: 8,
+  maxSessions: 8,
 };
 const PIECE = 57_000;
 
@@ -36,7 +36,7 @@ async function fullSegments(): Promise<{ disk: MemoryDisk; middle: Uint8Array; b
   const { disk, log, hardStates } = begun(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
-  for (let at = 0; bytes < 3.2 * LIMITS.segmentBytesMax; at++) {
+  for (let at = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; at++) {
     const record = appendText(log, 1, [`entry ${at} `.padEnd(9_000, ".")]);
     if (at === 150) middle = record;
     bytes += record.length;
@@ -70,7 +70,7 @@ describe("an old segment", () => {
     const second = log.read(100, PIECE)?.bytes;
     expect(second?.buffer).not.toBe(first.buffer);
     expect(first).toEqual(copy);
-    log.endTurn();
+    log.releaseReadBuffers();
     const again = [1, 50].map((index) => log.read(index, PIECE)?.bytes.buffer);
     expect(new Set(again)).toEqual(new Set([first.buffer, second?.buffer]));
     log.close();
@@ -82,7 +82,7 @@ describe("an old segment", () => {
       new Set(Array.from({ length: 100 }, (_, at) => log.read(1 + at, PIECE)?.bytes.buffer));
     const before = readAll();
     expect(before.size).toBe(100);
-    log.endTurn();
+    log.releaseReadBuffers();
     const again = [...readAll()].filter((buffer) => before.has(buffer)).length;
     expect(again).toBeGreaterThan(0);
     expect(again).toBeLessThanOrEqual((4 << 20) / 65_536);
@@ -95,7 +95,7 @@ describe("an old segment", () => {
     const { log } = open(disk, LIMITS);
     // The rest of its batch hangs on it.
     expect(found(log, 156, PIECE)?.firstIndex).toBe(156);
-    expect(log.damage.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
+    expect(log.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
     expect(log.read(151, PIECE)).toBeNull();
     expect(log.read(150, PIECE)?.lastIndex).toBe(150);
     expect(texts(log).length).toBe(150);
@@ -113,17 +113,17 @@ describe("an old segment", () => {
     disk.crash();
     spoilFirstSeal(disk);
     const { log } = open(disk, LIMITS);
-    expect(log.damage).toEqual([]);
+    expect(log.corruptRanges).toEqual([]);
     // As a leader reads for a follower: what comes next, then the chain in front of the rest.
     expect(log.read(1, PIECE)?.lastIndex).toBe(10);
-    expect(log.chainAt(10)?.lastIndex).toBe(10);
+    expect(log.checksumAt(10)?.lastIndex).toBe(10);
     expect(found(log, 11, PIECE)?.firstIndex).toBe(11);
     log.close();
   });
 });
 
 /** The size of a busy log's segments. */
-const FULL = { ...LOG_LIMITS, segmentBytesMin: LOG_LIMITS.segmentBytesMax };
+const FULL = { ...LOG_LIMITS, minSegmentBytes: LOG_LIMITS.maxSegmentBytes };
 
 /** A log that an earlier process wrote: one full segment and the beginning of another. */
 async function fullSegment(): Promise<{ disk: MemoryDisk; middle: Uint8Array; index: number }> {
@@ -131,9 +131,9 @@ async function fullSegment(): Promise<{ disk: MemoryDisk; middle: Uint8Array; in
   const entries = Array.from({ length: 64 }, (_, at) => `${at} ${"x".repeat(1_000)}`);
   let middle: Uint8Array = new Uint8Array(0);
   let index = 0;
-  for (let bytes = 0; bytes < 1.05 * FULL.segmentBytesMax; bytes += middle.length) {
+  for (let bytes = 0; bytes < 1.05 * FULL.maxSegmentBytes; bytes += middle.length) {
     const record = appendText(log, 1, entries);
-    if (bytes < 0.6 * FULL.segmentBytesMax) [middle, index] = [record, log.lastIndex];
+    if (bytes < 0.6 * FULL.maxSegmentBytes) [middle, index] = [record, log.lastIndex];
     await flushed(log);
   }
   log.close();
@@ -147,11 +147,11 @@ describe("an old segment of 32 MiB", () => {
     const { log } = open(counted.disk, FULL);
     let most = 0;
     let read: LogRead | null = null;
-    for (let turn = 1; turn === 1 || log.isSought(index); turn += 1) {
+    for (let turn = 1; turn === 1 || log.isReadPending(index); turn += 1) {
       const before = counted.readBytes;
       log.tick(turn);
       read = log.read(index, 1);
-      log.endTurn();
+      log.releaseReadBuffers();
       most = Math.max(most, counted.readBytes - before);
     }
     expect(read?.bytes ?? null).toEqual(wanted);
@@ -168,7 +168,7 @@ describe("an old segment of 32 MiB", () => {
 });
 
 describe("one of many segments", () => {
-  const TEN = { ...LIMITS, segmentBytesMin: 2_500_000, segmentBytesMax: 2_500_000 };
+  const TEN = { ...LIMITS, minSegmentBytes: 2_500_000, maxSegmentBytes: 2_500_000 };
   /** Records in each of them. */
   const EACH = 41;
 

@@ -20,7 +20,7 @@ async function prepared(usedShare = 0) {
   const disk = new MemoryDisk({ schedule });
   let ready = 0;
   const fatal = ({ message }: DiskError): void => expect.unreachable(message);
-  const events = { mayTake: () => true, changed: () => ready++, fatal };
+  const events = { canAllocate: () => true, onChange: () => ready++, onFatal: fatal };
   const preallocator = new Preallocator(disk, 1, null, events);
   const filled = async (): Promise<number> => {
     for (let turn = 0; turn < 100; turn++) await settled();
@@ -28,7 +28,7 @@ async function prepared(usedShare = 0) {
     const file = disk.open(preparingName(1), false);
     return file.size();
   };
-  preallocator.want(4 * MIB, usedShare);
+  preallocator.request(4 * MIB, usedShare);
   return { preallocator, filled, ready: () => ready, steps: () => steps };
 }
 
@@ -48,10 +48,10 @@ it("rests between two chunks while the segment in use has room", async () => {
 it("stays ahead of what is used, and does not rest when the log waits", async () => {
   const { preallocator, filled, ready } = await prepared();
   await filled();
-  preallocator.want(4 * MIB, 0.2);
+  preallocator.request(4 * MIB, 0.2);
   expect(await filled()).toBe(8 * CHUNK);
   expect(ready()).toBe(0);
-  preallocator.want(4 * MIB, 1);
+  preallocator.request(4 * MIB, 1);
   expect(await filled()).toBe(4 * MIB);
   expect(ready()).toBe(1);
 });
@@ -60,7 +60,7 @@ it("takes the rest at once where writing has overtaken it: no zeros are written"
   const { preallocator, filled, ready, steps } = await prepared();
   await filled();
   const before = steps();
-  preallocator.want(4 * MIB, 1);
+  preallocator.request(4 * MIB, 1);
   await filled();
   expect(ready()).toBe(1);
   // A sync of the segment, with nothing to write before it, and one of the directory.

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { type Disk, CorruptionError } from "../../../src/os/disk.ts";
-import { nameChange } from "../../../src/protocol/leases.ts";
+import { leaseChange } from "../../../src/protocol/leases.ts";
 import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { CorruptionMarker } from "../../../src/storage/directory/hard-state.ts";
 import {
@@ -19,7 +19,7 @@ import {
   isSuccessorOf,
   whichIsSuccessor,
 } from "../../../src/storage/directory/successor.ts";
-import { finish } from "../../../src/storage/log/steps.ts";
+import { runToCompletion } from "../../../src/storage/log/steps.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   BackupWriter,
@@ -107,8 +107,10 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
     ...options(disk),
     clusterId: logIdOf(founding),
     incarnation: identity.logIncarnation,
-    founding,
-    isFounder: founding.founders.some(({ incarnation }) => incarnation === identity.incarnation),
+    bootstrapRecord: founding,
+    isInitialMember: founding.founders.some(
+      ({ incarnation }) => incarnation === identity.incarnation,
+    ),
   };
 }
 
@@ -120,7 +122,7 @@ describe.each([
     async () => {
       const { held, entries } = await backup();
       const disk = new MemoryDisk();
-      return { disk, entries, identity: finish(restore(held, disk, CHILD)) };
+      return { disk, entries, identity: runToCompletion(restore(held, disk, CHILD)) };
     },
   ],
   [
@@ -149,10 +151,10 @@ describe.each([
       expect(found(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
       await written(log, 1_003 + start, [`new ${start}`]);
       // What the parent had let go, or would have, stays.
-      for (const index of [20, 31, log.lastIndex]) log.committed(index);
+      for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
       await flushed(log);
       expect(log.firstEntry).toBe(1);
-      expect(log.summary.keep).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
+      expect(log.summary.retention).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
       expect(texts(log).at(-1)).toBe(`new ${start}`);
       log.close();
       expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
@@ -168,9 +170,9 @@ describe.each([
     const newcomer = opened(other);
     for (let next = 1; next <= log.lastIndex; next = newcomer.lastIndex + 1) {
       const page = found(log, next, 1_000);
-      expect(page?.prevChain).toBe(newcomer.lastChain);
+      expect(page?.prevChain).toBe(newcomer.lastChecksum);
       newcomer.append(page?.bytes ?? new Uint8Array(0));
-      newcomer.committed(newcomer.lastIndex);
+      newcomer.markCommitted(newcomer.lastIndex);
       await flushed(newcomer);
     }
     newcomer.close();
@@ -186,7 +188,7 @@ describe("a log that is restored", () => {
     const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new MemoryDisk();
     const held = { damage } as unknown as OfflineLog;
-    expect(() => finish(restore(held, disk, CHILD))).toThrow(damage);
+    expect(() => runToCompletion(restore(held, disk, CHILD))).toThrow(damage);
     expect(disk.list()).toEqual([]);
   });
 
@@ -202,15 +204,15 @@ describe("a log that is restored", () => {
     const { log } = open(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
     const wish = { name: "list", holder, periodMs: 5_000, position: 20, after: 31 };
-    const claim = encode(nameChange, { type: "claim", kind: "reader", ...wish });
+    const claim = encode(leaseChange, { type: "claim", kind: "reader", ...wish });
     log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.claim }));
     await written(log, 3, ["another client's"], { clientId: "5".repeat(32) });
     await written(log, 3, ["stays"], { clientId: "6".repeat(32) });
-    log.committed(34);
-    log.letGo(34);
+    log.markCommitted(34);
+    log.trimBefore(34);
     await written(log, 3, ["stays too"]);
     const target = new MemoryDisk();
-    const child = opened(optionsOf(target, finish(restore(offline(disk), target, CHILD))));
+    const child = opened(optionsOf(target, runToCompletion(restore(offline(disk), target, CHILD))));
     expect([child.firstEntry, child.names.get("list")?.position]).toEqual([34, 20]);
     expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
@@ -223,7 +225,9 @@ describe("a log that is restored", () => {
     const far = { token: GAP_END + 5, position: GAP_END + 500 };
     copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
     copy.close();
-    const child = opened(optionsOf(target, finish(restore(offline(copied), target, CHILD))));
+    const child = opened(
+      optionsOf(target, runToCompletion(restore(offline(copied), target, CHILD))),
+    );
     expect(child.names.get("list")).toMatchObject({ token: 19, position: copy.lastIndex });
   });
 
@@ -231,7 +235,7 @@ describe("a log that is restored", () => {
     const { disk } = await parent();
     CorruptionMarker.begin(disk, true, 40);
     const missing = "the log lost entries to corruption and has not been repaired yet";
-    expect(() => finish(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
+    expect(() => runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD))).toThrow(missing);
     expect(() => recovered(disk, MEMBER)).toThrow(missing);
   });
 
@@ -291,7 +295,7 @@ describe("a log that is recovered", () => {
     const identity = recovered(disk, MEMBER);
     const founding = foundingOf(identity);
     const longer = { ...founding, parent: { ...founding.parent!, index: 32, chain: 1 } };
-    expect(openStore({ ...optionsOf(disk, identity), founding: longer })).toMatchObject({
+    expect(openStore({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
       problem: "damaged",
       reason: "the log ends at index 31, but entries up to 32 had been synced to disk",
     });
@@ -313,7 +317,7 @@ describe("a log that is recovered", () => {
     await flushed(again);
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
-    const copied = finish(restore(offline(disk), new MemoryDisk(), CHILD));
+    const copied = runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD));
     expect(foundingOf(copied).parent?.earlier).toEqual([31, GAP_END + 1]);
 
     const [one, two, three] = [first, second, third].map(foundingOf);

@@ -2,13 +2,13 @@
 
 import { expect, it, test } from "vitest";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
-import { BATCH_HEAD_BYTES } from "../../../src/storage/log/batch-header.ts";
-import { creationOf } from "../../../src/storage/log/file-names.ts";
-import { ZEROS } from "../../../src/storage/log/find-segments.ts";
+import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
+import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
+import { ONLY_ZEROS_REASON } from "../../../src/storage/log/find-segments.ts";
 import {
-  decodeSegmentHead,
-  encodeSegmentHead,
-  segmentHeadBytes,
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  segmentHeaderBytes,
 } from "../../../src/storage/log/segment-header.ts";
 import { createStore } from "../../../src/storage/open.ts";
 import {
@@ -40,19 +40,19 @@ const LATER = "although a later log segment exists";
 async function inUse(): Promise<{ disk: MemoryDisk; name: string; first: number; used: number }> {
   const { disk, log } = begun();
   await settled();
-  await written(log, 1, ["a".repeat(SMALL.segmentBytesMin - 2_000)]);
+  await written(log, 1, ["a".repeat(SMALL.minSegmentBytes - 2_000)]);
   await settled();
   appendText(log, 1, ["b".repeat(3_000)]);
   await written(log, 1, ["c".repeat(3_000)]);
   for (let turn = 0; turn < 20; turn++) await settled();
   disk.crash();
-  const logs = disk.list().filter((file) => creationOf(file) !== null);
+  const logs = disk.list().filter((file) => parseSegmentName(file) !== null);
   expect(logs).toHaveLength(3);
   const name = logs[1] ?? "";
   const bytes = contentsOf(disk, name);
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
   expect(used).toBeGreaterThan(6_000);
-  return { disk, name, used, first: segmentHeadBytes(bytes) };
+  return { disk, name, used, first: segmentHeaderBytes(bytes) };
 }
 
 /** The prepared one. */
@@ -70,8 +70,8 @@ const flip =
     disk.flipBit(name, (first + byte) * 8);
 
 it.each<[string, string, readonly ((log: InUse) => void)[]]>([
-  ["reads as zeros", `${ZEROS}, ${LATER}`, [zero]],
-  ["does while the next one is begun", `${ZEROS}, ${LATER}`, [zero, begin]],
+  ["reads as zeros", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero]],
+  ["does while the next one is begun", `${ONLY_ZEROS_REASON}, ${LATER}`, [zero, begin]],
   ["is missing", `the file is missing, ${LATER}`, [remove]],
   ["is while the next one is begun", `the file is missing, ${LATER}`, [remove, begin]],
   [
@@ -83,7 +83,7 @@ it.each<[string, string, readonly ((log: InUse) => void)[]]>([
   [
     "has a rotten record in it",
     "there is no valid data after the segment header",
-    [flip(BATCH_HEAD_BYTES + 200)],
+    [flip(BATCH_HEADER_BYTES + 200)],
   ],
 ])(
   "a segment in use that %s is damaged: although a later log segment exists",
@@ -105,12 +105,12 @@ it("heads that contradict each other about terms are damage: no node votes by a 
   open(disk).log.close();
   const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
   const file = disk.open(name, false);
-  const head = decodeSegmentHead(file.readSync(0, 4_096));
-  if (typeof head === "string" || head.derived === null) throw new Error("a head that tells");
-  expect([head.termBefore, head.derived.runs.length]).toEqual([2, 2]);
-  const told = head.derived;
-  const rewrite = (runs: typeof told.runs): void => {
-    file.writeSync(0, encodeSegmentHead({ ...head, derived: { ...told, runs } }));
+  const head = decodeSegmentHeader(file.readSync(0, 4_096));
+  if (typeof head === "string" || head.snapshot === null) throw new Error("a head that tells");
+  expect([head.termBefore, head.snapshot.termRuns.length]).toEqual([2, 2]);
+  const told = head.snapshot;
+  const rewrite = (runs: typeof told.termRuns): void => {
+    file.writeSync(0, encodeSegmentHeader({ ...head, snapshot: { ...told, termRuns: runs } }));
     file.fsyncSync();
   };
   const reasonNow = (): unknown => {
@@ -118,13 +118,13 @@ it("heads that contradict each other about terms are damage: no node votes by a 
     return opened.ok ? "none" : [opened.problem, opened.reason];
   };
   // As if the second term had begun behind this head; as if the first had begun with entry 2.
-  rewrite(told.runs.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
+  rewrite(told.termRuns.map((run, at) => (at === 1 ? { ...run, term: 1 } : run)));
   const both = "entry 2 has term 2 in this header, but term 1 in earlier ones";
   expect(reasonNow()).toEqual(["damaged", `segment headers contradict each other: ${both}`]);
-  rewrite(told.runs.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
+  rewrite(told.termRuns.map((run, at) => (at === 0 ? { ...run, firstIndex: 2 } : run)));
   const none = "none records the term of entry 1";
   expect(reasonNow()).toEqual(["damaged", `segment headers contradict each other: ${none}`]);
-  rewrite(told.runs);
+  rewrite(told.termRuns);
   expect(reasonNow()).toBe("none");
 });
 
@@ -174,7 +174,7 @@ it.each([
     flipInside(disk, record);
     ({ log } = open(disk));
     expect(texts(log)).toEqual(entries);
-    expect(log.damage).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
+    expect(log.corruptRanges).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
     log.close();
   },
 );

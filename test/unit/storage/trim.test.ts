@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import { encodeMembers, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { segmentNames } from "../../../src/storage/log/file-names.ts";
+import { listSegmentNames } from "../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import {
   begun,
@@ -39,7 +39,7 @@ async function fill(log: LogStore, from: number, to: number, batch = 1): Promise
 async function tenEntries(batch = 1): Promise<{ disk: MemoryDisk; log: LogStore }> {
   const { disk, log } = begun();
   await fill(log, 1, 10, batch);
-  log.committed(10);
+  log.markCommitted(10);
   return { disk, log };
 }
 
@@ -51,7 +51,7 @@ async function trim(log: LogStore, firstEntry: number): Promise<void> {
 }
 
 async function commit(log: LogStore): Promise<void> {
-  log.committed(log.lastIndex);
+  log.markCommitted(log.lastIndex);
   await durable(log);
 }
 
@@ -66,15 +66,15 @@ async function durable(log: LogStore): Promise<void> {
 describe("a trim", () => {
   it("takes effect once it is committed, and deletes whole segments though nobody writes", async () => {
     const { disk, log } = await tenEntries();
-    const before = segmentNames(disk).length;
+    const before = listSegmentNames(disk).length;
     await trim(log, 6);
     await durable(log);
-    expect([log.firstEntry, log.baseIndex, segmentNames(disk).length]).toEqual([1, 0, before]);
+    expect([log.firstEntry, log.baseIndex, listSegmentNames(disk).length]).toEqual([1, 0, before]);
     await commit(log);
     // Entries 5 and 6 share a segment.
     expect([log.firstEntry, log.baseIndex]).toEqual([6, 4]);
-    expect(segmentNames(disk).length).toBeLessThan(before);
-    expect([log.read(4, 1), log.isSought(4)]).toEqual([null, false]);
+    expect(listSegmentNames(disk).length).toBeLessThan(before);
+    expect([log.read(4, 1), log.isReadPending(4)]).toEqual([null, false]);
     expect(log.read(5, 1)?.firstIndex).toBe(5);
     log.close();
   });
@@ -82,13 +82,13 @@ describe("a trim", () => {
   it("after which the node dies at once leaves a segment that later starts go on in", async () => {
     const { disk, log } = await tenEntries();
     await trim(log, 6);
-    log.committed(11);
+    log.markCommitted(11);
     await settled();
     const begun: string[] = [];
     for (let start = 0; start < 3; start++) {
       disk.crash();
       const again = open(disk).log;
-      begun.push(again.currentFile);
+      begun.push(again.activeSegmentName);
       again.tick(200);
       await settled();
     }
@@ -102,7 +102,7 @@ describe("a trim", () => {
     await flushed(log);
     disk.crash();
     const again = open(disk).log;
-    again.committed(10);
+    again.markCommitted(10);
     await durable(again);
     expect(again.firstEntry).toBe(1);
     await commit(again);
@@ -141,12 +141,12 @@ describe("a trim", () => {
   it("that only others have works here as far as the log is committed and durable", async () => {
     const { log } = await tenEntries();
     appendText(log, 1, ["eleven"]);
-    log.committed(11);
-    log.letGo(100);
+    log.markCommitted(11);
+    log.trimBefore(100);
     await durable(log);
     expect(log.firstEntry).toBe(10);
     await written(log, 1, ["twelve"]);
-    log.letGo(100);
+    log.trimBefore(100);
     await durable(log);
     expect(log.firstEntry).toBe(11);
     log.close();
@@ -155,8 +155,8 @@ describe("a trim", () => {
   it("takes of the room that entries leave for it", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
-    const { log } = open(disk, SMALL, { mayTake: (_, need) => need !== "entries" });
-    log.committed(10);
+    const { log } = open(disk, SMALL, { canAllocate: (_, need) => need !== "entries" });
+    log.markCommitted(10);
     for (const firstEntry of [5, 7, 9]) {
       await trim(log, firstEntry);
       await commit(log);
@@ -182,7 +182,7 @@ describe("a trim", () => {
 describe("damage that others cannot repair, having let those entries go,", () => {
   /** The same entries in segments of five, of which the oldest are gone. */
   async function donor(count: number, firstEntry: number): Promise<LogStore> {
-    const limits = { ...SMALL, segmentBytesMin: 32_768 };
+    const limits = { ...SMALL, minSegmentBytes: 32_768 };
     const { log } = begun(limits);
     await fill(log, 1, count);
     await trim(log, firstEntry);
@@ -192,14 +192,14 @@ describe("damage that others cannot repair, having let those entries go,", () =>
 
   /** Gives a log what another one answers to its questions, until its damage is gone. */
   async function ask(log: LogStore, other: LogStore): Promise<void> {
-    for (let turn = 1; turn < 50 && log.damage.length > 0; turn++) {
-      const from = log.damage[0]?.from ?? 0;
+    for (let turn = 1; turn < 50 && log.corruptRanges.length > 0; turn++) {
+      const from = log.corruptRanges[0]?.from ?? 0;
       const answer = from <= other.baseIndex ? null : found(other, from);
-      log.fillGap((answer?.bytes ?? other.snapshotHead()!).slice(), () => {});
+      log.repairFrom((answer?.bytes ?? other.readSnapshot()!).slice(), () => {});
       await durable(log);
-      log.endTurn();
+      log.releaseReadBuffers();
     }
-    expect(log.damage).toEqual([]);
+    expect(log.corruptRanges).toEqual([]);
   }
 
   /** A log in which one of these ten entries rotted. */
@@ -219,14 +219,14 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     const disk = await rottenAt(rotten, batch);
     const { log } = open(disk);
     found(log, rotten);
-    expect(log.damage).toMatchObject([{ from: rotten, to }]);
+    expect(log.corruptRanges).toMatchObject([{ from: rotten, to }]);
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
     // Nothing goes that is not known to be committed.
-    log.fillGap(other.snapshotHead()!, () => {});
+    log.repairFrom(other.readSnapshot()!, () => {});
     await durable(log);
-    expect([log.baseIndex, log.damage.length]).toEqual([0, 1]);
-    log.committed(10);
+    expect([log.baseIndex, log.corruptRanges.length]).toEqual([0, 1]);
+    log.markCommitted(10);
     await ask(log, other);
     const whole = texts(other).slice(0, 5);
     expect([log.baseIndex, log.firstEntry, texts(log)]).toEqual([5, 6, whole]);
@@ -239,7 +239,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   });
 
   it("leaves the newest members in force after a start, though the next head tells of older ones", async () => {
-    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const large = { ...SMALL, minSegmentBytes: 65_536 };
     const [{ disk, log }, other] = [begun(large), begun().log];
     const members = [{ id: 9, incarnation: INCARNATION, role: "voter" }] as const;
     for (const each of [log, other]) {
@@ -247,9 +247,9 @@ describe("damage that others cannot repair, having let those entries go,", () =>
         nextRecord(each, 1, [encodeMembers(members)], { kind: RECORD_KIND.configuration }),
       );
       await fill(each, 2, 16);
-      each.committed(16);
+      each.markCommitted(16);
     }
-    other.letGo(6);
+    other.trimBefore(6);
     await durable(other);
     flipInside(disk, found(log, 3)!.bytes.slice());
     expect(found(log, 3)).toBeNull();
@@ -259,15 +259,15 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   });
 
   it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
-    const large = { ...SMALL, segmentBytesMin: 65_536 };
+    const large = { ...SMALL, minSegmentBytes: 65_536 };
     const { disk, log: first } = begun(large);
     await fill(first, 1, 8);
     flipInside(disk, found(first, 3)!.bytes.slice());
     first.close();
     const { log } = open(disk, large);
     await durable(log);
-    log.committed(5);
-    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    log.markCommitted(5);
+    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
     // The segment is on its way to the disk.
     for (let turn = 0; turn < 20; turn++) log.tick(0);
     log.truncate(6);
@@ -279,18 +279,18 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
     const { log } = open(await rottenAt(3));
     found(log, 3);
-    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
     await ask(log, (await tenEntries()).log);
   });
 
   it("is gone, though a truncation comes while the new segment is read again", async () => {
-    const large = { ...SMALL, segmentBytesMin: 262_144 };
+    const large = { ...SMALL, minSegmentBytes: 262_144 };
     const [{ disk, log }, whole] = [begun(large), begun().log];
     for (const each of [log, whole]) await fill(each, 1, 50);
-    log.committed(49);
+    log.markCommitted(49);
     flipInside(disk, found(log, 3)!.bytes.slice());
     expect(found(log, 3)).toBeNull();
-    log.fillGap((await donor(10, 7)).snapshotHead()!, () => {});
+    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
     for (let turn = 0; turn < 60; turn++) log.tick(0);
     await settled();
     log.truncate(50);
@@ -301,17 +301,17 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   it("hides neither clients nor members any more: the head of the others tells of them", async () => {
     const disk = await rottenAt(9);
     const { log } = open(disk);
-    expect([log.derivedKnown, log.damage.length]).toEqual([false, 1]);
+    expect([log.isStateKnown, log.corruptRanges.length]).toEqual([false, 1]);
     await fill(log, 11, 14);
-    log.committed(14);
+    log.markCommitted(14);
     const other = await donor(14, 12);
     expect(other.baseIndex).toBe(10);
     await ask(log, other);
-    expect([log.derivedKnown, log.baseIndex]).toEqual([true, 10]);
+    expect([log.isStateKnown, log.baseIndex]).toEqual([true, 10]);
     expect(log.session(CLIENT)).toEqual({ lastSequence: 14, lastIndex: 14 });
     expect(log.runs).toEqual([{ firstIndex: 11, term: 1 }]);
     log.close();
-    expect(open(disk).log.derivedKnown).toBe(true);
+    expect(open(disk).log.isStateKnown).toBe(true);
   });
 });
 
@@ -341,15 +341,15 @@ describe("a log that follows from a snapshot", () => {
     for (const firstEntry of [5, 9]) {
       await trim(donor, firstEntry);
       await commit(donor);
-      heads.push(donor.snapshotHead()!.slice());
+      heads.push(donor.readSnapshot()!.slice());
     }
     donor.close();
     const { log } = begun();
     const done: number[] = [];
     const begin = (id: number): boolean => flush(log, (ended) => done.push(ended), id);
-    log.install(heads[0]!);
+    log.installSnapshot(heads[0]!);
     expect(begin(1)).toBe(true);
-    log.install(heads[1]!);
+    log.installSnapshot(heads[1]!);
     await durable(log);
     expect(done).toEqual([1]);
     expect(begin(2)).toBe(true);

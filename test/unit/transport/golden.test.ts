@@ -10,7 +10,7 @@ import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discove
 import type { Disk } from "../../../src/os/disk.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
-import { type NameChange, nameChange } from "../../../src/protocol/leases.ts";
+import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
 import {
   decodeControlCommand,
   encodeFormat,
@@ -43,11 +43,11 @@ import {
   writeIdentity,
   type Identity,
 } from "../../../src/storage/directory/identity.ts";
-import { encodeBatchHead, readBatchHead } from "../../../src/storage/log/batch-header.ts";
+import { encodeBatchHeader, readBatchHeader } from "../../../src/storage/log/batch-header.ts";
 import {
-  decodeSegmentHead,
-  encodeSegmentHead,
-  type SegmentHead,
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  type SegmentHeader,
 } from "../../../src/storage/log/segment-header.ts";
 import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
 import {
@@ -88,7 +88,7 @@ const identity: Identity = {
 };
 
 const lock = { name: "vip", kind: "lock", holder, periodMs: 10_000 } as const;
-const changes: readonly NameChange[] = [
+const changes: readonly LeaseChange[] = [
   { type: "claim", ...lock, position: 7, after: 8 },
   { type: "release", name: "vip", token: 9, forgets: true },
   { type: "done", name: "backup", token: 9, exit: 3, tookMs: 41_000 },
@@ -102,41 +102,41 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
   ["keep", [encodeRetention({ bytes: 30e9, ageMs: null })], { keep: { bytes: 30e9, ageMs: null } }],
-  ...changes.map((change) => [change.type, [encode(nameChange, change)], { change }] as const),
+  ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
   ["format", [encodeFormat(10_203)], { format: 10_203 }],
 ];
 
-const segmentHead: Omit<SegmentHead, "headBytes"> = {
+const segmentHead: Omit<SegmentHeader, "headerBytes"> = {
   segmentBytes: 4_194_304,
-  creation: 9,
+  segmentNumber: 9,
   clusterId: hex16(0xcc),
   firstIndex: index,
   termBefore: 4,
-  chainBefore: 0xfedc_ba98,
+  checksumBefore: 0xfedc_ba98,
   firstBatch: 17,
   logStart: 300,
   firstEntry: 400,
-  previous: 8,
-  derived: {
+  previousSegment: 8,
+  snapshot: {
     summary: {
-      lastUserIndex: 69_999,
-      forgottenAt: 500,
+      lastClientIndex: 69_999,
+      evictedUpTo: 500,
       trim: { index: 600, firstEntry: 400 },
-      keep: { index: 550, rule: { bytes: 30e9, ageMs: null } },
+      retention: { index: 550, rule: { bytes: 30e9, ageMs: null } },
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
     },
-    runs: [{ firstIndex: 650, term: 3 }],
+    termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],
     sessions: new Uint8Array(32).fill(0xc1),
-    names: {
+    leases: {
       rows: [{ ...lock, token: 9, position: null, sinceMs: 5, done: null, live: null }],
-      freed: 8,
+      maxReleasedToken: 8,
     },
   },
 };
-const batch = { first: true, length: 700, number: 17, firstIndex: index, chainBefore: 5 };
+const batch = { isFirst: true, length: 700, number: 17, firstIndex: index, checksumBefore: 5 };
 const vote = { id: 3, incarnation: hex16(0x33), bootId: hex16(0xb3) };
 const hardState = { term: 2 ** 33, votedFor: vote };
 
@@ -220,16 +220,16 @@ const samples: readonly Sample[] = [
     isText: true,
   },
   ...records.map(recordSample),
-  ...[segmentHead, { ...segmentHead, derived: null }].map((head) => {
-    const written = encodeSegmentHead(head);
-    const value = { ...head, headBytes: written.length };
-    return { name: "head of a segment", value, written, read: decodeSegmentHead };
+  ...[segmentHead, { ...segmentHead, snapshot: null }].map((head) => {
+    const written = encodeSegmentHeader(head);
+    const value = { ...head, headerBytes: written.length };
+    return { name: "head of a segment", value, written, read: decodeSegmentHeader };
   }),
-  ...[batch, { ...batch, first: false }].map((head) => ({
+  ...[batch, { ...batch, isFirst: false }].map((head) => ({
     name: "head of a batch",
     value: head,
-    written: encodeBatchHead(head, 7),
-    read: (given: Uint8Array) => readBatchHead(given, 0, 7),
+    written: encodeBatchHeader(head, 7),
+    read: (given: Uint8Array) => readBatchHeader(given, 0, 7),
   })),
   {
     name: "term and vote",

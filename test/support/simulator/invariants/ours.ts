@@ -22,7 +22,7 @@ export const knownTerms: Invariant = {
     const compare = (machine: Machine, { core, log }: Member): string | null => {
       // Terms that damage hides are guessed until it is healed, and the core hears of that in the
       // turn behind.
-      if (!log.derivedKnown || !core.termsKnown) return null;
+      if (!log.isStateKnown || !core.termsKnown) return null;
       seen.add(core);
       const disk = disks.of(machine).log;
       for (let index = log.baseIndex + 1; index <= core.durableIndex; index++) {
@@ -70,7 +70,7 @@ export const firstEntry: Invariant = {
 export const boundedMemory: Invariant = {
   name: "Bounded memory",
   watch({ cluster: { plan } }) {
-    const { sessionsMax, cacheBytesMax } = plan.limits;
+    const { maxSessions: maxSessions, maxCacheBytes: maxCacheBytes } = plan.limits;
     // What is not durable yet stays: no more than clients have under way, and a page.
     const underWay = plan.clients * plan.outstanding + 2;
     return {
@@ -78,8 +78,8 @@ export const boundedMemory: Invariant = {
         const limits: readonly (readonly [what: string, is: number, most: number])[] = [
           ["requests held", sizes.held, HELD_MAX],
           ["records waiting", sizes.waiting, WAITERS_MAX],
-          ["sessions", sizes.sessions, sessionsMax],
-          ["bytes of records", sizes.cacheBytes, cacheBytesMax + underWay * MAX_PAYLOADS_BYTES],
+          ["sessions", sizes.sessions, maxSessions],
+          ["bytes of records", sizes.cacheBytes, maxCacheBytes + underWay * MAX_PAYLOADS_BYTES],
           ["connections", sizes.connections, CLIENTS_MAX + NODES_MAX],
           [
             "uncommitted entries",

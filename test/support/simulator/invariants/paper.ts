@@ -145,7 +145,7 @@ export const committedIsDurable: Invariant = {
         const { commitIndex: index } = core;
         if (index <= (seen.get(core) ?? 0)) return null;
         seen.set(core, index);
-        return log.chainAt(index) === undefined ? hiddenText(machine, log, index) : null;
+        return log.checksumAt(index) === undefined ? hiddenText(machine, log, index) : null;
       },
       committed({ machine, member, index, term, recordEnd, record, fresh }) {
         if (recordEnd !== index)
@@ -178,10 +178,10 @@ export const durableIndex: Invariant = {
         if (seen.get(core) === index) return null;
         seen.set(core, index);
         if (index <= log.baseIndex) return null;
-        const own = log.chainAt(index);
+        const own = log.checksumAt(index);
         if (own === undefined) return hiddenText(machine, log, index);
         const held = disks.of(machine).log.at(index);
-        if (held?.head.chain === own.chain) return null;
+        if (held?.head.chain === own.checksum) return null;
         const has = held === null ? "holds nothing there" : "holds another entry there";
         return `node ${machine.id} counts entry ${index} as durable; its disk ${has}`;
       },
@@ -221,10 +221,10 @@ export const matchIndex: Invariant = {
           if (goesOn && index < before.index)
             return `leader ${leader} lowered the matchIndex of node ${id} from ${before.index} to ${index}`;
           if (index <= log.baseIndex) continue;
-          const own = log.chainAt(index);
+          const own = log.checksumAt(index);
           const hidden = own === undefined ? hiddenText(machine, log, index) : null;
           if (hidden !== null) return hidden;
-          if (own === undefined || hasIt(evidence, id, incarnation, index, own.chain, term))
+          if (own === undefined || hasIt(evidence, id, incarnation, index, own.checksum, term))
             continue;
           return `leader ${leader} of term ${term} counts entry ${index} for node ${id}, whose disk does not hold it`;
         }
@@ -253,7 +253,7 @@ function hasIt(
 
 /** In the committed log the entries of a client stand in the order of their sequences, without a
  *  gap and each once. Only the name that a user chose may begin again, once its client was
- *  forgotten: then `sessionsMax` other clients have appended since. §8, thesis §6.3. */
+ *  forgotten: then `maxSessions` other clients have appended since. §8, thesis §6.3. */
 export const sessions: Invariant = {
   name: "Session uniqueness",
   watch({ cluster }) {
@@ -272,7 +272,7 @@ export const sessions: Invariant = {
           last.delete(clientId);
           last.set(clientId, firstSequence + count - 1);
           for (const [oldest] of last) {
-            if (last.size <= cluster.plan.limits.sessionsMax) break;
+            if (last.size <= cluster.plan.limits.maxSessions) break;
             last.delete(oldest);
           }
         }

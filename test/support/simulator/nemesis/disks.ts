@@ -7,12 +7,12 @@ import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
 import { clusterIdOf, readIdentity } from "../../../../src/storage/directory/identity.ts";
 import {
-  segmentNames,
-  creationOf,
+  listSegmentNames,
+  parseSegmentName,
   headerCopyName,
 } from "../../../../src/storage/log/file-names.ts";
 import { findLog } from "../../../../src/storage/log/find-segments.ts";
-import { segmentHeadBytes } from "../../../../src/storage/log/segment-header.ts";
+import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
 import type { LogLimits } from "../../../../src/storage/types.ts";
 import type { MemoryDisk } from "../../storage/fake-disk.ts";
 import type { Cluster } from "../cluster.ts";
@@ -128,7 +128,7 @@ export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly Log
     const end = isLast ? (scan.lastBatch?.offset ?? 0) : Infinity;
     return (isLast ? scan : segment.scan()).records
       .filter(({ offset }) => offset < end)
-      .map(({ offset, head }) => {
+      .map(({ offset, header: head }) => {
         const { bytes, firstIndex: from, lastIndex: to } = head;
         return { file: segment.name, offset, bytes, from, to };
       });
@@ -181,11 +181,11 @@ export const slotRot: Nemesis = {
 };
 
 function segmentsWithHeaderCopy(disk: MemoryDisk): readonly string[] {
-  return segmentNames(disk).filter((name) => {
-    const copy = disk.durableBytes(headerCopyName(creationOf(name) ?? 0));
+  return listSegmentNames(disk).filter((name) => {
+    const copy = disk.durableBytes(headerCopyName(parseSegmentName(name) ?? 0));
     const segment = disk.durableBytes(name);
     if (copy === null || segment === null) return false;
-    const size = segmentHeadBytes(segment);
+    const size = segmentHeaderBytes(segment);
     const isSame = Buffer.compare(copy.subarray(0, size), segment.subarray(0, size)) === 0;
     const checksum = copy.subarray(size);
     return size > 0 && isSame && checksum.length === 4 && checksum.every((byte) => byte !== 0);
@@ -205,7 +205,7 @@ export const headRot: Nemesis = {
     const file = segment === undefined || random() < 0.3 ? "identity" : segment;
     const bit = between(random, 0, 60) * 8 + between(random, 0, 7);
     // An intact copy would repair the header.
-    const copy = headerCopyName(creationOf(file) ?? 0);
+    const copy = headerCopyName(parseSegmentName(file) ?? 0);
     for (const name of [file, copy]) if (machine.disk.exists(name)) machine.disk.flipBit(name, bit);
     cluster.count("head rot", `${file} of node ${id} rots`);
     machine.start();
@@ -268,7 +268,9 @@ function readWhole(cluster: Cluster, random: Random, { id, process }: Machine): 
 /** It runs as a member, has read nothing that is damaged, and may vote. */
 function isWhole({ process }: Machine): boolean {
   const member = process?.member ?? null;
-  return member !== null && member.log.damage.length === 0 && member.core.status().mute === null;
+  return (
+    member !== null && member.log.corruptRanges.length === 0 && member.core.status().mute === null
+  );
 }
 
 function provenOrNone(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] {
