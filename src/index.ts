@@ -6,7 +6,7 @@ import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
 import { systemEntropy } from "./os/clock.ts";
-import { newKey as makeKey, type ClusterKey } from "./transport/key.ts";
+import { generateKey as makeKey, type ClusterKey } from "./transport/key.ts";
 
 export { RaftClient } from "./client/client.ts";
 export type { Claimed, ClaimOptions, HoldsOptions } from "./client/leases.ts";
@@ -28,8 +28,8 @@ export {
   type SendOptions,
   type StatusRow,
 } from "./client/types.ts";
-export { openKey } from "./transport/key.ts";
-export { parseKeyFile, renderKeyFile } from "./transport/key-file.ts";
+export { unauthenticatedKey } from "./transport/key.ts";
+export { parseKeyFile, formatKeyFile } from "./transport/key-file.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { Address } from "./base/hosts.ts";
 export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
@@ -41,7 +41,7 @@ export type { Fact } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 
-/** A fresh secret for a cluster of that name; `renderKeyFile` makes a file of it. */
+/** A fresh secret for a cluster of that name; `formatKeyFile` makes a file of it. */
 export function newKey(cluster: string): ClusterKey {
   return makeKey(cluster, systemEntropy);
 }

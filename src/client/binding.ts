@@ -99,7 +99,7 @@ export class ClusterBinding {
     // A node that was last heard long before the other cluster appeared must respond first.
     const sinceMs = this.#contestedSinceMs - REPLACEMENT_GRACE_MS;
     const responsive = this.#activeNodes().filter(
-      (node) => node.lastHeardMs >= sinceMs && !isSilent(node, nowMs),
+      (node) => node.lastContactMs >= sinceMs && !isSilent(node, nowMs),
     );
     const one = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (one === undefined) return null;
@@ -107,7 +107,10 @@ export class ClusterBinding {
       return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(one);
     const two = responsive.find((node) => clusterOf(node) !== clusterOf(one));
     if (two === undefined) return null;
-    const newer = whichIsSuccessor(one.remote.hello.founding, two.remote.hello.founding);
+    const newer = whichIsSuccessor(
+      one.remote.hello.bootstrapRecord,
+      two.remote.hello.bootstrapRecord,
+    );
     // Nodes without a leader leave service as soon as they discover their successor. A client that
     // was already running waits for that, so that it reports the replacement and not a conflict.
     const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
@@ -129,10 +132,10 @@ export class ClusterBinding {
     if (response.type !== "leader") return false;
     if (response.leader !== null) return isSuperseded(node);
     if (!this.isContested) return false;
-    const { founding, children } = node.remote.hello;
+    const { bootstrapRecord: founding, successors: children } = node.remote.hello;
     return this.#activeNodes().some(
       (other) =>
-        whichIsSuccessor(other.remote.hello.founding, founding) === 0 &&
+        whichIsSuccessor(other.remote.hello.bootstrapRecord, founding) === 0 &&
         !children.some(({ clusterId }) => clusterId === clusterOf(other)),
     );
   }
@@ -151,13 +154,16 @@ export class ClusterBinding {
 }
 
 /** Reports whether a node has failed to acknowledge a datagram in time. */
-export function isSilent({ unansweredMs, rttMs }: Connection, nowMs: MonotonicMs): boolean {
+export function isSilent(
+  { unansweredSinceMs: unansweredMs, rttMs }: Connection,
+  nowMs: MonotonicMs,
+): boolean {
   return nowMs - unansweredMs >= ACK_TIMEOUT_MS + (rttMs ?? 0);
 }
 
 /** Whether the node waits because a successor of its cluster has been restored or recovered. */
 export function isSuperseded({ remote: { hello } }: NodeConnection): boolean {
-  return hello.children.some(({ outlived }) => !outlived);
+  return hello.successors.some(({ outlived }) => !outlived);
 }
 
 function clusterOf({ remote }: NodeConnection): ClusterId | null {

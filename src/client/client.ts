@@ -5,7 +5,7 @@ import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types
 import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
-import { openKey } from "../transport/key.ts";
+import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { RefusedError, whomItMisses } from "./errors.ts";
 import { heardClusters } from "./leader-tracker.ts";
@@ -214,7 +214,9 @@ export class RaftClient extends AdminClient {
   /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
   get founding(): BootstrapRecord | null {
     const { finder } = this.calls;
-    return finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.founding ?? null;
+    return (
+      finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.bootstrapRecord ?? null
+    );
   }
 
   /** Those of the nodes, which are the same everywhere; null: nobody has told them yet. */
@@ -244,7 +246,7 @@ export class RaftClient extends AdminClient {
       this.#wire.query();
       await sleep(this.calls.clock, LISTEN_MS / 2);
     }
-    return heardClusters(this.#wire.report().heard, this.calls.finder.key);
+    return heardClusters(this.#wire.report().discovered, this.calls.finder.key);
   }
 
   /**
@@ -259,7 +261,8 @@ export class RaftClient extends AdminClient {
     target: Pick<HeardCluster, "cluster" | "auth"> = this.calls.finder.key,
   ): Promise<T> {
     const { cluster, auth } = target;
-    const key = auth === "open" ? openKey(cluster) : { ...this.calls.finder.key, cluster };
+    const key =
+      auth === "open" ? unauthenticatedKey(cluster) : { ...this.calls.finder.key, cluster };
     const { reloadKey: _, ...options } = this.#options;
     return Survey.run({ ...options, key }, this.#env, use);
   }

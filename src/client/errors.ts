@@ -74,9 +74,9 @@ export function nobodyAnswers(
     cluster: key.cluster,
     hasNodeKey: key.node !== null,
     interfaces: report.interfaces,
-    ways: report.ways,
+    ways: report.methods,
     seconds: waitedMs / 1_000,
-    heard: heardClusters(report.heard, key),
+    heard: heardClusters(report.discovered, key),
     facts: networkFacts(report, key),
   };
   const details = { nobody, requestId: name };
@@ -329,8 +329,10 @@ function unknown(
  *  long since; sorted. */
 function answering({ finder, nowMs, waitedMs }: Circumstances): readonly NodeId[] {
   const sinceMs = nowMs - Math.max(waitedMs, LATELY_MS);
-  const heard = finder.nodes().filter(({ lastHeardMs }) => lastHeardMs >= sinceMs);
-  const still = heard.filter(({ unansweredMs }) => nowMs - unansweredMs < HASTY_MS);
+  const heard = finder.nodes().filter(({ lastContactMs: lastHeardMs }) => lastHeardMs >= sinceMs);
+  const still = heard.filter(
+    ({ unansweredSinceMs: unansweredMs }) => nowMs - unansweredMs < HASTY_MS,
+  );
   return still.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
 }
 

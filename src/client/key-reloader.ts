@@ -8,7 +8,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import { renderKeyFile } from "../transport/key-file.ts";
+import { formatKeyFile } from "../transport/key-file.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { ClientOptions } from "./types.ts";
 
@@ -35,7 +35,7 @@ export class KeyReloader {
     if (nowMs - this.#reloadedMs >= RELOAD_INTERVAL_MS) {
       this.#reloadedMs = nowMs;
       const key = this.#reload();
-      const isChanged = key !== null && renderKeyFile(key) !== renderKeyFile(this.#active);
+      const isChanged = key !== null && formatKeyFile(key) !== formatKeyFile(this.#active);
       this.#pending = isChanged && key.cluster === beacon.cluster ? key : null;
     }
     if (this.#pending === null || !hasKeyTag(this.#pending, beacon.keyTag)) return null;

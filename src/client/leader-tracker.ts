@@ -8,8 +8,8 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { type Beacon, relativeVersion } from "../discovery/beacon.ts";
-import type { Hint } from "../discovery/discovered-nodes.ts";
-import { ADDRESSES_MAX, type DiscoveryReport } from "../discovery/discovery.ts";
+import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
+import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
 import type { LeaderHint, Response } from "../protocol/requests.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
@@ -121,7 +121,7 @@ export class Finder {
 
   /** Typed or remembered: dialed for as long as nodes are looked for. */
   addAddress(address: Address): void {
-    if (this.#addresses.push(address) > ADDRESSES_MAX) this.#addresses.shift();
+    if (this.#addresses.push(address) > MAX_UNICAST_ADDRESSES) this.#addresses.shift();
     this.#wire.dial(address);
   }
 
@@ -136,8 +136,8 @@ export class Finder {
   }
 
   /** A beacon of our cluster's name: worth one question, for anybody can make a beacon. */
-  hinted({ beacon, address }: Hint): void {
-    if (beacon.cluster === this.key.cluster && !beacon.bye) this.#wire.dial(address, 1);
+  hinted({ beacon, address }: DiscoveredNode): void {
+    if (beacon.cluster === this.key.cluster && !beacon.isShuttingDown) this.#wire.dial(address, 1);
   }
 
   /** What any answer says of the cluster. */
@@ -196,7 +196,7 @@ export class Finder {
   /** Whether a second cluster under this name says that it is there, and none of it was met yet. */
   hearsAnother(): boolean {
     const met = this.all().map(({ remote }) => remote.hello.clusterId);
-    return this.report().heard.some(({ beacon: { cluster, keyTag, clusterId } }) => {
+    return this.report().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
       const isOurs = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
       return isOurs && clusterId !== null && !met.includes(clusterId);
     });
@@ -205,7 +205,7 @@ export class Finder {
 
 function isBefore(node: NodeConnection, other: NodeConnection): boolean {
   if (isSuperseded(node) !== isSuperseded(other)) return isSuperseded(other);
-  return node.lastHeardMs >= other.lastHeardMs;
+  return node.lastContactMs >= other.lastContactMs;
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -213,10 +213,13 @@ function isBefore(node: NodeConnection, other: NodeConnection): boolean {
 // errors.
 
 /** One row per cluster name, key and cluster ID, sorted by name; nodes sorted by id. */
-export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly HeardCluster[] {
-  const groups = new Map<string, Hint[]>();
+export function heardClusters(
+  hints: readonly DiscoveredNode[],
+  own: ClusterKey,
+): readonly HeardCluster[] {
+  const groups = new Map<string, DiscoveredNode[]>();
   for (const hint of hints) {
-    if (hint.beacon.bye) continue;
+    if (hint.beacon.isShuttingDown) continue;
     const { cluster, keyTag, wireVersion } = hint.beacon;
     const name = `${cluster} ${keyTag} ${wireVersion}`;
     groups.set(name, [...(groups.get(name) ?? []), hint]);
@@ -229,13 +232,15 @@ export function heardClusters(hints: readonly Hint[], own: ClusterKey): readonly
 
 /** Separates clusters that have the same name and key. If there is only one, nodes that have no
  *  cluster ID yet are counted as part of it. */
-function splitByClusterId(hints: readonly Hint[]): readonly (readonly Hint[])[] {
+function splitByClusterId(
+  hints: readonly DiscoveredNode[],
+): readonly (readonly DiscoveredNode[])[] {
   const groups = groupBy(hints, ({ beacon }) => beacon.clusterId);
   return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [hints];
 }
 
 /** `hints`: one at least. */
-function oneCluster(hints: readonly Hint[], own: ClusterKey): HeardCluster {
+function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): HeardCluster {
   const nodes = hints.toSorted((a, b) => a.beacon.id - b.beacon.id);
   const beacons = nodes.map(({ beacon }) => beacon);
   const first = beacons[0]!;

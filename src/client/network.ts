@@ -3,7 +3,7 @@
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Hint } from "../discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
@@ -34,7 +34,7 @@ export interface WireListener {
   readonly onMet: (connection: Connection) => void;
   /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
-  readonly onHint: (hint: Hint) => void;
+  readonly onHint: (hint: DiscoveredNode) => void;
   /** The wire has switched to a key from `ClientOptions.reloadKey`. */
   readonly onKey: (key: ClusterKey) => void;
   /** One that was typed or is remembered; comes with the first `query` or after it. */
@@ -118,13 +118,13 @@ async function openWire(
     self: { kind: "client" },
     hello: null,
     entropy: ground.discovery.entropy,
-    datagramBytesMax: ground.datagramBytesMax,
+    maxDatagramBytes: ground.datagramBytesMax,
     // The kernel counts its own bookkeeping in the buffer as well.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
     transmit: (datagram, to, plaintext) => socket.send(datagram, to, plaintext),
     onHello: (connection) => listener.onMet(connection),
     onFrame: (connection, frame, nowMs) => listener.onFrame(connection, frame, nowMs),
-    onDouble: () => undefined,
+    onDuplicateId: () => undefined,
   });
   const pump = new Pump(endpoint, clock);
   receive = (datagram, from) => {
@@ -132,8 +132,8 @@ async function openWire(
     pump.later();
   };
   const keys = new KeyReloader(options, clock.monotonicMs());
-  const onHint = (hint: Hint): void => {
-    const key = keys.handleBeacon(hint.beacon, hint.heardMs);
+  const onHint = (hint: DiscoveredNode): void => {
+    const key = keys.handleBeacon(hint.beacon, hint.receivedMs);
     if (key !== null) {
       endpoint.setKey(key);
       listener.onKey(key);
@@ -145,7 +145,7 @@ async function openWire(
     peers: options.peers ?? [],
     remembered: options.remembered ?? [],
     beacon: null,
-    onHint,
+    onDiscovered: onHint,
     onAddress: listener.onAddress,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,
     now: clock.monotonicMs,
@@ -159,7 +159,7 @@ async function openWire(
       pump.soon();
     },
     reconnect(connection) {
-      endpoint.drop(connection);
+      endpoint.disconnect(connection);
       endpoint.dial(connection.remote.address, clock.monotonicMs());
       pump.soon();
     },

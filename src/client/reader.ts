@@ -12,7 +12,7 @@ import {
   type RecordHeader,
 } from "../protocol/record.ts";
 import type { ReadRequest, Response } from "../protocol/requests.ts";
-import { giveBackWireMemory } from "../transport/buffer-pool.ts";
+import { releaseBuffer } from "../transport/buffer-pool.ts";
 import { RaftError, type LogEntry, type LogOptions, type LogPage } from "./types.ts";
 
 /** One page; a longer range is asked for page by page. */
@@ -263,7 +263,7 @@ async function* pagesOf(
       yield { page, until };
     } finally {
       // Whoever asks for the next one, or for no more, has looked at it.
-      giveBackWireMemory(page.bytes);
+      releaseBuffer(page.bytes);
     }
   }
 }

@@ -14,7 +14,7 @@ import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
-import { DATAGRAM_BYTES_MAX, type Frame } from "../protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
 import {
   callerFrame,
   decodeResponse,
@@ -23,8 +23,8 @@ import {
   type ReadRequest,
   type Request,
 } from "../protocol/requests.ts";
-import { freeMemory, takeWireMemory } from "../transport/buffer-pool.ts";
-import { UNASKED_BYTES } from "../transport/flow-control.ts";
+import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
+import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
@@ -191,7 +191,7 @@ export class Calls {
     for (const copy of call.open) this.#copies.delete(copy);
     this.#calls.delete(call);
     // What no datagram holds was copied for its way, each time.
-    if (call.body !== null && call.body.length > DATAGRAM_BYTES_MAX) freeMemory(call.body);
+    if (call.body !== null && call.body.length > MAX_DATAGRAM_BYTES) freeMemory(call.body);
   }
 
   /** Ends every call as if its time were over. */
@@ -346,7 +346,8 @@ export class Calls {
     if (this.#userHost !== null && isAdminRequest(call.request))
       this.#wire.send(to, callerFrame({ requestId, userHost: this.#userHost, address: null }));
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
-    call.travels = call.body.length > UNASKED_BYTES && this.#wire.isSending(to, requestId);
+    call.travels =
+      call.body.length > MAX_INITIAL_WINDOW_BYTES && this.#wire.isSending(to, requestId);
     const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to, nowMs) + arrivedMs);
   }
@@ -367,7 +368,7 @@ export class Calls {
     const holdMs = holdMsOf(request);
     const copy = this.#copies.get(lastCopy);
     if (holdMs === 0 || copy === undefined || !wentTo(copy, to)) return -Infinity;
-    if (to.lastHeardMs <= copy.sentMs) return -Infinity;
+    if (to.lastContactMs <= copy.sentMs) return -Infinity;
     return copy.sentMs + holdMs + ARRIVED_MS;
   }
 
@@ -375,7 +376,8 @@ export class Calls {
    *  this was asked last, and the time for its answer begins then. */
   #stillTravels(call: Call, to: NodeConnection, nowMs: MonotonicMs): boolean {
     const before = call.travels;
-    const isOpen = this.#copies.get(call.lastCopy)?.to === to && nowMs - to.lastHeardMs < HEARD_MS;
+    const isOpen =
+      this.#copies.get(call.lastCopy)?.to === to && nowMs - to.lastContactMs < HEARD_MS;
     call.travels = isOpen && this.#wire.isSending(to, call.lastCopy);
     return isOpen && (call.travels || before);
   }
@@ -451,9 +453,9 @@ export class Calls {
    *  short, or be served by a node that passes them on. Infinity: it answers. */
   #missedSinceMs({ target, startedMs }: Call, to: Connection | undefined): MonotonicMs {
     const { leader, leaderSinceMs } = this.finder;
-    if (target !== "leader") return to?.unansweredMs ?? startedMs;
+    if (target !== "leader") return to?.unansweredSinceMs ?? startedMs;
     if (leader === null) return Math.max(startedMs, leaderSinceMs);
-    return this.finder.connection(leader.id, this.#isOwn)?.unansweredMs ?? leaderSinceMs;
+    return this.finder.connection(leader.id, this.#isOwn)?.unansweredSinceMs ?? leaderSinceMs;
   }
 
   /** Who is missed may have been started anew, have another address, or lead no more: the longer
@@ -573,7 +575,7 @@ class Question<R extends Request> extends Call<R> {
 
 /** Whoever asked for records looks at them later; a frame's bytes are lent for the call. */
 function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
-  const bytes = takeWireMemory(page.bytes.length);
+  const bytes = acquireBuffer(page.bytes.length);
   bytes.set(page.bytes);
   return { ...page, bytes };
 }

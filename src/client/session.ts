@@ -14,7 +14,7 @@ import { entriesText } from "../diagnostics/format.ts";
 import type { Entropy } from "../os/clock.ts";
 import { type AppendRequest, encodeRequest } from "../protocol/requests.ts";
 import { freeMemory } from "../transport/buffer-pool.ts";
-import { hexOf } from "../transport/bytes.ts";
+import { toHex } from "../transport/bytes.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS } from "./call.ts";
 import { notAdded, sendFailure } from "./errors.ts";
 import type { Calls } from "./rpc.ts";
@@ -509,7 +509,7 @@ const PRINTED = new RegExp(`^([0-9a-f]{${CLIENT_HEX}})-([0-9a-z]{1,11})-([0-9a-z
 
 /** A client id for a new session. */
 export function newClientId(entropy: Entropy): string {
-  return hexOf(entropy(CLIENT_HEX / 2)).padEnd(32, "0");
+  return toHex(entropy(CLIENT_HEX / 2)).padEnd(32, "0");
 }
 
 /** What a person copies to finish a request without adding it twice. */

@@ -73,7 +73,8 @@ export class Survey {
       onKey: () => undefined,
       onAddress: (address) => wire?.dial(address),
       onHint: ({ beacon, address }) => {
-        if (beacon.cluster === options.key.cluster && !beacon.bye) wire?.dial(address, 1);
+        if (beacon.cluster === options.key.cluster && !beacon.isShuttingDown)
+          wire?.dial(address, 1);
       },
       onFrame: (_connection, frame) => {
         if (frame.type !== "response" || !responses.has(frame.requestId)) return;
@@ -107,7 +108,7 @@ export class Survey {
     const isMember = (node: { readonly clusterId: ClusterId | null }): boolean =>
       node.clusterId === clusterId;
     return (
-      this.#wire.report().heard.some(({ beacon }) => isMember(beacon)) ||
+      this.#wire.report().discovered.some(({ beacon }) => isMember(beacon)) ||
       this.#wire.nodes().some(({ remote }) => isMember(remote.hello))
     );
   }

@@ -98,7 +98,7 @@ export function fullInMs(
 /** The most telling first. */
 export function networkFacts(report: DiscoveryReport, key: ClusterKey): readonly Fact[] {
   const facts = [...strangersOfOurName(report, key)];
-  const [deaf] = report.deaf;
+  const [deaf] = report.multicastBlocked;
   if (deaf !== undefined)
     facts.push({ type: "own multicast unheard", interface: deaf, tryHost: elsewhere(report) });
   return [...facts, ...report.problems.map((text): Fact => ({ type: "problem", text }))];
@@ -119,7 +119,10 @@ export function foundersSaid(
 
 /** Nodes of this cluster's name with another key or wire: one of each kind, as one node is heard
  *  once for each of its addresses. */
-function strangersOfOurName({ heard }: DiscoveryReport, key: ClusterKey): Iterable<Fact> {
+function strangersOfOurName(
+  { discovered: heard }: DiscoveryReport,
+  key: ClusterKey,
+): Iterable<Fact> {
   const found = new Map<string, Fact>();
   for (const { beacon, address } of heard) {
     const version = relativeVersion(beacon);
@@ -139,7 +142,7 @@ function strangersOfOurName({ heard }: DiscoveryReport, key: ClusterKey): Iterab
 }
 
 /** A machine that is not this one, heard in spite of everything. */
-function elsewhere({ heard, interfaces }: DiscoveryReport): string | null {
+function elsewhere({ discovered: heard, interfaces }: DiscoveryReport): string | null {
   const other = heard.find(
     ({ address }) => !isLoopback(address.host) && !interfaces.includes(address.host),
   );

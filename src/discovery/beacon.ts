@@ -60,7 +60,7 @@ const beaconSchema = struct(
       leader: [3, { term: uint }],
     }),
     /** True when the node is going: forget the hint. */
-    bye: bool,
+    isShuttingDown: bool,
   },
   true,
 );
@@ -69,32 +69,32 @@ export type Beacon = ValueOf<typeof beaconSchema>;
 /** "Who is there?" */
 const querySchema = struct({
   /** 16 random bytes of the asking process: it recognises its own voice. */
-  voice: id16,
+  senderId: id16,
   /** The asker's interface that it was sent on. */
   interface: ipv4,
   /** By which way it was sent: the own voice heard back tells that this way works. */
-  way: choice("multicast", "broadcast", "unicast"),
+  method: choice("multicast", "broadcast", "unicast"),
   /** A node says who it is while it asks; null for a client. */
   beacon: nullable(beaconSchema),
 });
 export type Query = ValueOf<typeof querySchema>;
-export type QueryWay = Query["way"];
+export type QueryMethod = Query["method"];
 
 type DiscoveryDatagram =
   | { readonly type: "query"; readonly query: Query }
   | { readonly type: "beacon"; readonly beacon: Beacon };
 
 /** Larger ones are dropped unread. */
-export const DISCOVERY_BYTES_MAX = 1_024;
+export const MAX_DISCOVERY_BYTES = 1_024;
 
 const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x42;
 const VERSION = 2;
 const HEADER_BYTES = 16;
-const NONCE_AT = 4;
+const NONCE_OFFSET = 4;
 const TAG_BYTES = 16;
 const CIPHER = "aes-256-gcm";
-const kinds = { query: 1, beacon: 2 } as const;
+const MESSAGE_TYPE = { query: 1, beacon: 2 } as const;
 
 /** Published: it tells damage from beacons, not friends from strangers. */
 const PUBLISHED_KEY = createHash("sha256").update("raft discovery 1").digest();
@@ -106,44 +106,44 @@ export function isDiscoveryDatagram(bytes: Uint8Array): boolean {
 }
 
 export function encodeBeacon(beacon: Beacon, entropy: Entropy = systemEntropy): Uint8Array {
-  return seal(kinds.beacon, encode(beaconSchema, beacon), entropy);
+  return encrypt(MESSAGE_TYPE.beacon, encode(beaconSchema, beacon), entropy);
 }
 
 export function encodeQuery(query: Query, entropy: Entropy = systemEntropy): Uint8Array {
-  return seal(kinds.query, encode(querySchema, query), entropy);
+  return encrypt(MESSAGE_TYPE.query, encode(querySchema, query), entropy);
 }
 
 /** The value, or the reason to drop the bytes. Never throws. */
 export function decodeDiscovery(datagram: Uint8Array): DiscoveryDatagram | string {
   if (!isDiscoveryDatagram(datagram)) return "not discovery";
   if (datagram[2] !== VERSION) return "other version";
-  if (datagram.length > DISCOVERY_BYTES_MAX) return "too long";
-  const body = open(datagram);
+  if (datagram.length > MAX_DISCOVERY_BYTES) return "too long";
+  const body = decrypt(datagram);
   if (body === null) return "damaged";
-  if (datagram[3] === kinds.beacon) {
+  if (datagram[3] === MESSAGE_TYPE.beacon) {
     const beacon = decode(beaconSchema, body);
     return typeof beacon === "string" ? beacon : { type: "beacon", beacon };
   }
-  if (datagram[3] !== kinds.query) return "unknown kind";
+  if (datagram[3] !== MESSAGE_TYPE.query) return "unknown kind";
   const query = decode(querySchema, body);
   return typeof query === "string" ? query : { type: "query", query };
 }
 
-function seal(kind: number, packed: Uint8Array, entropy: Entropy): Uint8Array {
+function encrypt(type: number, plaintext: Uint8Array, entropy: Entropy): Uint8Array {
   const header = Buffer.alloc(HEADER_BYTES);
-  header.set([MAGIC_0, MAGIC_1, VERSION, kind]);
-  header.set(entropy(HEADER_BYTES - NONCE_AT), NONCE_AT);
-  const cipher = createCipheriv(CIPHER, PUBLISHED_KEY, header.subarray(NONCE_AT));
+  header.set([MAGIC_0, MAGIC_1, VERSION, type]);
+  header.set(entropy(HEADER_BYTES - NONCE_OFFSET), NONCE_OFFSET);
+  const cipher = createCipheriv(CIPHER, PUBLISHED_KEY, header.subarray(NONCE_OFFSET));
   cipher.setAAD(header);
-  const body = cipher.update(packed);
+  const body = cipher.update(plaintext);
   return new Uint8Array(Buffer.concat([header, body, cipher.final(), cipher.getAuthTag()]));
 }
 
-function open(datagram: Uint8Array): Uint8Array | null {
+function decrypt(datagram: Uint8Array): Uint8Array | null {
   const bodyEnd = datagram.length - TAG_BYTES;
   if (bodyEnd < HEADER_BYTES) return null;
   const header = datagram.subarray(0, HEADER_BYTES);
-  const decipher = createDecipheriv(CIPHER, PUBLISHED_KEY, header.subarray(NONCE_AT), {
+  const decipher = createDecipheriv(CIPHER, PUBLISHED_KEY, header.subarray(NONCE_OFFSET), {
     authTagLength: TAG_BYTES,
   });
   decipher.setAAD(header);

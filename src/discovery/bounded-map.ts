@@ -1,6 +1,6 @@
 /** Split from a larger file. */
 
-/** In a table of more than `sizeMax` rows the one that was set first makes room. */
-export function dropOldest(table: Map<string, unknown>, sizeMax: number): void {
-  if (table.size > sizeMax) table.delete(table.keys().next().value!);
+/** In a table of more than `maxSize` rows the one that was set first makes room. */
+export function evictOldest(map: Map<string, unknown>, maxSize: number): void {
+  if (map.size > maxSize) map.delete(map.keys().next().value!);
 }

@@ -3,38 +3,38 @@
 import { type Address, externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "./beacon.ts";
-import { dropOldest } from "./bounded-map.ts";
+import { evictOldest } from "./bounded-map.ts";
 
-export interface Hint {
+export interface DiscoveredNode {
   readonly beacon: Beacon;
   readonly address: Address;
-  readonly heardMs: MonotonicMs;
+  readonly receivedMs: MonotonicMs;
 }
 
-export const HEARD_MAX = 256;
+export const MAX_DISCOVERED_NODES = 256;
 /** A voice that was not heard for so long is not reported any more. */
-export const HEARD_MS_MAX = 120_000;
+export const DISCOVERED_NODE_TTL_MS = 120_000;
 
 /** The latest beacon of each process of each cluster. The one heard longest ago makes room. */
-export class HeardTable {
-  readonly #hints = new Map<string, Hint>();
+export class DiscoveredNodes {
+  readonly #nodes = new Map<string, DiscoveredNode>();
 
   /** A goodbye removes what was heard of that process. */
-  add(hint: Hint): void {
-    const { cluster, keyTag, id, bootId } = hint.beacon;
+  add(node: DiscoveredNode): void {
+    const { cluster, keyTag, id, bootId } = node.beacon;
     const key = `${cluster} ${keyTag} ${id} ${bootId}`;
-    const before = this.#hints.get(key);
-    this.#hints.delete(key);
-    if (hint.beacon.bye) return;
-    const known = before === undefined ? [] : [before.address];
-    this.#hints.set(key, { ...hint, address: externalAddress(hint.address, known) });
-    dropOldest(this.#hints, HEARD_MAX);
+    const previous = this.#nodes.get(key);
+    this.#nodes.delete(key);
+    if (node.beacon.isShuttingDown) return;
+    const known = previous === undefined ? [] : [previous.address];
+    this.#nodes.set(key, { ...node, address: externalAddress(node.address, known) });
+    evictOldest(this.#nodes, MAX_DISCOVERED_NODES);
   }
 
-  list(nowMs: MonotonicMs): readonly Hint[] {
-    for (const [key, hint] of this.#hints) {
-      if (nowMs - hint.heardMs > HEARD_MS_MAX) this.#hints.delete(key);
+  list(nowMs: MonotonicMs): readonly DiscoveredNode[] {
+    for (const [key, node] of this.#nodes) {
+      if (nowMs - node.receivedMs > DISCOVERED_NODE_TTL_MS) this.#nodes.delete(key);
     }
-    return [...this.#hints.values()];
+    return [...this.#nodes.values()];
   }
 }

@@ -13,14 +13,14 @@ import {
   encodeBeacon,
   encodeQuery,
   type Query,
-  type QueryWay,
+  type QueryMethod,
 } from "./beacon.ts";
-import { dropOldest } from "./bounded-map.ts";
-import { HeardTable, type Hint } from "./discovered-nodes.ts";
-import { SelfHearing } from "./multicast-probe.ts";
+import { evictOldest } from "./bounded-map.ts";
+import { DiscoveredNodes, type DiscoveredNode } from "./discovered-nodes.ts";
+import { MulticastProbe } from "./multicast-probe.ts";
 import { type Lan, type LanOptions, openLan } from "./multicast-socket.ts";
 import { expandPeer, parsePeers } from "./peer-addresses.ts";
-import { Allowance, HostLimit } from "./rate-limiter.ts";
+import { TokenBucket, HostRateLimiter } from "./rate-limiter.ts";
 import { type Resolve, systemResolve } from "./resolver.ts";
 
 /** What was tried and heard, for error messages ("asked on 10.0.0.7 and 127.0.0.1, by multicast
@@ -28,13 +28,13 @@ import { type Resolve, systemResolve } from "./resolver.ts";
 export interface DiscoveryReport {
   /** Addresses of this machine that were asked on; loopback last. */
   readonly interfaces: readonly string[];
-  readonly ways: readonly ("multicast" | "broadcast" | "peers" | "remembered")[];
+  readonly methods: readonly ("multicast" | "broadcast" | "peers" | "remembered")[];
   /** Everything heard in the last two minutes, other clusters too; latest per (cluster, key, id,
    *  process). */
-  readonly heard: readonly Hint[];
+  readonly discovered: readonly DiscoveredNode[];
   /** Interfaces on which this machine does not hear its own multicast (after at least two
    *  tries). */
-  readonly deaf: readonly string[];
+  readonly multicastBlocked: readonly string[];
   /** Sentences: names that are not known, a discovery port that cannot be opened. */
   readonly problems: readonly string[];
 }
@@ -47,7 +47,7 @@ export interface DiscoveryOptions {
   readonly remembered: readonly Address[];
   /** What this node says of itself now; null for a client (asks only). */
   readonly beacon: (() => Beacon) | null;
-  readonly onHint: (hint: Hint) => void;
+  readonly onDiscovered: (node: DiscoveredNode) => void;
   /** An address to dial, once: typed ("host" stands for its ports 7401 to 7409), remembered, or
    *  found for a typed name, however late. Comes with `query` or after it. */
   readonly onAddress: (address: Address) => void;
@@ -61,15 +61,15 @@ export interface DiscoveryOptions {
 const BROADCAST_DELAY_MS = 100;
 /** While nodes are looked for, a name is looked up again after this time: it may be known by then,
  *  or have another address. */
-const LOOK_UP_AGAIN_MS = 10_000;
+const LOOKUP_INTERVAL_MS = 10_000;
 /** So many names are looked up at a time: each takes a process. */
-const LOOK_UPS_MAX = 8;
+const MAX_CONCURRENT_LOOKUPS = 8;
 /** Datagrams that are opened: a flood on the discovery port must not hold up the log, which needs
  *  no discovery. */
-const OPENED_BURST = 4_000;
-const OPENED_PER_SECOND = 2_000;
+const DECODE_BURST = 4_000;
+const DECODE_PER_SECOND = 2_000;
 /** Typed and remembered addresses that are asked, at most; the one known longest makes room. */
-export const ADDRESSES_MAX = 640;
+export const MAX_UNICAST_ADDRESSES = 640;
 
 /** What discovery needs of its environment besides time; a simulation brings its own. */
 export interface DiscoveryEnvironment {
@@ -88,24 +88,27 @@ export const systemDiscovery: DiscoveryEnvironment = {
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #env: DiscoveryEnvironment;
-  readonly #typed: ReturnType<typeof parsePeers>;
-  readonly #voice: string;
-  readonly #heard = new HeardTable();
-  readonly #opened = new Allowance(OPENED_BURST, OPENED_PER_SECOND);
-  readonly #limit = new HostLimit();
-  readonly #selfHearing = new SelfHearing();
-  readonly #names = new Map<string, { readonly isKnown: boolean; readonly againMs: number }>();
+  readonly #specifiedPeers: ReturnType<typeof parsePeers>;
+  readonly #senderId: string;
+  readonly #discovered = new DiscoveredNodes();
+  readonly #decodeLimiter = new TokenBucket(DECODE_BURST, DECODE_PER_SECOND);
+  readonly #replyLimiter = new HostRateLimiter();
+  readonly #multicastProbe = new MulticastProbe();
+  readonly #lookups = new Map<
+    string,
+    { readonly isResolved: boolean; readonly nextLookupMs: number }
+  >();
   /** Typed, remembered and resolved ones, by their text. */
   readonly #addresses = new Map<string, Address>();
-  readonly #ways = new Set<DiscoveryReport["ways"][number]>();
+  readonly #methods = new Set<DiscoveryReport["methods"][number]>();
   #lan: Lan | null = null;
   #cancelBroadcast: (() => void) | null = null;
 
   private constructor(options: DiscoveryOptions, env: DiscoveryEnvironment) {
     this.#options = options;
     this.#env = env;
-    this.#voice = randomId(env.entropy);
-    this.#typed = parsePeers(options.peers);
+    this.#senderId = randomId(env.entropy);
+    this.#specifiedPeers = parsePeers(options.peers);
   }
 
   /** Opens the sockets and begins to listen; asks nothing by itself. Peers that cannot be parsed
@@ -118,11 +121,11 @@ export class Discovery {
       now: options.now,
       after: options.after,
       onInterface: (address) => {
-        if (discovery.#lan !== null) options.after(0, () => discovery.#askByMulticast(address));
+        if (discovery.#lan !== null) options.after(0, () => discovery.#queryByMulticast(address));
       },
-      onDatagram: (datagram, from, answer) => {
+      onDatagram: (datagram, from, sendReply) => {
         const reply = discovery.receive(datagram, from);
-        if (reply !== null) answer(reply);
+        if (reply !== null) sendReply(reply);
       },
     });
     return discovery;
@@ -132,10 +135,12 @@ export class Discovery {
   query(): void {
     const lan = this.#lan;
     if (lan === null) return;
-    this.#selfHearing.keep(lan.interfaces());
-    for (const address of lan.interfaces()) this.#askByMulticast(address);
-    this.#cancelBroadcast ??= this.#options.after(BROADCAST_DELAY_MS, () => this.#askByBroadcast());
-    this.#askKnown();
+    this.#multicastProbe.retainInterfaces(lan.interfaces());
+    for (const address of lan.interfaces()) this.#queryByMulticast(address);
+    this.#cancelBroadcast ??= this.#options.after(BROADCAST_DELAY_MS, () =>
+      this.#queryByBroadcast(),
+    );
+    this.#queryKnownAddresses();
   }
 
   /** Say the beacon now, by multicast: a leader after its no-op commits (as a burst) and every 3
@@ -151,21 +156,22 @@ export class Discovery {
   /** A discovery datagram (isDiscoveryDatagram) that arrived at the node's data socket. Returns
    *  the answer that this socket must send back to `from`, or null. */
   receive(datagram: Uint8Array, from: Address): Uint8Array | null {
-    if (!this.#opened.take(this.#options.now())) return null;
+    if (!this.#decodeLimiter.tryConsume(this.#options.now())) return null;
     const decoded = decodeDiscovery(datagram);
     if (typeof decoded === "string") return null;
     if (decoded.type === "beacon") {
-      this.#hear(decoded.beacon, from);
+      this.#handleBeacon(decoded.beacon, from);
       return null;
     }
     const { query } = decoded;
-    if (query.voice === this.#voice) {
-      if (query.way === "multicast") this.#selfHearing.heard(query.interface);
+    if (query.senderId === this.#senderId) {
+      if (query.method === "multicast") this.#multicastProbe.recordEcho(query.interface);
       return null;
     }
-    if (query.beacon !== null) this.#hear(query.beacon, from);
+    if (query.beacon !== null) this.#handleBeacon(query.beacon, from);
     const beacon = this.#options.beacon?.();
-    if (beacon === undefined || !this.#limit.allows(from.host, this.#options.now())) return null;
+    if (beacon === undefined || !this.#replyLimiter.tryConsume(from.host, this.#options.now()))
+      return null;
     return encodeBeacon(beacon, this.#env.entropy);
   }
 
@@ -173,18 +179,21 @@ export class Discovery {
     const interfaces = this.#lan?.interfaces() ?? [];
     const nowMs = this.#options.now();
     const problem = this.#lan?.problem ?? null;
-    const unknown = [...this.#names].filter(([, { isKnown }]) => !isKnown);
+    const unresolved = [...this.#lookups].filter(([, { isResolved: isKnown }]) => !isKnown);
     return {
       interfaces,
-      ways: (["multicast", "broadcast", "peers", "remembered"] as const).filter((way) =>
-        this.#ways.has(way),
+      methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>
+        this.#methods.has(method),
       ),
-      heard: this.#heard.list(nowMs),
-      deaf: problem === null ? this.#selfHearing.deaf(interfaces, nowMs) : [],
+      discovered: this.#discovered.list(nowMs),
+      multicastBlocked:
+        problem === null ? this.#multicastProbe.blockedInterfaces(interfaces, nowMs) : [],
       problems: [
         ...(problem === null ? [] : [problem]),
-        ...this.#typed.problems,
-        ...unknown.map(([name]) => `cannot resolve the --peers host "${name}" to an IPv4 address`),
+        ...this.#specifiedPeers.problems,
+        ...unresolved.map(
+          ([name]) => `cannot resolve the --peers host "${name}" to an IPv4 address`,
+        ),
       ],
     };
   }
@@ -196,95 +205,98 @@ export class Discovery {
     await lan?.close();
   }
 
-  #hear(beacon: Beacon, from: Address): void {
+  #handleBeacon(beacon: Beacon, from: Address): void {
     if (beacon.bootId === this.#options.beacon?.().bootId) return;
-    const hint = {
+    const node = {
       beacon,
       address: { host: from.host, port: beacon.port },
-      heardMs: this.#options.now(),
+      receivedMs: this.#options.now(),
     };
-    this.#heard.add(hint);
-    this.#options.onHint(hint);
+    this.#discovered.add(node);
+    this.#options.onDiscovered(node);
   }
 
-  #question(way: QueryWay, address: string): Uint8Array {
+  #encodeQuery(method: QueryMethod, address: string): Uint8Array {
     const query: Query = {
-      voice: this.#voice,
+      senderId: this.#senderId,
       interface: address,
-      way,
+      method,
       beacon: this.#options.beacon?.() ?? null,
     };
     return encodeQuery(query, this.#env.entropy);
   }
 
-  #askByMulticast(address: string): void {
+  #queryByMulticast(address: string): void {
     if (this.#lan === null) return;
-    this.#ways.add("multicast");
-    this.#lan.multicast(address, this.#question("multicast", address), () =>
-      this.#selfHearing.sent(address, this.#options.now()),
+    this.#methods.add("multicast");
+    this.#lan.multicast(address, this.#encodeQuery("multicast", address), () =>
+      this.#multicastProbe.recordSent(address, this.#options.now()),
     );
   }
 
-  #askByBroadcast(): void {
+  #queryByBroadcast(): void {
     this.#cancelBroadcast = null;
     const lan = this.#lan;
     if (lan === null) return;
     for (const address of lan.interfaces()) {
-      if (lan.broadcast(address, this.#question("broadcast", address))) this.#ways.add("broadcast");
+      if (lan.broadcast(address, this.#encodeQuery("broadcast", address)))
+        this.#methods.add("broadcast");
     }
   }
 
   /** Unicast to every data port that was typed or is remembered, and to the discovery port of
    *  its host (one of the nodes there hears that). */
-  #askKnown(): void {
-    if (this.#typed.peers.length > 0) this.#ways.add("peers");
-    if (this.#options.remembered.length > 0) this.#ways.add("remembered");
-    this.#ask([...this.#addresses.values()]);
-    for (const peer of this.#typed.peers) {
-      if (isIpv4(peer.host)) this.#learn(expandPeer(peer, peer.host));
-      else this.#lookUp(peer.host);
+  #queryKnownAddresses(): void {
+    if (this.#specifiedPeers.peers.length > 0) this.#methods.add("peers");
+    if (this.#options.remembered.length > 0) this.#methods.add("remembered");
+    this.#queryByUnicast([...this.#addresses.values()]);
+    for (const peer of this.#specifiedPeers.peers) {
+      if (isIpv4(peer.host)) this.#addAddresses(expandPeer(peer, peer.host));
+      else this.#maybeResolve(peer.host);
     }
-    this.#learn(this.#options.remembered);
+    this.#addAddresses(this.#options.remembered);
   }
 
-  #ask(addresses: readonly Address[]): void {
+  #queryByUnicast(addresses: readonly Address[]): void {
     const discoveryPorts = addresses.map(({ host }) => ({
       host,
       port: this.#options.multicastPort,
     }));
     for (const to of distinct([...addresses, ...discoveryPorts])) {
-      this.#lan?.unicast(this.#question("unicast", "0.0.0.0"), to);
+      this.#lan?.unicast(this.#encodeQuery("unicast", "0.0.0.0"), to);
     }
   }
 
   /** Tells and asks those that are new. */
-  #learn(addresses: readonly Address[]): void {
+  #addAddresses(addresses: readonly Address[]): void {
     const fresh = addresses.filter((address) => !this.#addresses.has(formatAddress(address)));
     for (const address of fresh) {
       this.#addresses.set(formatAddress(address), address);
-      dropOldest(this.#addresses, ADDRESSES_MAX);
+      evictOldest(this.#addresses, MAX_UNICAST_ADDRESSES);
       this.#options.onAddress(address);
     }
-    this.#ask(fresh);
+    this.#queryByUnicast(fresh);
   }
 
   /** One lookup of a name at a time. An address that it had is kept. */
-  #lookUp(name: string): void {
-    const known = this.#names.get(name);
-    if (known !== undefined && this.#options.now() < known.againMs) return;
-    const running = [...this.#names.values()].filter(({ againMs }) => againMs === Infinity);
-    if (running.length >= LOOK_UPS_MAX) return;
-    const wasKnown = known?.isKnown ?? false;
-    this.#names.set(name, { isKnown: wasKnown, againMs: Infinity });
-    const learn = (host: string | null): void => {
-      const againMs = this.#options.now() + LOOK_UP_AGAIN_MS;
-      this.#names.set(name, { isKnown: wasKnown || host !== null, againMs });
+  #maybeResolve(name: string): void {
+    const known = this.#lookups.get(name);
+    if (known !== undefined && this.#options.now() < known.nextLookupMs) return;
+    const running = [...this.#lookups.values()].filter(
+      ({ nextLookupMs }) => nextLookupMs === Infinity,
+    );
+    if (running.length >= MAX_CONCURRENT_LOOKUPS) return;
+    const wasResolved = known?.isResolved ?? false;
+    this.#lookups.set(name, { isResolved: wasResolved, nextLookupMs: Infinity });
+    const handleResult = (host: string | null): void => {
+      const nextLookupMs = this.#options.now() + LOOKUP_INTERVAL_MS;
+      this.#lookups.set(name, { isResolved: wasResolved || host !== null, nextLookupMs });
       if (host === null || this.#lan === null) return;
-      for (const peer of this.#typed.peers)
-        if (peer.host === name) this.#learn(expandPeer(peer, host));
+      for (const peer of this.#specifiedPeers.peers)
+        if (peer.host === name) this.#addAddresses(expandPeer(peer, host));
     };
     // Through the clock, as all that comes from outside and may break.
-    void this.#env.resolve(name).then((host) => this.#options.after(0, () => learn(host)));
+    void this.#env.resolve(name).then((host) => this.#options.after(0, () => handleResult(host)));
   }
 }
 

@@ -15,15 +15,15 @@ import type { Socket } from "node:dgram";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { ipv4Interfaces } from "../os/host.ts";
-import { codeOf, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
+import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
-export const GROUP = "239.255.82.70";
+export const MULTICAST_GROUP = "239.255.82.70";
 /** The kernel takes at most this many memberships a socket. */
-const INTERFACES_MAX = 20;
-const TTL = 1;
-const EVERYWHERE = "0.0.0.0";
-export const SCAN_MS = 5_000;
-export const REJOIN_MS = 120_000;
+const MAX_INTERFACES = 20;
+const MULTICAST_TTL = 1;
+const ANY_ADDRESS = "0.0.0.0";
+export const SCAN_INTERVAL_MS = 5_000;
+export const REJOIN_INTERVAL_MS = 120_000;
 
 export interface LanOptions {
   /** Where the data socket listens: everything leaves from there, so that its source says where the
@@ -31,12 +31,12 @@ export interface LanOptions {
   readonly host: string;
   /** 7400 unless tests choose another. */
   readonly port: number;
-  /** `answer` sends to the datagram's source from the socket at which it arrived, if that one
+  /** `sendReply` sends to the datagram's source from the socket at which it arrived, if that one
    *  speaks for `host`. On loopback only what comes from this machine is handed on. */
   readonly onDatagram: (
     datagram: Uint8Array,
     from: Address,
-    answer: (reply: Uint8Array) => void,
+    sendReply: (reply: Uint8Array) => void,
   ) => void;
   /** An address that this machine did not have before. */
   readonly onInterface: (address: string) => void;
@@ -49,8 +49,8 @@ export interface LanOptions {
 export interface Lan {
   /** Addresses of the interfaces in use now; loopback last. */
   interfaces(): readonly string[];
-  /** `sent` when the kernel took it. */
-  multicast(address: string, datagram: Uint8Array, sent: () => void): void;
+  /** `onSent` when the kernel took it. */
+  multicast(address: string, datagram: Uint8Array, onSent: () => void): void;
   /** False on an interface that has no broadcast address. */
   broadcast(address: string, datagram: Uint8Array): boolean;
   unicast(datagram: Uint8Array, to: Address): void;
@@ -67,18 +67,22 @@ export async function openLan(options: LanOptions): Promise<Lan> {
   return lan;
 }
 
-interface Interface {
+interface NetworkInterface {
   readonly address: string;
   readonly broadcast: string | null;
 }
 
 /** What is used of this machine's interfaces; loopback last. */
-function enumerate(host: string): readonly Interface[] {
+function listInterfaces(host: string): readonly NetworkInterface[] {
   const all = ipv4Interfaces();
-  const isAll = host === EVERYWHERE;
-  const own = all.filter(({ address }) => isLoopback(address) && (isAll || isLoopback(host)));
-  const others = all.filter(({ address, internal }) => !internal && (isAll || address === host));
-  return [...others.slice(0, INTERFACES_MAX - 1), ...own.slice(0, 1)].map(
+  const usesAllInterfaces = host === ANY_ADDRESS;
+  const loopback = all.filter(
+    ({ address }) => isLoopback(address) && (usesAllInterfaces || isLoopback(host)),
+  );
+  const others = all.filter(
+    ({ address, internal }) => !internal && (usesAllInterfaces || address === host),
+  );
+  return [...others.slice(0, MAX_INTERFACES - 1), ...loopback.slice(0, 1)].map(
     ({ address, netmask, internal }) => ({
       address,
       broadcast: internal ? null : broadcastOf(address, netmask),
@@ -91,7 +95,7 @@ export function broadcastOf(address: string, netmask: string): string | null {
   const host = address.split(".").map(Number);
   const mask = netmask.split(".").map(Number);
   if (netmask === "255.255.255.255" || netmask === "255.255.255.254") return null;
-  return host.map((part, at) => part | (~(mask[at] ?? 255) & 255)).join(".");
+  return host.map((octet, index) => octet | (~(mask[index] ?? 255) & 255)).join(".");
 }
 
 class InterfaceSockets implements Lan {
@@ -102,7 +106,7 @@ class InterfaceSockets implements Lan {
   >();
   readonly #joined = new Set<string>();
   #listener: Socket | null = null;
-  #asker: Socket | null = null;
+  #unicastSocket: Socket | null = null;
   #cancelScan: () => void = () => {};
   #joinedMs: MonotonicMs = 0;
   #closed = false;
@@ -114,7 +118,7 @@ class InterfaceSockets implements Lan {
 
   async open(): Promise<void> {
     const { port, host } = this.#options;
-    const listener = await this.#bind(EVERYWHERE, port, true);
+    const listener = await this.#bind(ANY_ADDRESS, port, true);
     if (typeof listener === "string") {
       this.problem =
         `cannot open UDP port ${port} for discovery (${listener})\n` +
@@ -122,8 +126,8 @@ class InterfaceSockets implements Lan {
     } else {
       this.#listener = listener;
     }
-    const asker = await this.#bind(host, 0, false);
-    if (typeof asker !== "string") this.#asker = asker;
+    const unicastSocket = await this.#bind(host, 0, false);
+    if (typeof unicastSocket !== "string") this.#unicastSocket = unicastSocket;
     await this.#scan();
   }
 
@@ -131,24 +135,26 @@ class InterfaceSockets implements Lan {
     return [...this.#senders.keys()].sort((a, b) => Number(isLoopback(a)) - Number(isLoopback(b)));
   }
 
-  multicast(address: string, datagram: Uint8Array, sent: () => void): void {
+  multicast(address: string, datagram: Uint8Array, onSent: () => void): void {
     const sender = this.#senders.get(address);
     if (sender === undefined) return;
-    const to = { host: GROUP, port: this.#options.port };
+    const to = { host: MULTICAST_GROUP, port: this.#options.port };
     // Refused where the address is gone: the machine may have another one.
-    sendDatagram(sender.socket, datagram, to, (code) => (code === null ? sent() : this.#scanIn(0)));
+    sendDatagram(sender.socket, datagram, to, (code) =>
+      code === null ? onSent() : this.#scheduleScan(0),
+    );
   }
 
   broadcast(address: string, datagram: Uint8Array): boolean {
     const sender = this.#senders.get(address);
     if (sender === undefined || sender.broadcast === null) return false;
     const to = { host: sender.broadcast, port: this.#options.port };
-    sendDatagram(sender.socket, datagram, to, ignored);
+    sendDatagram(sender.socket, datagram, to, ignoreResult);
     return true;
   }
 
   unicast(datagram: Uint8Array, to: Address): void {
-    if (this.#asker !== null) sendDatagram(this.#asker, datagram, to, ignored);
+    if (this.#unicastSocket !== null) sendDatagram(this.#unicastSocket, datagram, to, ignoreResult);
   }
 
   async close(): Promise<void> {
@@ -156,58 +162,61 @@ class InterfaceSockets implements Lan {
     this.#cancelScan();
     const senders = [...this.#senders.values()].map(({ socket }) => socket);
     this.#senders.clear();
-    const open = [this.#listener, this.#asker, ...senders].filter((socket) => socket !== null);
-    await Promise.all(open.map(closed));
+    const open = [this.#listener, this.#unicastSocket, ...senders].filter(
+      (socket) => socket !== null,
+    );
+    await Promise.all(open.map(closeSocket));
   }
 
   /** Interfaces come and go: cables, Wi-Fi, sleeping laptops. */
   async #scan(): Promise<void> {
     const { host, now } = this.#options;
-    const found = enumerate(host);
+    const found = listInterfaces(host);
     const addresses = found.map(({ address }) => address);
     for (const [address, { socket }] of this.#senders) {
       if (addresses.includes(address)) continue;
       this.#senders.delete(address);
-      void closed(socket);
+      void closeSocket(socket);
     }
     this.#join(addresses, now());
     await Promise.all(
-      found.filter(({ address }) => !this.#senders.has(address)).map((one) => this.#addSender(one)),
+      found.filter(({ address }) => !this.#senders.has(address)).map((nic) => this.#addSender(nic)),
     );
-    this.#scanIn(SCAN_MS);
+    this.#scheduleScan(SCAN_INTERVAL_MS);
   }
 
-  #scanIn(delayMs: number): void {
+  #scheduleScan(delayMs: number): void {
     this.#cancelScan();
     if (!this.#closed) this.#cancelScan = this.#options.after(delayMs, () => void this.#scan());
   }
 
   #join(addresses: readonly string[], nowMs: MonotonicMs): void {
-    const again = nowMs - this.#joinedMs >= REJOIN_MS;
-    if (again) this.#joinedMs = nowMs;
+    const isRejoinDue = nowMs - this.#joinedMs >= REJOIN_INTERVAL_MS;
+    if (isRejoinDue) this.#joinedMs = nowMs;
     for (const address of this.#joined) {
-      if (!again && addresses.includes(address)) continue;
-      attempt(() => this.#listener?.dropMembership(GROUP, address));
+      if (!isRejoinDue && addresses.includes(address)) continue;
+      tryCall(() => this.#listener?.dropMembership(MULTICAST_GROUP, address));
       this.#joined.delete(address);
     }
     for (const address of addresses) {
       if (this.#joined.has(address)) continue;
-      if (attempt(() => this.#listener?.addMembership(GROUP, address))) this.#joined.add(address);
+      if (tryCall(() => this.#listener?.addMembership(MULTICAST_GROUP, address)))
+        this.#joined.add(address);
     }
   }
 
-  async #addSender(one: Interface): Promise<void> {
+  async #addSender(nic: NetworkInterface): Promise<void> {
     const { host } = this.#options;
-    const socket = await this.#bind(host === EVERYWHERE ? one.address : host, 0, false);
+    const socket = await this.#bind(host === ANY_ADDRESS ? nic.address : host, 0, false);
     if (typeof socket === "string") return;
-    if (this.#closed || this.#senders.has(one.address)) return closed(socket);
+    if (this.#closed || this.#senders.has(nic.address)) return closeSocket(socket);
     // Where the system refuses one of them, the others still help: without multicast, broadcast.
-    attempt(() => socket.setMulticastTTL(TTL));
-    attempt(() => socket.setMulticastLoopback(true));
-    attempt(() => socket.setMulticastInterface(one.address));
-    if (one.broadcast !== null) attempt(() => socket.setBroadcast(true));
-    this.#senders.set(one.address, { socket, broadcast: one.broadcast });
-    this.#options.onInterface(one.address);
+    tryCall(() => socket.setMulticastTTL(MULTICAST_TTL));
+    tryCall(() => socket.setMulticastLoopback(true));
+    tryCall(() => socket.setMulticastInterface(nic.address));
+    if (nic.broadcast !== null) tryCall(() => socket.setBroadcast(true));
+    this.#senders.set(nic.address, { socket, broadcast: nic.broadcast });
+    this.#options.onInterface(nic.address);
   }
 
   /** A bound socket, or the system's code. */
@@ -215,22 +224,22 @@ class InterfaceSockets implements Lan {
     const { host, onDatagram } = this.#options;
     const socket = createUdpSocket((datagram, from) => {
       if (this.#closed || (isLoopback(host) && !isLoopback(from.host))) return;
-      const speaker = shared && host !== EVERYWHERE ? (this.#asker ?? socket) : socket;
-      onDatagram(datagram, from, (reply) => sendDatagram(speaker, reply, from, ignored));
+      const replySocket = shared && host !== ANY_ADDRESS ? (this.#unicastSocket ?? socket) : socket;
+      onDatagram(datagram, from, (reply) => sendDatagram(replySocket, reply, from, ignoreResult));
     }, shared);
     return new Promise((resolve) => {
-      socket.on("error", (error) => resolve(codeOf(error)));
-      if (!attempt(() => socket.bind({ address, port, exclusive: !shared }, () => resolve(socket))))
+      socket.on("error", (error) => resolve(socketErrorCode(error)));
+      if (!tryCall(() => socket.bind({ address, port, exclusive: !shared }, () => resolve(socket))))
         resolve("EINVAL");
     });
   }
 }
 
 /** A datagram that is refused is lost like any other. */
-function ignored(): void {}
+function ignoreResult(): void {}
 
 /** False when the system refuses: interfaces vanish at any moment, and a closed socket throws. */
-function attempt(run: () => void): boolean {
+function tryCall(run: () => void): boolean {
   try {
     run();
     return true;
@@ -239,8 +248,8 @@ function attempt(run: () => void): boolean {
   }
 }
 
-function closed(socket: Socket): Promise<void> {
+function closeSocket(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
-    if (!attempt(() => socket.close(() => resolve()))) resolve();
+    if (!tryCall(() => socket.close(() => resolve()))) resolve();
   });
 }

@@ -1,7 +1,7 @@
 /** Split from a larger file. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { dropOldest } from "./bounded-map.ts";
+import { evictOldest } from "./bounded-map.ts";
 
 /** Answers to one host: bursts of a whole lab that starts at once, then this many a second. */
 const HOST_BURST = 64;
@@ -9,44 +9,44 @@ const HOST_PER_SECOND = 64;
 /** All answers together: a forged source must not make a node an amplifier. */
 const TOTAL_BURST = 512;
 const TOTAL_PER_SECOND = 512;
-const HOSTS_MAX = 256;
+const MAX_TRACKED_HOSTS = 256;
 
 /** Says how often hosts are served: each of them, and all together. */
-export class HostLimit {
-  readonly #hosts = new Map<string, Allowance>();
-  readonly #total = new Allowance(TOTAL_BURST, TOTAL_PER_SECOND);
+export class HostRateLimiter {
+  readonly #hosts = new Map<string, TokenBucket>();
+  readonly #total = new TokenBucket(TOTAL_BURST, TOTAL_PER_SECOND);
 
   /** True, and counted, when this host may be served now. */
-  allows(host: string, nowMs: MonotonicMs): boolean {
+  tryConsume(host: string, nowMs: MonotonicMs): boolean {
     const known = this.#hosts.get(host);
-    const allowance = known ?? new Allowance(HOST_BURST, HOST_PER_SECOND);
+    const bucket = known ?? new TokenBucket(HOST_BURST, HOST_PER_SECOND);
     this.#hosts.delete(host);
-    this.#hosts.set(host, allowance);
-    dropOldest(this.#hosts, HOSTS_MAX);
-    return allowance.take(nowMs) && this.#total.take(nowMs);
+    this.#hosts.set(host, bucket);
+    evictOldest(this.#hosts, MAX_TRACKED_HOSTS);
+    return bucket.tryConsume(nowMs) && this.#total.tryConsume(nowMs);
   }
 }
 
 /** So many at once, and so many a second for ever. */
-export class Allowance {
+export class TokenBucket {
   readonly #burst: number;
   readonly #perSecond: number;
-  #left: number;
-  #atMs: MonotonicMs = 0;
+  #tokens: number;
+  #lastRefillMs: MonotonicMs = 0;
 
   constructor(burst: number, perSecond: number) {
     this.#burst = burst;
     this.#perSecond = perSecond;
-    this.#left = burst;
+    this.#tokens = burst;
   }
 
   /** True, and counted, while there is one left. */
-  take(nowMs: MonotonicMs): boolean {
-    const elapsedMs = Math.max(0, nowMs - this.#atMs);
-    this.#left = Math.min(this.#burst, this.#left + (elapsedMs * this.#perSecond) / 1_000);
-    this.#atMs = nowMs;
-    if (this.#left < 1) return false;
-    this.#left -= 1;
+  tryConsume(nowMs: MonotonicMs): boolean {
+    const elapsedMs = Math.max(0, nowMs - this.#lastRefillMs);
+    this.#tokens = Math.min(this.#burst, this.#tokens + (elapsedMs * this.#perSecond) / 1_000);
+    this.#lastRefillMs = nowMs;
+    if (this.#tokens < 1) return false;
+    this.#tokens -= 1;
     return true;
   }
 }

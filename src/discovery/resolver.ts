@@ -7,10 +7,10 @@ import { isIpv4 } from "../base/hosts.ts";
 export type Resolve = (name: string) => Promise<string | null>;
 
 /** A silent name server is asked for no longer than this. */
-const RESOLVE_MS_MAX = 30_000;
+const RESOLVE_TIMEOUT_MS = 30_000;
 
 /** Run by this runtime in a process of its own. */
-const LOOK_UP = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
+const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
   process.stdout.write(address));`;
 
 /** Asks the system, which knows what no name server does: /etc/hosts, mDNS (lab-07.local) and what
@@ -23,9 +23,9 @@ export function systemResolve(name: string): Promise<string | null> {
       env: { ...process.env, BUN_BE_BUN: "1" },
       // The runtime reads settings from the folder where it is started.
       cwd: "/",
-      timeout: RESOLVE_MS_MAX,
+      timeout: RESOLVE_TIMEOUT_MS,
     };
-    execFile(process.execPath, ["-e", LOOK_UP, name], options, (_, address) =>
+    execFile(process.execPath, ["-e", LOOKUP_SCRIPT, name], options, (_, address) =>
       resolve(isIpv4(address) ? address : null),
     );
   });

@@ -10,16 +10,16 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
 import { type Beacon, isDiscoveryDatagram } from "../discovery/beacon.ts";
-import type { Hint } from "../discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import type { Discovery } from "../discovery/discovery.ts";
-import { HostLimit } from "../discovery/rate-limiter.ts";
+import { HostRateLimiter } from "../discovery/rate-limiter.ts";
 import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { NodeReport } from "../protocol/requests.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import { hasKeyTag } from "../transport/key.ts";
-import { SILENT_MS } from "../transport/peer.ts";
+import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";
 import { Announcer } from "./announcer.ts";
 import type { NodeEnd } from "./events.ts";
@@ -41,7 +41,7 @@ export class NodeLoop implements RunningNode {
   #memberWatch: MemberWatch | null = null;
   #announcer: Announcer | null = null;
   /** Beacons that lead to a question. */
-  readonly #hinted = new HostLimit();
+  readonly #hinted = new HostRateLimiter();
   readonly #messages = new MessageTrace();
   #lastCheckMs: MonotonicMs = -Infinity;
   /** Whether the last check found a leader and no problem, and the core has had no event since. */
@@ -100,7 +100,7 @@ export class NodeLoop implements RunningNode {
     if (frame.type === "bye") {
       peers.left(remote.identity, nowMs);
       this.#lastCheckMs = -Infinity;
-      endpoint.drop(connection);
+      endpoint.disconnect(connection);
       // Nothing is signed any more with a process that has gone.
       return this.#beginMember(founding.proceed());
     }
@@ -114,7 +114,7 @@ export class NodeLoop implements RunningNode {
   /** A node was met, or what a met one says of itself has changed. */
   takeHello(connection: Connection, hello: NodeHello, isNew: boolean): void {
     const { peers, endpoint, founding, turns } = this.#parts;
-    if (peers.hasLeft(hello.bootId)) return endpoint.drop(connection);
+    if (peers.hasLeft(hello.bootId)) return endpoint.disconnect(connection);
     const nowMs = this.#now();
     peers.remember(hello, connection.remote.address, nowMs);
     this.#beginMember(founding.heard(hello));
@@ -126,15 +126,15 @@ export class NodeLoop implements RunningNode {
   }
 
   /** Somebody says where a node is. */
-  takeHint({ beacon, address }: Hint): void {
+  takeHint({ beacon, address }: DiscoveredNode): void {
     const { options, peers, endpoint, ending, turns } = this.#parts;
     const { key } = options;
-    if (ending.isOver || beacon.bye) return;
+    if (ending.isOver || beacon.isShuttingDown) return;
     if (beacon.cluster !== key.cluster || !hasKeyTag(key, beacon.keyTag)) return;
     const nowMs = this.#now();
     if (peers.hears(beacon.id, beacon.bootId, nowMs)) return;
     // Once, and not for ever new ones: anybody can make a beacon.
-    if (!this.#hinted.allows(address.host, nowMs)) return;
+    if (!this.#hinted.tryConsume(address.host, nowMs)) return;
     endpoint.dial(address, nowMs, 1);
     turns.ask();
   }
@@ -223,8 +223,8 @@ export class NodeLoop implements RunningNode {
   #isSteady(nowMs: MonotonicMs): boolean {
     const { outgoing, endpoint } = this.#parts;
     if (!this.#wasSteady || outgoing.hasPending) return false;
-    for (const { unansweredMs } of endpoint.nodes())
-      if (nowMs - unansweredMs >= SILENT_MS) return false;
+    for (const { unansweredSinceMs: unansweredMs } of endpoint.nodes())
+      if (nowMs - unansweredMs >= UNRESPONSIVE_TIMEOUT_MS) return false;
     return true;
   }
 

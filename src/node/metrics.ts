@@ -47,7 +47,7 @@ async function countReachableVoters(parts: NodeParts): Promise<number> {
   const startedMs = clock.monotonicMs();
   const connectionTo = (id: NodeId) => peers.sightOf(id).connection;
   const isReachable = (id: NodeId): boolean =>
-    id === self.id || (connectionTo(id)?.lastHeardMs ?? -Infinity) > startedMs - electionMaxMs;
+    id === self.id || (connectionTo(id)?.lastContactMs ?? -Infinity) > startedMs - electionMaxMs;
   const mayStillRespond = (id: NodeId): boolean =>
     !isReachable(id) && connectionTo(id) !== undefined;
   if (voters.some(mayStillRespond)) {

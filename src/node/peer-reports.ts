@@ -59,7 +59,7 @@ function impostors(
   connections: readonly NodeConnection[],
   nowMs: MonotonicMs,
 ): PeerReport[] {
-  return connections.flatMap(({ remote, rttMs, lastHeardMs }) => {
+  return connections.flatMap(({ remote, rttMs, lastContactMs: lastHeardMs }) => {
     // Whoever has answered one hello and nothing else may have ended: its id was taken.
     if (rttMs === null) return [];
     const { id, incarnation } = remote.identity;

@@ -14,8 +14,8 @@ import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
 import { isSuccessorOf } from "../storage/directory/successor.ts";
-import { LIVE_MS } from "../transport/connection-table.ts";
-import { SILENT_MS } from "../transport/peer.ts";
+import { ACTIVE_PEER_TIMEOUT_MS } from "../transport/connection-table.ts";
+import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
 import type { Connection } from "../transport/types.ts";
 import { AddressBook } from "./address-book.ts";
 import { sameRecord } from "./bootstrap/bootstrap-record.ts";
@@ -76,7 +76,7 @@ export class Peers {
   }
 
   remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
-    const { id, founding, userHost, dataDir } = hello;
+    const { id, bootstrapRecord: founding, userHost, dataDir } = hello;
     const { directory } = this.#parts;
     const own = directory.identity.founding;
     const incarnation = this.#memberIncarnation(id);
@@ -124,7 +124,7 @@ export class Peers {
 
   /** Keeps the memories as fresh as the connections. */
   refresh(): void {
-    for (const { remote, lastHeardMs } of this.#parts.endpoint.nodes()) {
+    for (const { remote, lastContactMs: lastHeardMs } of this.#parts.endpoint.nodes()) {
       const memory = this.memories.get(remote.identity.id);
       if (memory?.hello.bootId === remote.identity.bootId)
         memory.lastHeardMs = Math.max(memory.lastHeardMs, lastHeardMs);
@@ -135,7 +135,7 @@ export class Peers {
   toDial(nowMs: MonotonicMs): readonly Address[] {
     const met = this.#parts.endpoint
       .nodes()
-      .filter(({ lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
+      .filter(({ lastContactMs: lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
     const isMet = (address: Address): boolean =>
       met.some(({ remote }) => isSameAddress(remote.address, address));
     return this.#addressBook.due(isMet, nowMs);
@@ -156,7 +156,7 @@ export class Peers {
   }
 
   /** Of a second cluster under this one's name, such as the one on whose log it was founded. */
-  isForeign({ founding }: NodeHello): boolean {
+  isForeign({ bootstrapRecord: founding }: NodeHello): boolean {
     const own = this.#parts.directory.identity.founding;
     return own !== null && founding !== null && !sameRecord(own, founding);
   }
@@ -165,13 +165,15 @@ export class Peers {
    *  else whoever has said something just now, for one that crashed may be followed at once. */
   livingIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
     const named = this.#memberIncarnation(id);
-    const living = this.#parts.endpoint.nodes().flatMap(({ remote, lastHeardMs }) => {
-      if (remote.identity.id !== id) return [];
-      const { incarnation } = remote.identity;
-      const withinMs = incarnation === named ? LIVE_MS : ANSWERED_MS;
-      const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
-      return isLiving ? [{ incarnation, lastHeardMs }] : [];
-    });
+    const living = this.#parts.endpoint
+      .nodes()
+      .flatMap(({ remote, lastContactMs: lastHeardMs }) => {
+        if (remote.identity.id !== id) return [];
+        const { incarnation } = remote.identity;
+        const withinMs = incarnation === named ? ACTIVE_PEER_TIMEOUT_MS : ANSWERED_MS;
+        const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
+        return isLiving ? [{ incarnation, lastHeardMs }] : [];
+      });
     const own = living.find(({ incarnation }) => incarnation === named);
     const [latest] = living.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs);
     return (own ?? latest)?.incarnation ?? null;
@@ -180,7 +182,7 @@ export class Peers {
   /** True for a member that did not crash just now. */
   hasJustAnswered(id: NodeId, nowMs: MonotonicMs): boolean {
     const { connection } = this.sightOf(id);
-    return connection !== undefined && nowMs - connection.lastHeardMs < ANSWERED_MS;
+    return connection !== undefined && nowMs - connection.lastContactMs < ANSWERED_MS;
   }
 
   /** True for a process that is heard. One that was met and fell silent may have another address by
@@ -188,7 +190,7 @@ export class Peers {
   hears(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
     const met = this.#parts.endpoint.nodeConnection(id);
     if (met?.remote.kind !== "node" || met.remote.identity.bootId !== bootId) return false;
-    return nowMs - met.lastHeardMs < SILENT_MS;
+    return nowMs - met.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
   }
 
   /** True while somebody is worth asking for: a founder, a configured member that is not met, or
@@ -239,7 +241,7 @@ export class Peers {
     const members = this.membership?.core.configuration.members;
     const operators =
       members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
-      this.#parts.endpoint.nodes().filter(({ remote: other }) => other.hello.member);
+      this.#parts.endpoint.nodes().filter(({ remote: other }) => other.hello.isMember);
     return operators.some((connection) => connection?.remote.address.host === host);
   }
 
@@ -250,7 +252,7 @@ export class Peers {
     const remembered = this.memories.get(id);
     const isOther = incarnation !== null && remembered?.hello.incarnation !== incarnation;
     const memory = isOther ? undefined : remembered;
-    const lastHeardMs = connection?.lastHeardMs ?? memory?.lastHeardMs ?? null;
+    const lastHeardMs = connection?.lastContactMs ?? memory?.lastHeardMs ?? null;
     const stopped = connection === undefined && memory?.stopped === true;
     return { connection, memory, lastHeardMs, stopped };
   }

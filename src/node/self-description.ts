@@ -38,20 +38,20 @@ export class SelfDescription {
       bootId: self.bootId,
       bootCount: directory.identity.bootCount,
       clusterId: directory.clusterId,
-      founding: formation.record,
-      foundedMs: directory.identity.foundedMs,
+      bootstrapRecord: formation.record,
+      createdAtMs: directory.identity.foundedMs,
       lastIndex: this.#about.peers.membership?.log.lastIndex ?? 0,
-      member: formation.member,
-      founders: formation.founders,
+      isMember: formation.member,
+      initialVoters: formation.founders,
       timings: options.timings,
-      met: formation.met(),
+      connectedMembers: formation.met(),
       version: options.version,
       addresses: this.#about.ownHosts().map((host) => ({ host, port: socket.address.port })),
       receiveWindowBytes: this.#about.receiveWindowBytes,
       userHost,
       uptimeMs: Math.floor(this.#about.clock.monotonicMs() - this.#startedMs),
       dataDir: toldDirectory(options),
-      children: directory.identity.children,
+      successors: directory.identity.children,
     };
   }
 
@@ -69,7 +69,7 @@ export class SelfDescription {
       userHost,
       port: socket.address.port,
       state: this.#beaconState(),
-      bye,
+      isShuttingDown: bye,
     };
   }
 

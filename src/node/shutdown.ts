@@ -80,10 +80,10 @@ export class Ending {
     const { clock, description } = this.#parts;
     const outcome = claimOfId(description.hello(), theirs);
     if (outcome === "both" || (again && outcome === "mine")) return;
-    if (outcome !== "theirs" || theirs.founding !== null)
+    if (outcome !== "theirs" || theirs.bootstrapRecord !== null)
       return this.#settleClaim(theirs, address, outcome === "mine");
     clock.after(FRESH_DOUBLE_MS, () => {
-      if (description.hello().founding === null) this.#settleClaim(theirs, address, false);
+      if (description.hello().bootstrapRecord === null) this.#settleClaim(theirs, address, false);
     });
   }
 
@@ -94,7 +94,7 @@ export class Ending {
     const peer: PeerName = { id, userHost, address, dataDir };
     if (keeps) return emit({ type: "fact", fact: { type: "second node", peer }, seconds: 0 });
     const sinceMs = clock.wallMs() - theirs.uptimeMs;
-    const record = theirs.founding ?? directory.identity.founding;
+    const record = theirs.bootstrapRecord ?? directory.identity.founding;
     const freeId = peers.freeId(record);
     const fact = { type: "id in use", peer, sinceMs, freeId, founded: record !== null } as const;
     emit({ type: "fact", fact, seconds: 0 });

@@ -87,7 +87,7 @@ export async function startNodeIn(
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
       beacon: () => loop.beacon(),
-      onHint: (hint) => loop.takeHint(hint),
+      onDiscovered: (hint) => loop.takeHint(hint),
       onAddress: (address) => loop.takeAddress(address),
       multicastPort: options.multicastPort,
       now: clock.monotonicMs,
@@ -134,13 +134,13 @@ function createLoop(
     self: { kind: "node", identity: self },
     entropy,
     receiveWindowBytes,
-    datagramBytesMax,
+    maxDatagramBytes: datagramBytesMax,
     hello: () => description.hello(),
-    heldBytes: () => loop.member?.appends.heldBytes ?? 0,
+    pendingRequestBytes: () => loop.member?.appends.heldBytes ?? 0,
     transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
     onHello: (connection, hello, isNew) => loop.takeHello(connection, hello, isNew),
     onFrame: (connection, frame, nowMs) => loop.takeFrame(connection, frame, nowMs),
-    onDouble: (hello, address, again) => ending.claimed(hello, address, again),
+    onDuplicateId: (hello, address, again) => ending.claimed(hello, address, again),
   });
   const pauses = new Pauses(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
   const formation = new Formation({

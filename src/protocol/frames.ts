@@ -15,39 +15,39 @@ import {
   variants,
 } from "../base/schema.ts";
 import type { RaftMessage } from "../raft/messages.ts";
-import { introduction } from "./hello.ts";
+import { peerInfoSchema } from "./hello.ts";
 
 /** The largest that IPv4 carries. */
-export const DATAGRAM_BYTES_MAX = 65_507;
+export const MAX_DATAGRAM_BYTES = 65_507;
 
 /** The largest frame: an entry of 1 MiB with its outline, a segment head, a large reply. */
-export const FRAME_BYTES_MAX = 4_259_840;
+export const MAX_FRAME_BYTES = 4_259_840;
 /** How often a request may be passed on. */
-export const HOPS_MAX = 8;
+export const MAX_HOPS = 8;
 
-const body = bytes(FRAME_BYTES_MAX);
-const partBytes = bytes(DATAGRAM_BYTES_MAX);
+const body = bytes(MAX_FRAME_BYTES);
+const datagramBytes = bytes(MAX_DATAGRAM_BYTES);
 
 /** Frames of the transport itself, never seen by the node. */
 const linkFrames = {
   /** What a peer says about itself, repeated until acknowledged; a higher sequence replaces a lower
    *  one. */
-  introduction: [9, { sequence: uint, introduction }],
+  introduction: [9, { sequence: uint, introduction: peerInfoSchema }],
   introductionAck: [10, { sequence: uint }],
-  /** Part `part` of a frame of `totalBytes`, cut every `partBytes`. */
+  /** Part `part` of a frame of `totalBytes`, cut every `datagramBytes`. */
   chunk: [
     11,
     {
       stream: uint,
-      totalBytes: integer(1, FRAME_BYTES_MAX),
-      partBytes: integer(1, DATAGRAM_BYTES_MAX),
+      totalBytes: integer(1, MAX_FRAME_BYTES),
+      partBytes: integer(1, MAX_DATAGRAM_BYTES),
       part: u32,
-      bytes: partBytes,
+      bytes: datagramBytes,
     },
   ],
   /** All parts below `base` are here, and of those from `base` on the ones with a bit set. Of this
    *  stream `windowBytes` may be in flight; 0 where nothing has arrived: it has to wait. */
-  chunkAck: [12, { stream: uint, base: u32, windowBytes: u32, bits: partBytes }],
+  chunkAck: [12, { stream: uint, base: u32, windowBytes: u32, bits: datagramBytes }],
 } as const;
 
 export const REQUEST_CODE = 3;
@@ -55,8 +55,8 @@ export const RESPONSE_CODE = 4;
 
 const frames = {
   /** Agreement check: sender's (index, term, chain), sent only about entries it knows committed. */
-  check: [2, { index: uint, term: uint, chain: u32 }],
-  request: [REQUEST_CODE, { requestId: uint, hops: integer(0, HOPS_MAX), body }],
+  check: [2, { index: uint, term: uint, checksum: u32 }],
+  request: [REQUEST_CODE, { requestId: uint, hops: integer(0, MAX_HOPS), body }],
   response: [RESPONSE_CODE, { requestId: uint, body }],
   /** "You (id, incarnation) are not in the configuration that I have committed": fenced or waiting
    *  outside. */
@@ -74,26 +74,33 @@ const frames = {
 
 /** A raft message has code 1 and a number of its own behind it, in one array with its fields. */
 export const RAFT_CODE = 1;
-const at = { term: uint, round: uint };
+const termAndRound = { term: uint, round: uint };
 const answer = choice("granted", "refused", "withheld");
 export const APPEND_CODE = 4;
 export const APPEND_REPLY_CODE = 5;
-export const RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
+export const APPEND_RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
 export const raftMessages = variants({
-  preVote: [0, { ...at, lastIndex: uint, lastTerm: uint }],
-  preVoteReply: [1, { ...at, answer, askedTerm: uint }],
-  vote: [2, { ...at, lastIndex: uint, lastTerm: uint, ordered: bool }],
-  voteReply: [3, { ...at, answer }],
+  preVote: [0, { ...termAndRound, lastIndex: uint, lastTerm: uint }],
+  preVoteReply: [1, { ...termAndRound, answer, askedTerm: uint }],
+  vote: [2, { ...termAndRound, lastIndex: uint, lastTerm: uint, ordered: bool }],
+  voteReply: [3, { ...termAndRound, answer }],
   append: [
     APPEND_CODE,
-    { ...at, prevIndex: uint, prevTerm: uint, commitIndex: uint, prevChain: u32, bytes: body },
+    {
+      ...termAndRound,
+      prevIndex: uint,
+      prevTerm: uint,
+      commitIndex: uint,
+      prevChecksum: u32,
+      bytes: body,
+    },
   ],
   appendReply: [
     APPEND_REPLY_CODE,
     {
-      ...at,
-      result: choice(...RESULTS),
+      ...termAndRound,
+      result: choice(...APPEND_RESULTS),
       prevIndex: uint,
       matchIndex: uint,
       hintIndex: uint,
@@ -101,11 +108,14 @@ export const raftMessages = variants({
       durableIndex: uint,
     },
   ],
-  heartbeat: [6, { ...at, commitIndex: uint }],
-  heartbeatReply: [7, { ...at, durableIndex: uint, commitIndex: uint }],
-  timeoutNow: [8, at],
-  installSnapshot: [9, { ...at, lastIndex: uint, lastTerm: uint, configuration, bytes: body }],
-  lostData: [10, { ...at, matchIndex: uint }],
+  heartbeat: [6, { ...termAndRound, commitIndex: uint }],
+  heartbeatReply: [7, { ...termAndRound, durableIndex: uint, commitIndex: uint }],
+  timeoutNow: [8, termAndRound],
+  installSnapshot: [
+    9,
+    { ...termAndRound, lastIndex: uint, lastTerm: uint, configuration, bytes: body },
+  ],
+  lostData: [10, { ...termAndRound, matchIndex: uint }],
 });
 
 export interface RaftFrame {
@@ -113,20 +123,20 @@ export interface RaftFrame {
   /** An append's `records` outline is empty here: the node fills it in from `bytes`. */
   readonly message: RaftMessage;
   /** append: chain before the first record. */
-  readonly prevChain?: number;
+  readonly prevChecksum?: number;
   /** append: ready records; installSnapshot: the head. */
   readonly bytes?: Uint8Array;
 }
 
-export const ownFrames = variants(frames);
+export const applicationFrames = variants(frames);
 export const allFrames = variants({ ...frames, ...linkFrames });
 
 /** What travels inside sealed datagrams between met peers. A frame larger than a datagram goes by
  *  chunks and arrives whole. */
-export type Frame = RaftFrame | ValueOf<typeof ownFrames>;
+export type Frame = RaftFrame | ValueOf<typeof applicationFrames>;
 export type WireFrame = RaftFrame | ValueOf<typeof allFrames>;
 export type LinkFrame = Exclude<WireFrame, Frame>;
 /** An answer may be packed on its way. */
-export type SentFrame =
+export type OutgoingFrame =
   | Frame
   | { readonly type: "response"; readonly requestId: number; readonly body: Uint8Array | Packed };

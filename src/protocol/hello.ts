@@ -23,33 +23,33 @@ import {
 import { printable } from "../base/text.ts";
 import type { BootId } from "../base/types.ts";
 
-const ADDRESSES_MAX = 4;
+const MAX_HELLO_ADDRESSES = 4;
 /** Of a directory's path; a longer one is not told. */
-const DIRECTORY_BYTES_MAX = 128;
+const MAX_DIRECTORY_BYTES = 128;
 /** Founders of the record and those met, together: with more of them there is no room for a
  *  directory beside them in a datagram of 1,200 bytes. */
-const NAMED_BESIDE_DIRECTORY_MAX = 24;
+const MAX_MEMBERS_WITH_DIRECTORY = 24;
 
 const timingMs = transform(integer(1, 600_000), (ms) => ms, Math.round);
 
 /** An IPv4 address as one number. */
-const hostNumber = transform(
+const ipv4AsNumber = transform(
   u32,
   (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
-  (host) => host.split(".").reduce((sum, part) => sum * 256 + Number(part), 0),
+  (host) => host.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0),
 );
 
 /** It is shown in commands that people paste, so only as it is. What cannot be shown is none, and
  *  no reason to drop the rest. */
 const directory = transform(
   nullable(rawText(4_096)),
-  (path) => (isTellable(path) ? path : null),
-  (path) => (isTellable(path) ? path : null),
+  (path) => (isShareablePath(path) ? path : null),
+  (path) => (isShareablePath(path) ? path : null),
 );
 
-function isTellable(path: string | null): boolean {
+function isShareablePath(path: string | null): boolean {
   return (
-    path !== null && Buffer.byteLength(path) <= DIRECTORY_BYTES_MAX && printable(path) === path
+    path !== null && Buffer.byteLength(path) <= MAX_DIRECTORY_BYTES && printable(path) === path
   );
 }
 
@@ -60,19 +60,19 @@ const helloFields = struct(
     /** Rises at each start of a directory. */
     bootCount: uint,
     clusterId: nullable(id16),
-    founding: nullable(bootstrapRecord),
+    bootstrapRecord: nullable(bootstrapRecord),
     /** When its directory learned of the founding, and the last entry it holds: for people only. */
-    foundedMs: nullable(uint),
+    createdAtMs: nullable(uint),
     lastIndex: uint,
     /** True once it is a member (signed by all, or admitted). */
-    member: bool,
+    isMember: bool,
     /** Ids that this node was told to found with; sorted. */
-    founders: list(nodeId, MAX_MEMBERS),
+    initialVoters: list(nodeId, MAX_MEMBERS),
     timings: struct({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),
     /** Founders that this node has met (each answered with this node's boot id in it). */
-    met: list(struct(memberFields), MAX_MEMBERS),
+    connectedMembers: list(struct(memberFields), MAX_MEMBERS),
     version: text(32),
-    addresses: list(struct({ host: hostNumber, port: integer(1, 65_535) }), ADDRESSES_MAX),
+    addresses: list(struct({ host: ipv4AsNumber, port: integer(1, 65_535) }), MAX_HELLO_ADDRESSES),
     /** "ana@lab-07" */
     userHost: text(64),
     /** How long this process runs. */
@@ -82,7 +82,7 @@ const helloFields = struct(
     dataDir: directory,
     /** As its directory has them: it waits, and gives no vote, because of one that its cluster has
      *  not outlived. */
-    children: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
+    successors: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
   },
   true,
 );
@@ -96,7 +96,7 @@ export type NodeHello = ValueOf<typeof helloFields> & {
 
 /** What a process says of itself when it opens or accepts, and again when something in it has
  *  changed. */
-export const introduction = transform(
+export const peerInfoSchema = transform(
   struct({
     /** Random, one for each process. */
     bootId: id16,
@@ -106,17 +106,19 @@ export const introduction = transform(
     hello: nullable(helloFields),
   }),
   ({ hello, ...process }) => ({ ...process, hello: hello && { ...hello, ...process } }),
-  ({ hello, ...process }) => ({ ...process, hello: hello && withTellableDirectory(hello) }),
+  ({ hello, ...process }) => ({ ...process, hello: hello && omitDirectoryIfTooLarge(hello) }),
 );
-export type Introduction = ValueOf<typeof introduction>;
+export type PeerInfo = ValueOf<typeof peerInfoSchema>;
 
-function withTellableDirectory(hello: NodeHello): NodeHello {
-  const named = (hello.founding?.founders.length ?? 0) + hello.met.length;
-  return named > NAMED_BESIDE_DIRECTORY_MAX ? { ...hello, dataDir: null } : hello;
+function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
+  const memberCount = (hello.bootstrapRecord?.founders.length ?? 0) + hello.connectedMembers.length;
+  return memberCount > MAX_MEMBERS_WITH_DIRECTORY ? { ...hello, dataDir: null } : hello;
 }
 
 /** Same but for the time that passes. */
 export function sameHello(a: NodeHello, b: NodeHello): boolean {
-  const passing = { uptimeMs: 0, lastIndex: 0 };
-  return JSON.stringify({ ...a, ...passing }) === JSON.stringify({ ...b, ...passing });
+  const volatileFields = { uptimeMs: 0, lastIndex: 0 };
+  return (
+    JSON.stringify({ ...a, ...volatileFields }) === JSON.stringify({ ...b, ...volatileFields })
+  );
 }

@@ -9,7 +9,7 @@ import { environmentOn } from "../client/network.ts";
 import type { ClientOptions } from "../client/types.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
-import { openKey, type ClusterKey } from "../transport/key.ts";
+import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
 import { Machine, type MachineOptions, type MachineWatcher } from "./machine.ts";
 import { type LinkQuality, Network, type NetworkFault } from "./network.ts";
 import { entropyOf, Fingerprint, stream } from "./random-streams.ts";
@@ -45,7 +45,7 @@ export class Cluster {
   readonly plan: Plan;
   readonly schedule = new Schedule();
   readonly network: Network;
-  readonly key: ClusterKey = openKey(CLUSTER);
+  readonly key: ClusterKey = unauthenticatedKey(CLUSTER);
   /** By id. Founders from the start; others when `addMachine` makes them. */
   readonly machines = new Map<NodeId, Machine>();
   readonly clients: SimClient[] = [];

@@ -7,7 +7,7 @@ import { type Address, formatAddress } from "../base/hosts.ts";
 import { isDiscoveryDatagram } from "../discovery/beacon.ts";
 import { formatMessage } from "../node/trace.ts";
 import type { WireFrame } from "../protocol/frames.ts";
-import { beginsAppend, decodeBody } from "../transport/codec.ts";
+import { isStartOfAppend, decodeBody } from "../transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */
 const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">, string>> = {
@@ -55,7 +55,7 @@ export class DatagramContents {
     if (frame.type !== "chunk") return FRAME_NAMES[frame.type];
     const stream = `${link} ${frame.stream}`;
     if (frame.part === 0) {
-      if (beginsAppend(frame.bytes)) this.#appendStreams.add(stream);
+      if (isStartOfAppend(frame.bytes)) this.#appendStreams.add(stream);
       else this.#appendStreams.delete(stream);
     }
     const name = this.#appendStreams.has(stream) ? "AppendEntries" : "large message";

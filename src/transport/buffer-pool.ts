@@ -16,46 +16,46 @@
 import { buggify } from "../base/buggify.ts";
 
 /** What a buffer holds: a datagram of a network, the largest there is, and ever larger frames. */
-const SIZES = [2_048, 65_536, 131_072, 262_144, 524_288, 1_048_576, 2_097_152];
+const BUFFER_SIZES = [2_048, 65_536, 131_072, 262_144, 524_288, 1_048_576, 2_097_152];
 /** Bytes of buffers of each size that are kept for later: a turn may send as many before the first
  *  of them is given back. */
-const KEPT_BYTES_MAX = 4 << 20;
+const MAX_POOLED_BYTES_PER_SIZE = 4 << 20;
 
 /** Smaller ones cost more to free than to leave to the collector. */
-const FREED_BYTES_MIN = 4_096;
+const MIN_FREED_BYTES = 4_096;
 /** The runtime allocates a little more than it gives; what is larger holds something else too. */
-const SURPLUS_BYTES_MAX = 64;
+const MAX_ALLOCATION_SLACK_BYTES = 64;
 
-const kept = new Map<number, ArrayBufferLike[]>(SIZES.map((size) => [size, []]));
+const freeBuffers = new Map<number, ArrayBufferLike[]>(BUFFER_SIZES.map((size) => [size, []]));
 /** Tells the memory of these buffers from any other. */
-const owned = new WeakSet<ArrayBufferLike>();
+const buffersInUse = new WeakSet<ArrayBufferLike>();
 
 /** `bytes` bytes of any content; whoever has them alone may write to them. They are no Buffer,
  *  whose `slice()` would not copy. */
-export function takeWireMemory(bytes: number): Uint8Array {
-  const size = SIZES.find((candidate) => bytes <= candidate);
+export function acquireBuffer(bytes: number): Uint8Array {
+  const size = BUFFER_SIZES.find((candidate) => bytes <= candidate);
   if (size === undefined) return new Uint8Array(bytes);
-  const buffer = kept.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size).buffer;
-  owned.add(buffer);
+  const buffer = freeBuffers.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size).buffer;
+  buffersInUse.add(buffer);
   return new Uint8Array(buffer, 0, bytes);
 }
 
 /** What was in it was sent or taken in, or never will be: nobody looks at its bytes again. Does
  *  nothing for memory from elsewhere, or when it is given back twice. */
-export function giveBackWireMemory(bytes: Uint8Array): void {
+export function releaseBuffer(bytes: Uint8Array): void {
   const { buffer } = bytes;
-  if (!owned.delete(buffer)) return;
-  const alike = kept.get(buffer.byteLength);
-  if (alike === undefined) return;
-  if ((alike.length + 1) * buffer.byteLength <= KEPT_BYTES_MAX) alike.push(buffer);
+  if (!buffersInUse.delete(buffer)) return;
+  const pool = freeBuffers.get(buffer.byteLength);
+  if (pool === undefined) return;
+  if ((pool.length + 1) * buffer.byteLength <= MAX_POOLED_BYTES_PER_SIZE) pool.push(buffer);
 }
 
 /** Frees what the runtime allocated for `bytes` alone, and nobody else looks at; they are empty
  *  afterwards. */
 export function freeMemory(bytes: Uint8Array): void {
-  if (bytes.length < FREED_BYTES_MIN && !buggify("free small")) return;
+  if (bytes.length < MIN_FREED_BYTES && !buggify("free small")) return;
   const { buffer } = bytes;
-  const isWhole = buffer.byteLength <= bytes.length + SURPLUS_BYTES_MAX;
+  const ownsBuffer = buffer.byteLength <= bytes.length + MAX_ALLOCATION_SLACK_BYTES;
   // Node 20, on which the simulator runs too, cannot.
-  if (isWhole && buffer instanceof ArrayBuffer && "transfer" in buffer) buffer.transfer(0);
+  if (ownsBuffer && buffer instanceof ArrayBuffer && "transfer" in buffer) buffer.transfer(0);
 }

@@ -1,31 +1,31 @@
 /** Split from a larger file. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { FRAME_BYTES_MAX } from "../protocol/frames.ts";
-import { takeWireMemory } from "./buffer-pool.ts";
+import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
+import { acquireBuffer } from "./buffer-pool.ts";
 import {
   type Chunk,
   type ChunkAck,
-  FINISHED_MAX,
+  FINISHED_STREAM_WINDOW,
   hasBit,
-  PROBE_BYTES,
-  STALLED_MS,
-  STREAM_BYTES_MAX,
-  STREAMS_MAX,
+  MIN_PROBE_WINDOW_BYTES,
+  STREAM_TIMEOUT_MS,
+  MAX_UNFINISHED_BYTES,
+  MAX_UNFINISHED_STREAMS,
 } from "./chunks.ts";
-import type { FlowControl, Incomer } from "./flow-control.ts";
+import type { FlowControl, InboundStream } from "./flow-control.ts";
 
 /** An acknowledgement's base that says "the whole stream", when its size is no longer known. */
-const ALL_PARTS = 0xffff_ffff;
+const ALL_CHUNKS = 0xffff_ffff;
 
-const NO_BITS = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
-interface Incoming extends Incomer {
+interface Reassembly extends InboundStream {
   /** Empty until its turn has come. */
   bytes: Uint8Array;
-  readonly parts: number;
-  readonly have: Uint8Array;
-  arrived: number;
+  readonly chunkCount: number;
+  readonly received: Uint8Array;
+  receivedCount: number;
   base: number;
   /** One past the highest part that has arrived. */
   end: number;
@@ -35,62 +35,65 @@ interface Incoming extends Incomer {
  *  stalls. Flow control says whose turn it is, and the acknowledgements tell how much may be in
  *  flight. */
 export class ChunkReceiver {
-  readonly #streams = new Map<number, Incoming>();
+  readonly #streams = new Map<number, Reassembly>();
   readonly #finished = new Set<number>();
   readonly #toAcknowledge = new Set<number>();
   /** Shared by all receivers of the endpoint. */
-  readonly #flow: FlowControl;
-  readonly #onOwes: () => void;
-  #heldBytes = 0;
+  readonly #flowControl: FlowControl;
+  readonly #onAckPending: () => void;
+  #unfinishedBytes = 0;
   #highestFinished = 0;
 
-  /** `onOwes`: a stream that waited may come in, and its sender has to be told. */
-  constructor(flow: FlowControl, onOwes: () => void) {
-    this.#flow = flow;
-    this.#onOwes = onOwes;
+  /** `onAckPending`: a stream that waited may come in, and its sender has to be told. */
+  constructor(flowControl: FlowControl, onAckPending: () => void) {
+    this.#flowControl = flowControl;
+    this.#onAckPending = onAckPending;
   }
 
-  get owesAcks(): boolean {
+  get hasPendingAcks(): boolean {
     return this.#toAcknowledge.size > 0;
   }
 
   /** The whole frame once its last part is here, null before that, or the reason why the part was
    *  dropped. Its memory may be given back (buffer-pool.ts). */
-  accept(chunk: Chunk, nowMs: MonotonicMs): Uint8Array | null | string {
+  handleChunk(chunk: Chunk, nowMs: MonotonicMs): Uint8Array | null | string {
     if (this.#isFinished(chunk.stream)) {
       this.#toAcknowledge.add(chunk.stream);
       return null;
     }
-    const stream = this.#streams.get(chunk.stream) ?? this.#begin(chunk, nowMs);
+    const stream = this.#streams.get(chunk.stream) ?? this.#openStream(chunk, nowMs);
     if (typeof stream === "string") return stream;
-    const at = chunk.part * stream.partBytes;
+    const offset = chunk.part * stream.chunkBytes;
     if (
       chunk.totalBytes !== stream.totalBytes ||
-      chunk.partBytes !== stream.partBytes ||
-      chunk.part >= stream.parts ||
-      chunk.bytes.length !== Math.min(stream.partBytes, stream.totalBytes - at)
+      chunk.partBytes !== stream.chunkBytes ||
+      chunk.part >= stream.chunkCount ||
+      chunk.bytes.length !== Math.min(stream.chunkBytes, stream.totalBytes - offset)
     ) {
       return "chunk: does not fit its stream";
     }
-    if (!this.#needsNoAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
-    this.#flow.heard(stream, nowMs);
+    if (!this.#canSkipAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
+    this.#flowControl.handleChunk(stream, nowMs);
     if (stream.bytes.length === 0) return "chunk: not its turn";
-    if (hasBit(stream.have, chunk.part)) return null;
-    stream.bytes.set(chunk.bytes, at);
-    stream.have[chunk.part >> 3]! |= 1 << (chunk.part & 7);
+    if (hasBit(stream.received, chunk.part)) return null;
+    stream.bytes.set(chunk.bytes, offset);
+    stream.received[chunk.part >> 3]! |= 1 << (chunk.part & 7);
     stream.end = Math.max(stream.end, chunk.part + 1);
-    while (stream.base < stream.end && hasBit(stream.have, stream.base)) stream.base++;
-    if (++stream.arrived < stream.parts) return null;
+    while (stream.base < stream.end && hasBit(stream.received, stream.base)) stream.base++;
+    if (++stream.receivedCount < stream.chunkCount) return null;
     this.#remove(chunk.stream, stream);
-    this.#finish(chunk.stream);
+    this.#markFinished(chunk.stream);
     return stream.bytes;
   }
 
   /** The next part of a frame that a node sends without waiting for any answer, and not the last:
    *  that one's acknowledgement does for all. No window of a node is below PROBE_BYTES. */
-  #needsNoAck({ part }: Chunk, { totalBytes, parts, base, end }: Incoming): boolean {
-    const isNext = part === base && part === end && part + 1 < parts;
-    return isNext && totalBytes <= PROBE_BYTES && !this.#flow.takesTurns;
+  #canSkipAck(
+    { part: index }: Chunk,
+    { totalBytes, chunkCount: parts, base, end }: Reassembly,
+  ): boolean {
+    const isNext = index === base && index === end && index + 1 < parts;
+    return isNext && totalBytes <= MIN_PROBE_WINDOW_BYTES && !this.#flowControl.queuesStreams;
   }
 
   /** One acknowledgement for each stream heard since the last call. */
@@ -102,65 +105,68 @@ export class ChunkReceiver {
           type: "chunkAck",
           stream: id,
           base: stream.base,
-          windowBytes: this.#flow.windowBytes(stream),
-          bits: bitsFrom(stream),
+          windowBytes: this.#flowControl.windowBytes(stream),
+          bits: ackBitmap(stream),
         });
       else if (this.#isFinished(id))
-        emit({ type: "chunkAck", stream: id, base: ALL_PARTS, windowBytes: 0, bits: NO_BITS });
+        emit({ type: "chunkAck", stream: id, base: ALL_CHUNKS, windowBytes: 0, bits: EMPTY });
     }
     this.#toAcknowledge.clear();
   }
 
   /** Streams that stalled; with Infinity all, which gives the shared budget back. Returns how
    *  many. */
-  forget(nowMs: MonotonicMs): number {
-    let givenUp = 0;
+  expireStalled(nowMs: MonotonicMs): number {
+    let expired = 0;
     for (const [id, stream] of this.#streams) {
-      if (nowMs - stream.heardMs < STALLED_MS) continue;
+      if (nowMs - stream.lastChunkMs < STREAM_TIMEOUT_MS) continue;
       this.#remove(id, stream);
-      givenUp++;
+      expired++;
     }
-    return givenUp;
+    return expired;
   }
 
-  #begin(chunk: Chunk, nowMs: MonotonicMs): Incoming | string {
-    const { totalBytes, partBytes } = chunk;
-    const parts = Math.ceil(totalBytes / partBytes);
-    if (totalBytes > FRAME_BYTES_MAX || parts > totalBytes / 64 + 1)
+  #openStream(chunk: Chunk, nowMs: MonotonicMs): Reassembly | string {
+    const { totalBytes, partBytes: chunkBytes } = chunk;
+    const chunkCount = Math.ceil(totalBytes / chunkBytes);
+    if (totalBytes > MAX_FRAME_BYTES || chunkCount > totalBytes / 64 + 1)
       return "chunk: parts too small";
-    if (this.#streams.size >= STREAMS_MAX || this.#heldBytes + totalBytes > STREAM_BYTES_MAX) {
+    if (
+      this.#streams.size >= MAX_UNFINISHED_STREAMS ||
+      this.#unfinishedBytes + totalBytes > MAX_UNFINISHED_BYTES
+    ) {
       return "chunk: too much unfinished";
     }
     const id = chunk.stream;
-    const stream: Incoming = {
-      bytes: NO_BITS,
+    const stream: Reassembly = {
+      bytes: EMPTY,
       totalBytes,
-      partBytes,
-      parts,
-      have: new Uint8Array(Math.ceil(parts / 8)),
-      arrived: 0,
+      chunkBytes,
+      chunkCount,
+      received: new Uint8Array(Math.ceil(chunkCount / 8)),
+      receivedCount: 0,
       base: 0,
       end: 0,
-      heardMs: nowMs,
-      begin: () => {
-        stream.bytes = takeWireMemory(totalBytes);
+      lastChunkMs: nowMs,
+      onAdmitted: () => {
+        stream.bytes = acquireBuffer(totalBytes);
         this.#toAcknowledge.add(id);
-        this.#onOwes();
+        this.#onAckPending();
       },
-      forget: () => this.#remove(id, stream),
+      onExpired: () => this.#remove(id, stream),
     };
-    const entered = this.#flow.enter(stream, nowMs);
-    if (entered === "full") return "chunk: too much unfinished in all";
-    if (entered === "begun") stream.bytes = takeWireMemory(totalBytes);
-    this.#heldBytes += totalBytes;
+    const admission = this.#flowControl.register(stream, nowMs);
+    if (admission === "full") return "chunk: too much unfinished in all";
+    if (admission === "begun") stream.bytes = acquireBuffer(totalBytes);
+    this.#unfinishedBytes += totalBytes;
     this.#streams.set(id, stream);
     return stream;
   }
 
-  #remove(id: number, stream: Incoming): void {
+  #remove(id: number, stream: Reassembly): void {
     this.#streams.delete(id);
-    this.#heldBytes -= stream.totalBytes;
-    this.#flow.leave(stream);
+    this.#unfinishedBytes -= stream.totalBytes;
+    this.#flowControl.unregister(stream);
   }
 
   /** Streams are numbered upwards, so whatever is far below the newest finished one is finished or
@@ -168,24 +174,24 @@ export class ChunkReceiver {
   #isFinished(id: number): boolean {
     return (
       this.#finished.has(id) ||
-      (id <= this.#highestFinished - FINISHED_MAX && !this.#streams.has(id))
+      (id <= this.#highestFinished - FINISHED_STREAM_WINDOW && !this.#streams.has(id))
     );
   }
 
-  #finish(id: number): void {
+  #markFinished(id: number): void {
     this.#finished.add(id);
     this.#highestFinished = Math.max(this.#highestFinished, id);
     for (const old of this.#finished)
-      if (old <= this.#highestFinished - FINISHED_MAX) this.#finished.delete(old);
+      if (old <= this.#highestFinished - FINISHED_STREAM_WINDOW) this.#finished.delete(old);
   }
 }
 
 /** The parts from `base` to the highest that has arrived, one bit each. */
-function bitsFrom(stream: Incoming): Uint8Array {
+function ackBitmap(stream: Reassembly): Uint8Array {
   const bits = new Uint8Array(Math.ceil((stream.end - stream.base) / 8));
-  for (let part = stream.base; part < stream.end; part++) {
-    if (hasBit(stream.have, part))
-      bits[(part - stream.base) >> 3]! |= 1 << ((part - stream.base) & 7);
+  for (let index = stream.base; index < stream.end; index++) {
+    if (hasBit(stream.received, index))
+      bits[(index - stream.base) >> 3]! |= 1 << ((index - stream.base) & 7);
   }
   return bits;
 }

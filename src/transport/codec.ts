@@ -21,16 +21,16 @@ import {
   APPEND_CODE,
   APPEND_REPLY_CODE,
   type Frame,
-  HOPS_MAX,
+  MAX_HOPS,
   type LinkFrame,
-  ownFrames,
+  applicationFrames,
   RAFT_CODE,
   type RaftFrame,
   raftMessages,
   REQUEST_CODE,
   RESPONSE_CODE,
-  RESULTS,
-  type SentFrame,
+  APPEND_RESULTS,
+  type OutgoingFrame,
   type WireFrame,
 } from "../protocol/frames.ts";
 
@@ -38,41 +38,41 @@ const NO_BYTES = new Uint8Array(0);
 
 /** The four frames that each entry needs, a request, an append and their answers, are written out
  *  here and read in place below: a loop over fields takes longer. */
-export function encodeFrame(frame: SentFrame | LinkFrame): readonly MsgpackValue[] {
+export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackValue[] {
   if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
   if (frame.type !== "raft") return allFrames.write(frame);
-  const { message, prevChain = 0, bytes = NO_BYTES } = frame;
+  const { message, prevChecksum: prevChecksum = 0, bytes = NO_BYTES } = frame;
   if (message.type === "append") {
     const { term, round, prevIndex, prevTerm, commitIndex } = message;
     const row: MsgpackValue[] = [RAFT_CODE, APPEND_CODE, term, round];
-    row.push(prevIndex, prevTerm, commitIndex, prevChain, bytes);
+    row.push(prevIndex, prevTerm, commitIndex, prevChecksum, bytes);
     return row;
   }
   if (message.type === "appendReply") {
     const { term, round, prevIndex, matchIndex, hintIndex, hintTerm, durableIndex } = message;
-    const row = [RAFT_CODE, APPEND_REPLY_CODE, term, round, RESULTS.indexOf(message.result)];
+    const row = [RAFT_CODE, APPEND_REPLY_CODE, term, round, APPEND_RESULTS.indexOf(message.result)];
     row.push(prevIndex, matchIndex, hintIndex, hintTerm, durableIndex);
     return row;
   }
-  const said = { ...message, bytes };
-  return [RAFT_CODE, ...raftMessages.write(said)];
+  const fields = { ...message, bytes };
+  return [RAFT_CODE, ...raftMessages.write(fields)];
 }
 
-function readFrame<F>(given: unknown, others: Schema<F>): RaftFrame | F | DecodeError {
-  if (!Array.isArray(given) || given[0] !== RAFT_CODE) return others.read(given);
-  const said = raftMessages.read(given.slice(1));
-  if (said instanceof DecodeError) return said;
-  if (said.type === "append") {
-    const { prevChain, bytes, ...message } = said;
-    return { type: "raft", message: { ...message, records: [] }, prevChain, bytes };
+function readFrame<F>(value: unknown, schema: Schema<F>): RaftFrame | F | DecodeError {
+  if (!Array.isArray(value) || value[0] !== RAFT_CODE) return schema.read(value);
+  const fields = raftMessages.read(value.slice(1));
+  if (fields instanceof DecodeError) return fields;
+  if (fields.type === "append") {
+    const { prevChecksum, bytes, ...message } = fields;
+    return { type: "raft", message: { ...message, records: [] }, prevChecksum, bytes };
   }
-  if (said.type !== "installSnapshot") return { type: "raft", message: said };
-  const { bytes, ...message } = said;
+  if (fields.type !== "installSnapshot") return { type: "raft", message: fields };
+  const { bytes, ...message } = fields;
   return { type: "raft", message, bytes };
 }
 
-export interface Body {
+export interface DatagramBody {
   /** The sender's clock, microseconds, modulo 2^32. */
   readonly timeUs: number;
   /** The last timeUs heard from the receiver plus how long it was held here; null: none heard
@@ -85,39 +85,39 @@ const echo = nullable(u32);
 
 /** The body of a datagram, or the reason to drop it: one bad frame drops them all. Byte strings in
  *  it alias the datagram. */
-export function decodeBody(bytes: Uint8Array): Body | string {
-  return decodeExchange(bytes) ?? decodeAnyBody(bytes);
+export function decodeBody(bytes: Uint8Array): DatagramBody | string {
+  return decodeBodyFast(bytes) ?? decodeBodyWithSchema(bytes);
 }
 
 /** Of those four frames alone; null: the schema says what it is, or why it is nothing. */
-function decodeExchange(bytes: Uint8Array): Body | null {
+function decodeBodyFast(bytes: Uint8Array): DatagramBody | null {
   const reader = new MsgpackReader(bytes, 0);
-  const values = reader.array();
+  const elementCount = reader.array();
   const timeUs = reader.uint();
   const echoUs = reader.skipByte(NULL_BYTE) ? null : reader.uint();
   const frames: WireFrame[] = [];
-  for (let i = 2; i < values; i++) {
-    const frame = frameInPlace(reader);
+  for (let i = 2; i < elementCount; i++) {
+    const frame = readFrameFast(reader);
     if (frame === null) return null;
     frames.push(frame);
   }
-  const areTimes = timeUs >>> 0 === timeUs && (echoUs === null || echoUs >>> 0 === echoUs);
-  return values >= 2 && areTimes && reader.isAtEnd ? { timeUs, echoUs, frames } : null;
+  const hasValidTimes = timeUs >>> 0 === timeUs && (echoUs === null || echoUs >>> 0 === echoUs);
+  return elementCount >= 2 && hasValidTimes && reader.isAtEnd ? { timeUs, echoUs, frames } : null;
 }
 
-function frameInPlace(reader: MsgpackReader): Frame | null {
+function readFrameFast(reader: MsgpackReader): Frame | null {
   const fields = reader.array();
   const code = reader.uint();
-  if (code === RAFT_CODE) return raftInPlace(reader, fields);
+  if (code === RAFT_CODE) return readRaftFrameFast(reader, fields);
   const requestId = reader.uint();
   const hops = fields === 4 ? reader.uint() : 0;
   const body = reader.bytes();
-  if (requestId < 0 || hops < 0 || hops > HOPS_MAX || body === null) return null;
+  if (requestId < 0 || hops < 0 || hops > MAX_HOPS || body === null) return null;
   if (code === REQUEST_CODE && fields === 4) return { type: "request", requestId, hops, body };
   return code === RESPONSE_CODE && fields === 3 ? { type: "response", requestId, body } : null;
 }
 
-function raftInPlace(reader: MsgpackReader, fields: number): RaftFrame | null {
+function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | null {
   const code = reader.uint();
   const term = reader.uint();
   const round = reader.uint();
@@ -125,15 +125,15 @@ function raftInPlace(reader: MsgpackReader, fields: number): RaftFrame | null {
     const prevIndex = reader.uint();
     const prevTerm = reader.uint();
     const commitIndex = reader.uint();
-    const prevChain = reader.uint();
+    const prevChecksum = reader.uint();
     const bytes = reader.bytes();
     if (Math.min(term, round, prevIndex, prevTerm, commitIndex) < 0) return null;
-    if (prevChain >>> 0 !== prevChain || bytes === null) return null;
+    if (prevChecksum >>> 0 !== prevChecksum || bytes === null) return null;
     const type = "append" as const;
     const message = { type, term, round, prevIndex, prevTerm, commitIndex, records: [] };
-    return { type: "raft", message, prevChain, bytes };
+    return { type: "raft", message, prevChecksum, bytes };
   }
-  const result = RESULTS[reader.uint()];
+  const result = APPEND_RESULTS[reader.uint()];
   if (code !== APPEND_REPLY_CODE || fields !== 10 || result === undefined) return null;
   const prevIndex = reader.uint();
   const matchIndex = reader.uint();
@@ -159,15 +159,15 @@ function raftInPlace(reader: MsgpackReader, fields: number): RaftFrame | null {
   };
 }
 
-export function decodeAnyBody(bytes: Uint8Array): Body | string {
-  const given = unpack(bytes);
-  if (typeof given === "string") return given;
-  const timeUs = u32.read(given[0]);
-  const echoUs = echo.read(given[1]);
+export function decodeBodyWithSchema(bytes: Uint8Array): DatagramBody | string {
+  const value = unpack(bytes);
+  if (typeof value === "string") return value;
+  const timeUs = u32.read(value[0]);
+  const echoUs = echo.read(value[1]);
   if (timeUs instanceof DecodeError || echoUs instanceof DecodeError) return "not a body";
   const frames: WireFrame[] = [];
-  for (let i = 2; i < given.length; i++) {
-    const frame = readFrame(given[i], allFrames);
+  for (let i = 2; i < value.length; i++) {
+    const frame = readFrame(value[i], allFrames);
     if (frame instanceof DecodeError) return frame.reason;
     frames.push(frame);
   }
@@ -175,14 +175,15 @@ export function decodeAnyBody(bytes: Uint8Array): Body | string {
 }
 
 /** Reports whether `firstChunk` is the beginning of a large AppendEntries frame. */
-export function beginsAppend(firstChunk: Uint8Array): boolean {
+export function isStartOfAppend(firstChunk: Uint8Array): boolean {
   const reader = new MsgpackReader(firstChunk, 0);
   return reader.array() > 0 && reader.uint() === RAFT_CODE && reader.uint() === APPEND_CODE;
 }
 
 /** A frame that came whole through a chunk stream, or the reason to drop it. */
 export function decodeLargeFrame(bytes: Uint8Array): Frame | string {
-  const given = unpack(bytes);
-  const frame = typeof given === "string" ? new DecodeError(given) : readFrame(given, ownFrames);
+  const value = unpack(bytes);
+  const frame =
+    typeof value === "string" ? new DecodeError(value) : readFrame(value, applicationFrames);
   return frame instanceof DecodeError ? frame.reason : frame;
 }

@@ -1,9 +1,9 @@
 /** The five datagrams of WIRE.md as bytes, and the window that opens each only once. */
 
 import { createCipheriv, createDecipheriv, type KeyObject, timingSafeEqual } from "node:crypto";
-import { freeMemory, takeWireMemory } from "./buffer-pool.ts";
-import { numberIn } from "./bytes.ts";
-import { MAC_BYTES, macOf } from "./crypto.ts";
+import { freeMemory, acquireBuffer } from "./buffer-pool.ts";
+import { readUint32 } from "./bytes.ts";
+import { MAC_BYTES, computeMac } from "./crypto.ts";
 
 /** What this executable speaks; the header's third byte. It changes with the layout of any frame,
  *  hello or request: what speaks another one is dropped, and counted, before it could be
@@ -12,155 +12,173 @@ export const WIRE_VERSION = 3;
 export const HEADER_BYTES = 16;
 export const TAG_BYTES = 16;
 /** ASK and COOKIE: nobody gets more than was sent in his name. */
-const ASK_BYTES = 72;
+const COOKIE_MESSAGE_BYTES = 72;
 /** What ASK and COOKIE have behind magic, version, kind and connection. */
-const CONTENT_AT = 8;
+const COOKIE_CONTENT_OFFSET = 8;
 /** OPEN has the opener's connection and public key behind its header, then a MAC. */
-const OPENING_MAC_AT = HEADER_BYTES + 4 + 32;
-const OPEN_BODY_AT = OPENING_MAC_AT + MAC_BYTES;
+const INITIATION_MAC_OFFSET = HEADER_BYTES + 4 + 32;
+const INITIATION_BODY_OFFSET = INITIATION_MAC_OFFSET + MAC_BYTES;
 const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x46;
 const CIPHER = "aes-256-gcm";
 
-export const kinds = { ask: 1, cookie: 2, open: 3, accept: 4, data: 5 } as const;
+export const MESSAGE_TYPE = {
+  cookieRequest: 1,
+  cookieReply: 2,
+  initiation: 3,
+  response: 4,
+  data: 5,
+} as const;
 
-export interface Header {
-  readonly kind: number;
+export interface DatagramHeader {
+  readonly type: number;
   /** The receiver's; of an ASK the sender's. */
-  readonly connection: number;
+  readonly sessionIndex: number;
   /** Of all sealed datagrams of a process; up to 2^53. */
   readonly counter: number;
 }
 
 /** What the opener says in clear, and what proves that it may. */
-export interface Opening {
-  readonly said: Uint8Array;
+export interface InitiationFields {
+  readonly cleartext: Uint8Array;
   readonly cookie: Uint8Array;
   readonly roleKey: Uint8Array;
 }
 
-/** `inUse`: the other side's number of the connection that leads there and may stay; 0: none. */
-export function writeAsk(key: Uint8Array, connection: number, inUse: number): Uint8Array {
+/** `currentIndex`: the other side's number of the connection that leads there and may stay; 0: none. */
+export function writeCookieRequest(
+  key: Uint8Array,
+  sessionIndex: number,
+  currentIndex: number,
+): Uint8Array {
   const content = Buffer.alloc(4);
-  writeNumber(content, 0, inUse);
-  return writeShort(key, kinds.ask, connection, [content]);
+  writeUint32(content, 0, currentIndex);
+  return writeCookieMessage(key, MESSAGE_TYPE.cookieRequest, sessionIndex, [content]);
 }
 
 /** The connection that an ASK names. */
-export function readAsk(datagram: Uint8Array): number {
-  return numberIn(datagram, CONTENT_AT);
+export function readCurrentIndex(datagram: Uint8Array): number {
+  return readUint32(datagram, COOKIE_CONTENT_OFFSET);
 }
 
 /** An ASK or a COOKIE. */
-export function writeShort(
+export function writeCookieMessage(
   key: Uint8Array,
-  kind: number,
-  connection: number,
+  type: number,
+  sessionIndex: number,
   content: readonly Uint8Array[],
 ): Uint8Array {
-  const datagram = takeWireMemory(ASK_BYTES).fill(0);
-  writeStart(datagram, kind, connection);
-  datagram.set(Buffer.concat(content), CONTENT_AT);
-  datagram.set(macOf(key, datagram.subarray(0, -MAC_BYTES)), ASK_BYTES - MAC_BYTES);
+  const datagram = acquireBuffer(COOKIE_MESSAGE_BYTES).fill(0);
+  writePrefix(datagram, type, sessionIndex);
+  datagram.set(Buffer.concat(content), COOKIE_CONTENT_OFFSET);
+  datagram.set(computeMac(key, datagram.subarray(0, -MAC_BYTES)), COOKIE_MESSAGE_BYTES - MAC_BYTES);
   return datagram;
 }
 
-export function isShortSealed(key: Uint8Array, datagram: Uint8Array): boolean {
+export function verifyCookieMessage(key: Uint8Array, datagram: Uint8Array): boolean {
   return timingSafeEqual(
-    macOf(key, datagram.subarray(0, -MAC_BYTES)),
+    computeMac(key, datagram.subarray(0, -MAC_BYTES)),
     datagram.subarray(-MAC_BYTES),
   );
 }
 
 /** The offered public key, and a copy of the cookie: that is kept longer than a datagram is
  *  lent. */
-export function readCookie(datagram: Uint8Array): readonly [Uint8Array, Uint8Array] {
+export function readCookieReply(datagram: Uint8Array): readonly [Uint8Array, Uint8Array] {
   return [datagram.subarray(8, 40), new Uint8Array(datagram.subarray(40, 56))];
 }
 
 /** The opener's connection and public key, as they stand in an OPEN. */
-export function writeOpening(connection: number, publicKey: Uint8Array): Uint8Array {
-  const said = Buffer.alloc(OPENING_MAC_AT - HEADER_BYTES);
-  writeNumber(said, 0, connection);
-  said.set(publicKey, 4);
-  return said;
+export function writeInitiationCleartext(sessionIndex: number, publicKey: Uint8Array): Uint8Array {
+  const cleartext = Buffer.alloc(INITIATION_MAC_OFFSET - HEADER_BYTES);
+  writeUint32(cleartext, 0, sessionIndex);
+  cleartext.set(publicKey, 4);
+  return cleartext;
 }
 
-export function readOpening(datagram: Uint8Array): Uint8Array {
-  return datagram.subarray(HEADER_BYTES, OPENING_MAC_AT);
+export function readInitiationCleartext(datagram: Uint8Array): Uint8Array {
+  return datagram.subarray(HEADER_BYTES, INITIATION_MAC_OFFSET);
 }
 
-export function isOpeningSealed(
+export function verifyInitiationMac(
   roleKey: Uint8Array,
   cookie: Uint8Array,
   datagram: Uint8Array,
 ): boolean {
-  const mac = macOf(roleKey, cookie, datagram.subarray(0, OPENING_MAC_AT));
-  return timingSafeEqual(mac, openingMac(datagram));
+  const mac = computeMac(roleKey, cookie, datagram.subarray(0, INITIATION_MAC_OFFSET));
+  return timingSafeEqual(mac, readInitiationMac(datagram));
 }
 
-export function openingMac(datagram: Uint8Array): Uint8Array {
-  return datagram.subarray(OPENING_MAC_AT, OPEN_BODY_AT);
+export function readInitiationMac(datagram: Uint8Array): Uint8Array {
+  return datagram.subarray(INITIATION_MAC_OFFSET, INITIATION_BODY_OFFSET);
 }
 
 /** Makes the datagram in a buffer that nobody else has: the socket owns it until it is sent, and
  *  gives it back then. */
-export function sealDatagram(
+export function encryptDatagram(
   key: KeyObject,
-  header: Header,
+  header: DatagramHeader,
   body: Uint8Array,
-  opening: Opening | null = null,
+  initiation: InitiationFields | null = null,
 ): Uint8Array {
-  const bodyAt = bodyStart(header.kind);
-  const datagram = takeWireMemory(bodyAt + body.length + TAG_BYTES);
-  writeStart(datagram, header.kind, header.connection);
-  writeNumber(datagram, 8, Math.floor(header.counter / 2 ** 32));
-  writeNumber(datagram, 12, header.counter);
-  if (opening !== null) {
-    datagram.set(opening.said, HEADER_BYTES);
+  const bodyOffset = bodyOffsetOf(header.type);
+  const datagram = acquireBuffer(bodyOffset + body.length + TAG_BYTES);
+  writePrefix(datagram, header.type, header.sessionIndex);
+  writeUint32(datagram, 8, Math.floor(header.counter / 2 ** 32));
+  writeUint32(datagram, 12, header.counter);
+  if (initiation !== null) {
+    datagram.set(initiation.cleartext, HEADER_BYTES);
     datagram.set(
-      macOf(opening.roleKey, opening.cookie, datagram.subarray(0, OPENING_MAC_AT)),
-      OPENING_MAC_AT,
+      computeMac(
+        initiation.roleKey,
+        initiation.cookie,
+        datagram.subarray(0, INITIATION_MAC_OFFSET),
+      ),
+      INITIATION_MAC_OFFSET,
     );
   }
   const cipher = createCipheriv(CIPHER, key, nonceOf(datagram));
-  cipher.setAAD(datagram.subarray(0, bodyAt));
-  const sealed = cipher.update(body);
-  datagram.set(sealed, bodyAt);
-  freeMemory(sealed);
+  cipher.setAAD(datagram.subarray(0, bodyOffset));
+  const ciphertext = cipher.update(body);
+  datagram.set(ciphertext, bodyOffset);
+  freeMemory(ciphertext);
   cipher.final();
-  datagram.set(cipher.getAuthTag(), bodyAt + body.length);
+  datagram.set(cipher.getAuthTag(), bodyOffset + body.length);
   return datagram;
 }
 
 /** The cheap checks, before any crypto: a header, or the reason to drop the datagram. */
-export function readHeader(datagram: Uint8Array): Header | string {
+export function readHeader(datagram: Uint8Array): DatagramHeader | string {
   if (datagram.length < HEADER_BYTES + TAG_BYTES) return "short";
   if (datagram[0] !== MAGIC_0 || datagram[1] !== MAGIC_1) return "not raft";
   if (datagram[2] !== WIRE_VERSION) return "version";
-  const kind = datagram[3]!;
-  if (kind < kinds.ask || kind > kinds.data) return "kind";
-  const connection = numberIn(datagram, 4);
-  if (kind === kinds.ask || kind === kinds.cookie)
-    return datagram.length === ASK_BYTES ? { kind, connection, counter: 0 } : "length";
-  if (datagram.length < bodyStart(kind) + TAG_BYTES) return "short";
-  const high = numberIn(datagram, 8);
+  const type = datagram[3]!;
+  if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.data) return "kind";
+  const sessionIndex = readUint32(datagram, 4);
+  if (type === MESSAGE_TYPE.cookieRequest || type === MESSAGE_TYPE.cookieReply)
+    return datagram.length === COOKIE_MESSAGE_BYTES ? { type, sessionIndex, counter: 0 } : "length";
+  if (datagram.length < bodyOffsetOf(type) + TAG_BYTES) return "short";
+  const high = readUint32(datagram, 8);
   if (high > 0x1f_ffff) return "counter";
-  return { kind, connection, counter: high * 2 ** 32 + numberIn(datagram, 12) };
+  return {
+    type,
+    sessionIndex,
+    counter: high * 2 ** 32 + readUint32(datagram, 12),
+  };
 }
 
 /** The body, or null when the seal does not hold. */
-export function openDatagram(
+export function decryptDatagram(
   key: KeyObject,
   datagram: Uint8Array,
-  header: Header,
+  header: DatagramHeader,
 ): Uint8Array | null {
-  const bodyAt = bodyStart(header.kind);
-  const tagAt = datagram.length - TAG_BYTES;
+  const bodyOffset = bodyOffsetOf(header.type);
+  const tagOffset = datagram.length - TAG_BYTES;
   const decipher = createDecipheriv(CIPHER, key, nonceOf(datagram));
-  decipher.setAAD(datagram.subarray(0, bodyAt));
-  decipher.setAuthTag(datagram.subarray(tagAt));
-  const body = decipher.update(datagram.subarray(bodyAt, tagAt));
+  decipher.setAAD(datagram.subarray(0, bodyOffset));
+  decipher.setAuthTag(datagram.subarray(tagOffset));
+  const body = decipher.update(datagram.subarray(bodyOffset, tagOffset));
   try {
     decipher.final();
   } catch {
@@ -169,24 +187,24 @@ export function openDatagram(
   return body;
 }
 
-function bodyStart(kind: number): number {
-  return kind === kinds.open ? OPEN_BODY_AT : HEADER_BYTES;
+function bodyOffsetOf(type: number): number {
+  return type === MESSAGE_TYPE.initiation ? INITIATION_BODY_OFFSET : HEADER_BYTES;
 }
 
-function writeStart(datagram: Uint8Array, kind: number, connection: number): void {
+function writePrefix(datagram: Uint8Array, type: number, sessionIndex: number): void {
   datagram[0] = MAGIC_0;
   datagram[1] = MAGIC_1;
   datagram[2] = WIRE_VERSION;
-  datagram[3] = kind;
-  writeNumber(datagram, 4, connection);
+  datagram[3] = type;
+  writeUint32(datagram, 4, sessionIndex);
 }
 
 /** The low four bytes of it, big-endian. */
-function writeNumber(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
+function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value >>> 24;
+  bytes[offset + 1] = value >>> 16;
+  bytes[offset + 2] = value >>> 8;
+  bytes[offset + 3] = value;
 }
 
 const nonce = new Uint8Array(12);

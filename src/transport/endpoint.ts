@@ -7,31 +7,37 @@
 import type { Address } from "../base/hosts.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { MAINTENANCE_SLACK_MS, randomId } from "../os/clock.ts";
-import type { Frame, SentFrame, WireFrame } from "../protocol/frames.ts";
-import { type Introduction, sameHello } from "../protocol/hello.ts";
-import { freeMemory, giveBackWireMemory } from "./buffer-pool.ts";
+import type { Frame, OutgoingFrame, WireFrame } from "../protocol/frames.ts";
+import { type PeerInfo, sameHello } from "../protocol/hello.ts";
+import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import { decodeBody, decodeLargeFrame } from "./codec.ts";
-import { ConnectionTable, type Fits, NODES_MAX } from "./connection-table.ts";
+import { ConnectionTable, type NodePredicate, MAX_NODE_CONNECTIONS } from "./connection-table.ts";
 import { FlowControl } from "./flow-control.ts";
 import { Handshake } from "./handshake.ts";
 import type { ClusterKey } from "./key.ts";
 import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
-import type { Session } from "./secure-session.ts";
-import type { Connection, EndpointOptions, NodeConnection, Outlet, WireCounters } from "./types.ts";
+import type { SecureSession } from "./secure-session.ts";
+import type {
+  Connection,
+  EndpointOptions,
+  NodeConnection,
+  EndpointContext,
+  TransportCounters,
+} from "./types.ts";
 
 /** Who was silent for so long is forgotten and has to meet again. */
-export const IDLE_MS = 60_000;
+export const IDLE_TIMEOUT_MS = 60_000;
 /** Heard within this time: it need not be asked. Several heartbeats. */
-const DIALED_MS = 500;
-const SWEEP_MS = 1_000;
+const RECENT_CONTACT_MS = 500;
+const SWEEP_INTERVAL_MS = 1_000;
 /** What a turn sends of frames that nobody waits for: of 1,200 bytes it takes a third of a
  *  millisecond. */
-const BACKGROUND_PARTS = 16;
+const BACKGROUND_CHUNKS_PER_FLUSH = 16;
 /** Bytes of unfinished large frames of all nodes, and of all clients: they cannot starve nodes. */
-const REASSEMBLY_BYTES_MAX = 64 * 1_048_576;
+const MAX_REASSEMBLY_BYTES = 64 * 1_048_576;
 
 export class Endpoint {
-  readonly counters: WireCounters = { datagramsOut: 0, bytesOut: 0, dropped: {} };
+  readonly counters: TransportCounters = { datagramsOut: 0, bytesOut: 0, dropped: {} };
   readonly #options: EndpointOptions;
   readonly #handshake: Handshake;
   readonly #bootId: BootId;
@@ -41,51 +47,58 @@ export class Endpoint {
   readonly #table = new ConnectionTable();
   /** Peers with something to flush, and those with something to repeat later. */
   readonly #dirty = new Set<Peer>();
-  readonly #timed = new Set<Peer>();
+  readonly #peersWithTimers = new Set<Peer>();
   /** None of them has anything to repeat before this: thousands of clients are not asked in every
    *  turn. */
-  #timedMs: MonotonicMs = Number.POSITIVE_INFINITY;
+  #nextTimerMs: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Those with parts that wait for `flushBackground`. */
   readonly #background = new Set<Peer>();
   /** The highest number that was used in a conversation that ended here. The other side may
    *  remember it, and would take lower ones for late copies. */
-  #countedTo = 0;
+  #highestSequence = 0;
   #nowMs: MonotonicMs = 0;
-  #sweepMs: MonotonicMs = 0;
+  #nextSweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
-    const { self, entropy, key, datagramBytesMax, heldBytes = () => 0 } = options;
+    const {
+      self,
+      entropy,
+      key,
+      maxDatagramBytes: datagramBytesMax,
+      pendingRequestBytes: heldBytes = () => 0,
+    } = options;
     this.#options = options;
     this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(entropy);
     const windowBytes = bulkWindowBytes(options.receiveWindowBytes);
-    const common = { windowBytes, bytesMax: REASSEMBLY_BYTES_MAX };
-    const outlet: Outlet = {
-      introduction: () => this.#introduction(),
+    const common = { windowBytes, maxBytes: MAX_REASSEMBLY_BYTES };
+    const context: EndpointContext = {
+      peerInfo: () => this.#peerInfo(),
       transmit: (datagram, address, plaintext) => this.#transmit(datagram, address, plaintext),
-      drop: (reason, count) => this.#drop(reason, count),
+      countDrop: (reason, count) => this.#countDrop(reason, count),
     };
     this.#peerOptions = {
-      ...outlet,
+      ...context,
       selfId: self.kind === "node" ? self.identity.id : null,
       datagramBytesMax,
       flowControls: {
-        node: new FlowControl({ ...common, heldBytes: null }),
-        client: new FlowControl({ ...common, heldBytes }),
+        node: new FlowControl({ ...common, pendingRequestBytes: null }),
+        client: new FlowControl({ ...common, pendingRequestBytes: heldBytes }),
       },
-      onOwes: (peer) => void this.#dirty.add(peer),
+      onAckPending: (peer) => void this.#dirty.add(peer),
     };
     this.#handshake = new Handshake({
-      ...outlet,
+      ...context,
       key,
       isNode: self.kind === "node",
       entropy,
-      onMet: (session, introduction, nowMs) => this.#meet(session, introduction, nowMs),
-      onAsked: (peer, nowMs) => {
-        peer.answerBy(nowMs);
+      onEstablished: (session, peerInfo, nowMs) =>
+        this.#handleEstablished(session, peerInfo, nowMs),
+      onProbe: (peer, nowMs) => {
+        peer.scheduleAck(nowMs);
         this.#dirty.add(peer);
       },
-      onData: (peer, session, counter, opened, nowMs) =>
-        this.#takeData(peer, session, counter, opened, nowMs),
+      onData: (peer, session, counter, plaintext, nowMs) =>
+        this.#handleData(peer, session, counter, plaintext, nowMs),
     });
   }
 
@@ -97,11 +110,11 @@ export class Endpoint {
 
   /** Asks whoever is at that address, unless he is heard or asked already, until he is met or so
    *  many tries failed: one where only a beacon names it. */
-  dial(address: Address, nowMs: MonotonicMs, triesMax?: number): void {
+  dial(address: Address, nowMs: MonotonicMs, maxAttempts?: number): void {
     this.#nowMs = nowMs;
-    const there = this.#table.at(address);
-    if (there !== undefined && nowMs - there.lastHeardMs < DIALED_MS) return;
-    this.#handshake.ask(address, nowMs, triesMax, there?.inUse(nowMs));
+    const existing = this.#table.byAddress(address);
+    if (existing !== undefined && nowMs - existing.lastContactMs < RECENT_CONTACT_MS) return;
+    this.#handshake.initiate(address, nowMs, maxAttempts, existing?.reusableSession(nowMs));
   }
 
   /** Uses `key` for new connections. Existing ones last until they are renewed. For clients
@@ -113,51 +126,51 @@ export class Endpoint {
   /** Says it again to every met node, after something in it changed. */
   helloChanged(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
-    this.#introduction();
+    this.#peerInfo();
     for (const peer of this.#table.peers.values()) {
       if (peer.remote.kind !== "node") continue;
-      peer.introduceAgain(nowMs);
-      this.#awaken(peer);
+      peer.resendPeerInfo(nowMs);
+      this.#trackTimers(peer);
     }
   }
 
-  /** The live connection to a met node, if any: the one that counts for its id. With `fits` another
+  /** The live connection to a met node, if any: the one that counts for its id. With `matches` another
    *  process of that id will do: while two claim it, only one of them counts. */
-  nodeConnection(id: NodeId, fits?: Fits): Connection | undefined {
-    return this.#table.byNode(id, fits);
+  nodeConnection(id: NodeId, matches?: NodePredicate): Connection | undefined {
+    return this.#table.byNode(id, matches);
   }
 
   /** All but those that claim this node's own id. */
   connections(): readonly Connection[] {
-    return [...this.#table.peers.values()].filter((peer) => !peer.double);
+    return [...this.#table.peers.values()].filter((peer) => !peer.hasDuplicateId);
   }
 
   /** Those to nodes: whoever looks for one is not held up by thousands of clients. */
   nodes(): readonly NodeConnection[] {
-    return this.#table.ofNodes;
+    return this.#table.nodePeers;
   }
 
   /** Queues a frame; it leaves with the next flush in as few datagrams as possible. `isBackground`:
    *  where it is larger than a datagram it leaves with `flushBackground`. */
-  send(connection: Connection, frame: SentFrame, isBackground = false): void {
-    const peer = this.#ours(connection);
-    if (peer === undefined) return this.#drop("sent to a connection that ended");
-    if (isMemberFrame(frame) && !peer.isOf(this.#clusterId))
-      return this.#drop("not sent: other cluster id");
+  send(connection: Connection, frame: OutgoingFrame, isBackground = false): void {
+    const peer = this.#openPeer(connection);
+    if (peer === undefined) return this.#countDrop("sent to a connection that ended");
+    if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
+      return this.#countDrop("not sent: other cluster id");
     peer.enqueue(frame, this.#nowMs, isBackground);
     this.#dirty.add(peer);
   }
 
   /** Whether a request is larger than a datagram and has not arrived whole, as far as is known. */
   isSending(connection: Connection, requestId: number): boolean {
-    return this.#ours(connection)?.isSending(requestId) ?? false;
+    return this.#openPeer(connection)?.isSending(requestId) ?? false;
   }
 
   /** Seals and transmits everything queued. Once per turn. */
   flush(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#peerOptions.flowControls.client.turn(nowMs);
-    if (nowMs >= this.#timedMs) this.#collectDue(nowMs);
+    if (nowMs >= this.#nextTimerMs) this.#collectDue(nowMs);
     const dirty = [...this.#dirty];
     this.#dirty.clear();
     for (const peer of dirty) this.#flushPeer(peer, 0, nowMs);
@@ -168,66 +181,72 @@ export class Endpoint {
   flushBackground(nowMs: MonotonicMs): boolean {
     const background = [...this.#background];
     this.#background.clear();
-    for (const peer of background) this.#flushPeer(peer, BACKGROUND_PARTS, nowMs);
+    for (const peer of background) this.#flushPeer(peer, BACKGROUND_CHUNKS_PER_FLUSH, nowMs);
     return this.#background.size > 0;
   }
 
   tick(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#handshake.tick(nowMs);
-    if (nowMs < this.#sweepMs) return;
-    this.#sweepMs = nowMs + SWEEP_MS;
+    if (nowMs < this.#nextSweepMs) return;
+    this.#nextSweepMs = nowMs + SWEEP_INTERVAL_MS;
     for (const peer of this.#table.peers.values()) this.#sweep(peer, nowMs);
     this.#handshake.sweep(nowMs);
   }
 
   nextDeadlineMs(): MonotonicMs {
     // Whoever was to be answered may have been: an idle node would wake for nothing.
-    if (this.#timed.size <= NODES_MAX) {
-      this.#timedMs = Number.POSITIVE_INFINITY;
-      for (const peer of this.#timed) this.#awaken(peer);
+    if (this.#peersWithTimers.size <= MAX_NODE_CONNECTIONS) {
+      this.#nextTimerMs = Number.POSITIVE_INFINITY;
+      for (const peer of this.#peersWithTimers) this.#trackTimers(peer);
     }
-    const sweepMs = this.#table.peers.size > 0 ? this.#sweepMs + MAINTENANCE_SLACK_MS : Infinity;
-    return Math.min(this.#handshake.nextDeadlineMs(), sweepMs, this.#timedMs);
+    const sweepMs =
+      this.#table.peers.size > 0 ? this.#nextSweepMs + MAINTENANCE_SLACK_MS : Infinity;
+    return Math.min(this.#handshake.nextDeadlineMs(), sweepMs, this.#nextTimerMs);
   }
 
   /** Forgets a connection (a replaced or stopped node). */
-  drop(connection: Connection): void {
-    const peer = this.#ours(connection);
+  disconnect(connection: Connection): void {
+    const peer = this.#openPeer(connection);
     if (peer !== undefined) this.#close(peer);
   }
 
-  #flushPeer(peer: Peer, backgroundParts: number, nowMs: MonotonicMs): void {
+  #flushPeer(peer: Peer, backgroundChunks: number, nowMs: MonotonicMs): void {
     if (peer.closed) return;
-    peer.flush(nowMs, backgroundParts);
-    for (const address of peer.toAsk(nowMs))
-      this.#handshake.ask(address, nowMs, undefined, this.#table.at(address)?.inUse(nowMs));
+    peer.flush(nowMs, backgroundChunks);
+    for (const address of peer.takeHandshakeTargets(nowMs))
+      this.#handshake.initiate(
+        address,
+        nowMs,
+        undefined,
+        this.#table.byAddress(address)?.reusableSession(nowMs),
+      );
     if (peer.sender.hasBackground) this.#background.add(peer);
-    if (peer.nextDeadlineMs() < Number.POSITIVE_INFINITY) this.#awaken(peer);
-    else this.#timed.delete(peer);
+    if (peer.nextDeadlineMs() < Number.POSITIVE_INFINITY) this.#trackTimers(peer);
+    else this.#peersWithTimers.delete(peer);
   }
 
   /** It has something to repeat, or will have. */
-  #awaken(peer: Peer): void {
-    this.#timed.add(peer);
-    this.#timedMs = Math.min(this.#timedMs, peer.nextDeadlineMs());
+  #trackTimers(peer: Peer): void {
+    this.#peersWithTimers.add(peer);
+    this.#nextTimerMs = Math.min(this.#nextTimerMs, peer.nextDeadlineMs());
   }
 
   #collectDue(nowMs: MonotonicMs): void {
-    this.#timedMs = Number.POSITIVE_INFINITY;
-    for (const peer of this.#timed) {
+    this.#nextTimerMs = Number.POSITIVE_INFINITY;
+    for (const peer of this.#peersWithTimers) {
       const deadlineMs = peer.nextDeadlineMs();
       if (deadlineMs <= nowMs) this.#dirty.add(peer);
-      else this.#timedMs = Math.min(this.#timedMs, deadlineMs);
+      else this.#nextTimerMs = Math.min(this.#nextTimerMs, deadlineMs);
     }
   }
 
-  #ours(connection: Connection): Peer | undefined {
+  #openPeer(connection: Connection): Peer | undefined {
     return connection instanceof Peer && !connection.closed ? connection : undefined;
   }
 
   /** What this process says of itself now. */
-  #introduction(): Introduction {
+  #peerInfo(): PeerInfo {
     const hello = this.#options.hello?.() ?? null;
     this.#clusterId = hello?.clusterId ?? null;
     const { receiveWindowBytes } = this.#options;
@@ -235,93 +254,100 @@ export class Endpoint {
   }
 
   /** A handshake alone moves nothing: data does. */
-  #meet(session: Session<Peer>, introduction: Introduction, nowMs: MonotonicMs): void {
-    const { hello } = introduction;
+  #handleEstablished(session: SecureSession<Peer>, peerInfo: PeerInfo, nowMs: MonotonicMs): void {
+    const { hello } = peerInfo;
     // What a client says of itself leads to no node, and to nobody who may do more.
-    const clients = `client ${session.start.hasNodeKey} ${introduction.bootId}`;
-    const bootId = hello === null ? clients : introduction.bootId;
-    const boots = hello === null ? [] : this.#table.otherBoots(hello);
+    const clientId = `client ${session.parameters.hasNodeKey} ${peerInfo.bootId}`;
+    const bootId = hello === null ? clientId : peerInfo.bootId;
+    const otherBoots = hello === null ? [] : this.#table.otherBoots(hello);
     const bootCount = hello?.bootCount ?? 0;
-    const isOver = boots.some((other) => other.hello.bootCount > bootCount);
-    if (bootId === this.#bootId || isOver) {
-      this.#handshake.refuse(session);
-      return this.#drop(isOver ? "an earlier boot" : "own voice");
+    const isEarlierBoot = otherBoots.some((other) => other.hello.bootCount > bootCount);
+    if (bootId === this.#bootId || isEarlierBoot) {
+      this.#handshake.discard(session);
+      return this.#countDrop(isEarlierBoot ? "an earlier boot" : "own voice");
     }
-    if (!session.start.opened) this.#handshake.accept(session);
-    const known = this.#table.peers.get(bootId);
-    if (known !== undefined) return known.maybeMove(session, nowMs);
-    for (const other of boots) if (other.hello.bootCount < bootCount) this.#close(other);
-    this.#admit(session, introduction, bootId, nowMs);
+    if (!session.parameters.isInitiator) this.#handshake.sendResponse(session);
+    const existing = this.#table.peers.get(bootId);
+    if (existing !== undefined) return existing.handleNewSession(session, nowMs);
+    for (const other of otherBoots) if (other.hello.bootCount < bootCount) this.#close(other);
+    this.#addPeer(session, peerInfo, bootId, nowMs);
   }
 
-  #admit(
-    session: Session<Peer>,
-    introduction: Introduction,
+  #addPeer(
+    session: SecureSession<Peer>,
+    peerInfo: PeerInfo,
     bootId: BootId,
     nowMs: MonotonicMs,
   ): void {
-    const { hello } = introduction;
+    const { hello } = peerInfo;
     const kind = hello === null ? "client" : "node";
-    const surplus = this.#table.surplus(kind);
-    if (surplus !== null) {
-      this.#close(surplus);
-      this.#drop(`too many ${kind}s`);
+    const evicted = this.#table.evictionCandidate(kind);
+    if (evicted !== null) {
+      this.#close(evicted);
+      this.#countDrop(`too many ${kind}s`);
     }
-    const peer = new Peer(this.#peerOptions, session, introduction, bootId, this.#countedTo, nowMs);
+    const peer = new Peer(
+      this.#peerOptions,
+      session,
+      peerInfo,
+      bootId,
+      this.#highestSequence,
+      nowMs,
+    );
     session.peer = peer;
     this.#table.add(peer);
-    this.#awaken(peer);
+    this.#trackTimers(peer);
     if (hello === null) return;
-    if (peer.double) {
+    if (peer.hasDuplicateId) {
       // The owner may stop at once on hearing this, and the other must hear of it as well.
       peer.flush(nowMs, 0);
-      return this.#options.onDouble(hello, session.address, false);
+      return this.#options.onDuplicateId(hello, session.address, false);
     }
-    this.#table.place(peer, hello.id, nowMs);
+    this.#table.maybeActivate(peer, hello.id, nowMs);
     this.#options.onHello(peer, hello, true);
   }
 
-  #takeData(
+  #handleData(
     peer: Peer,
-    session: Session<Peer>,
+    session: SecureSession<Peer>,
     counter: number,
-    opened: Uint8Array,
+    plaintext: Uint8Array,
     nowMs: MonotonicMs,
   ): void {
-    const body = decodeBody(opened);
-    if (typeof body === "string") return this.#drop(body);
-    peer.handleTimes(body.timeUs, body.echoUs, nowMs);
+    const body = decodeBody(plaintext);
+    if (typeof body === "string") return this.#countDrop(body);
+    peer.handleTimestamps(body.timeUs, body.echoUs, nowMs);
     // A node answers whatever is said to it; a client is often gone before.
-    const wantsAnswer = body.frames.length > 0 && this.#options.self.kind === "node";
-    const isMoved = peer.heardOn(session, counter, wantsAnswer, nowMs);
-    if (wantsAnswer) this.#awaken(peer);
+    const needsAck = body.frames.length > 0 && this.#options.self.kind === "node";
+    const hasMigrated = peer.handleData(session, counter, needsAck, nowMs);
+    if (needsAck) this.#trackTimers(peer);
     for (const frame of body.frames) {
       if (peer.closed) break;
       this.#handleFrame(peer, frame, nowMs);
     }
     // At once, before data on its way leads back: the other side moves when it hears this.
-    if (isMoved) this.#flushPeer(peer, 0, nowMs);
+    if (hasMigrated) this.#flushPeer(peer, 0, nowMs);
     // What a client has sent the old way may be lost: it need not wait to find that out.
-    if (isMoved && this.#options.self.kind === "client" && peer.hello !== null)
+    if (hasMigrated && this.#options.self.kind === "client" && peer.hello !== null)
       this.#options.onHello(peer, peer.hello, false);
-    freeMemory(opened);
+    freeMemory(plaintext);
   }
 
   #handleFrame(peer: Peer, frame: WireFrame, nowMs: MonotonicMs): void {
     switch (frame.type) {
       case "introduction":
-        return this.#handleIntroduction(peer, frame.sequence, frame.introduction);
+        return this.#handlePeerInfo(peer, frame.sequence, frame.introduction);
       case "introductionAck":
-        return peer.handleIntroductionAck(frame.sequence);
+        return peer.handlePeerInfoAck(frame.sequence);
       case "chunk": {
-        const whole = peer.receiver.accept(frame, nowMs);
+        const reassembled = peer.receiver.handleChunk(frame, nowMs);
         this.#dirty.add(peer);
-        if (whole === null) return;
-        if (typeof whole === "string") return this.#drop(whole);
-        const large = decodeLargeFrame(whole);
-        if (typeof large === "string") return this.#drop(large);
-        this.#deliver(peer, large, nowMs);
-        return giveBackWireMemory(whole);
+        if (reassembled === null) return;
+        if (typeof reassembled === "string") return this.#countDrop(reassembled);
+        const largeFrame = decodeLargeFrame(reassembled);
+        if (typeof largeFrame === "string") return this.#countDrop(largeFrame);
+        this.#deliver(peer, largeFrame, nowMs);
+        return releaseBuffer(reassembled);
       }
       case "chunkAck":
         peer.sender.handleAck(frame, nowMs, peer.rttMs ?? 0);
@@ -333,49 +359,50 @@ export class Endpoint {
   }
 
   #deliver(peer: Peer, frame: Frame, nowMs: MonotonicMs): void {
-    if (peer.double) return this.#drop("from my own id");
-    if (isMemberFrame(frame) && !peer.isOf(this.#clusterId))
-      return this.#drop("raft frame without a common cluster id");
+    if (peer.hasDuplicateId) return this.#countDrop("from my own id");
+    if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
+      return this.#countDrop("raft frame without a common cluster id");
     if (peer.remote.kind === "client" && frame.type !== "request" && frame.type !== "bye") {
-      return this.#drop("not a client's frame");
+      return this.#countDrop("not a client's frame");
     }
     this.#options.onFrame(peer, frame, nowMs);
   }
 
-  #handleIntroduction(peer: Peer, sequence: number, introduction: Introduction): void {
-    const { hello } = introduction;
-    const before = peer.hello;
+  #handlePeerInfo(peer: Peer, sequence: number, peerInfo: PeerInfo): void {
+    const { hello } = peerInfo;
+    const previous = peer.hello;
     if (
-      hello?.id !== before?.id ||
-      hello?.incarnation !== before?.incarnation ||
-      hello?.bootId !== before?.bootId
+      hello?.id !== previous?.id ||
+      hello?.incarnation !== previous?.incarnation ||
+      hello?.bootId !== previous?.bootId
     ) {
-      return this.#drop("introduction: names another");
+      return this.#countDrop("introduction: names another");
     }
     peer.enqueueLink({ type: "introductionAck", sequence });
     this.#dirty.add(peer);
-    if (sequence <= peer.introductionSeen) return;
-    peer.introductionSeen = sequence;
-    peer.receiveWindowBytes = introduction.receiveWindowBytes;
-    if (hello === null || before === null || peer.remote.kind !== "node") return;
+    if (sequence <= peer.remotePeerInfoSequence) return;
+    peer.remotePeerInfoSequence = sequence;
+    peer.receiveWindowBytes = peerInfo.receiveWindowBytes;
+    if (hello === null || previous === null || peer.remote.kind !== "node") return;
     peer.remote = { ...peer.remote, hello };
-    if (sameHello(hello, before)) return;
-    if (peer.double) this.#options.onDouble(hello, peer.remote.address, true);
+    if (sameHello(hello, previous)) return;
+    if (peer.hasDuplicateId) this.#options.onDuplicateId(hello, peer.remote.address, true);
     else this.#options.onHello(peer, hello, false);
   }
 
   #sweep(peer: Peer, nowMs: MonotonicMs): void {
-    if (nowMs - peer.lastHeardMs >= IDLE_MS || peer.current.isOver(nowMs)) return this.#close(peer);
-    const stalled = peer.receiver.forget(nowMs);
-    if (stalled > 0) this.#drop("chunk stream stalled", stalled);
-    this.#table.tidy(peer, nowMs);
+    if (nowMs - peer.lastContactMs >= IDLE_TIMEOUT_MS || peer.current.isExpired(nowMs))
+      return this.#close(peer);
+    const stalled = peer.receiver.expireStalled(nowMs);
+    if (stalled > 0) this.#countDrop("chunk stream stalled", stalled);
+    this.#table.maybeReplaceActive(peer, nowMs);
   }
 
   #close(peer: Peer): void {
-    this.#countedTo = Math.max(this.#countedTo, peer.countedTo);
+    this.#highestSequence = Math.max(this.#highestSequence, peer.highestSequence);
     this.#table.remove(peer);
     this.#dirty.delete(peer);
-    this.#timed.delete(peer);
+    this.#peersWithTimers.delete(peer);
     this.#background.delete(peer);
   }
 
@@ -385,12 +412,12 @@ export class Endpoint {
     this.#options.transmit(datagram, address, plaintext);
   }
 
-  #drop(reason: string, count = 1): void {
+  #countDrop(reason: string, count = 1): void {
     this.counters.dropped[reason] = (this.counters.dropped[reason] ?? 0) + count;
   }
 }
 
 /** Frames that only nodes of one cluster may say to each other. */
-function isMemberFrame({ type }: SentFrame): boolean {
+function isMemberFrame({ type }: OutgoingFrame): boolean {
   return type !== "request" && type !== "response" && type !== "fence" && type !== "bye";
 }

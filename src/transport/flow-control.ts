@@ -10,63 +10,63 @@ import type { MonotonicMs } from "../base/types.ts";
 
 /** What a client sends of a frame before it was let in: one part, or these bytes. A frame that is
  *  not larger is never made to wait, for all of it is here. */
-export const UNASKED_BYTES = 131_072;
+export const MAX_INITIAL_WINDOW_BYTES = 131_072;
 /** Clients' frames that come in, and those that the owner has not finished with, bytes. */
-const ROOM_BYTES = 8 * 1_048_576;
+const CLIENT_BUDGET_BYTES = 8 * 1_048_576;
 /** A stream is let in where so many of its parts find room in the window. */
-const PARTS_MIN = 4;
+const MIN_WINDOW_CHUNKS = 4;
 /** A stream that was not heard for so long gives up its turn, and keeps its bytes; so does one that
  *  takes so much longer than it would at a slow rate. */
-const SILENT_MS = 500;
-const SLOW_BYTES_PER_MS = 2_000;
+const GRANT_IDLE_TIMEOUT_MS = 500;
+const MIN_RATE_BYTES_PER_MS = 2_000;
 /** Whoever has been the first of those that wait for so long is let in, however much the owner
  *  holds: small requests, which need no turn, may keep it full for ever. */
-const FIRST_MS = 250;
+const MAX_QUEUE_HEAD_WAIT_MS = 250;
 /** One that waits asks again more often than this. */
-const GONE_MS = 1_500;
+const WAITING_STREAM_TIMEOUT_MS = 1_500;
 
 /** A stream as flow control sees it. */
-export interface Incomer {
+export interface InboundStream {
   readonly totalBytes: number;
-  readonly partBytes: number;
-  heardMs: MonotonicMs;
+  readonly chunkBytes: number;
+  lastChunkMs: MonotonicMs;
   /** Its turn has come. */
-  readonly begin: () => void;
+  readonly onAdmitted: () => void;
   /** It waited, and its sender fell silent. */
-  readonly forget: () => void;
+  readonly onExpired: () => void;
 }
 
 /** One that was let in. */
-interface Turn {
+interface Grant {
   /** In the window and the room; not while its sender is silent, nor once it is late. */
-  counts: boolean;
+  isActive: boolean;
   /** Late from then on. */
-  readonly untilMs: MonotonicMs;
+  readonly expiresMs: MonotonicMs;
 }
 
 interface FlowControlOptions {
   /** What may be in flight to here, over all streams. */
   readonly windowBytes: number;
   /** What unfinished frames may take in memory. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** Bytes that the owner has taken in and not finished with; null: streams need no turn. */
-  readonly heldBytes: (() => number) | null;
+  readonly pendingRequestBytes: (() => number) | null;
 }
 
 export class FlowControl {
   readonly #options: FlowControlOptions;
-  readonly #begun = new Map<Incomer, Turn>();
+  readonly #admitted = new Map<InboundStream, Grant>();
   /** In order of arrival. */
-  readonly #waiting = new Set<Incomer>();
+  readonly #waiting = new Set<InboundStream>();
   /** Of all that have begun. */
   #bytes = 0;
   /** Of those that count. */
-  #countedStreams = 0;
-  #countedBytes = 0;
+  #activeStreams = 0;
+  #activeBytes = 0;
   /** The least that those need of the window. */
-  #shareBytes = 0;
+  #reservedWindowBytes = 0;
   /** When the last one was let in, or began to wait alone. */
-  #firstSinceMs: MonotonicMs = 0;
+  #queueHeadSinceMs: MonotonicMs = 0;
 
   constructor(options: FlowControlOptions) {
     this.#options = options;
@@ -78,108 +78,109 @@ export class FlowControl {
   }
 
   /** Streams of clients wait for their turn; those of nodes do not. */
-  get takesTurns(): boolean {
-    return this.#options.heldBytes !== null;
+  get queuesStreams(): boolean {
+    return this.#options.pendingRequestBytes !== null;
   }
 
-  /** A stream's first part is here. "wait": `begin` is called when its turn has come, which `turn`
+  /** A stream's first part is here. "wait": `onAdmitted` is called when its turn has come, which `turn`
    *  finds out. "full": it is not known here. */
-  enter(incomer: Incomer, nowMs: MonotonicMs): "begun" | "wait" | "full" {
-    const needsNoTurn = this.#options.heldBytes === null || incomer.totalBytes <= UNASKED_BYTES;
-    if (needsNoTurn && !this.#fits(incomer)) return "full";
-    if (needsNoTurn || (this.#waiting.size === 0 && this.#mayBegin(incomer, nowMs))) {
-      this.#begin(incomer, nowMs);
+  register(stream: InboundStream, nowMs: MonotonicMs): "begun" | "wait" | "full" {
+    const skipsQueue =
+      this.#options.pendingRequestBytes === null || stream.totalBytes <= MAX_INITIAL_WINDOW_BYTES;
+    if (skipsQueue && !this.#fitsInMemory(stream)) return "full";
+    if (skipsQueue || (this.#waiting.size === 0 && this.#canAdmit(stream, nowMs))) {
+      this.#admit(stream, nowMs);
       return "begun";
     }
-    if (this.#waiting.size === 0) this.#firstSinceMs = nowMs;
-    this.#waiting.add(incomer);
+    if (this.#waiting.size === 0) this.#queueHeadSinceMs = nowMs;
+    this.#waiting.add(stream);
     return "wait";
   }
 
   /** Something of it arrived. */
-  heard(incomer: Incomer, nowMs: MonotonicMs): void {
-    incomer.heardMs = nowMs;
-    const turn = this.#begun.get(incomer);
-    if (turn !== undefined && nowMs < turn.untilMs) this.#setCounted(incomer, turn, true);
+  handleChunk(stream: InboundStream, nowMs: MonotonicMs): void {
+    stream.lastChunkMs = nowMs;
+    const turn = this.#admitted.get(stream);
+    if (turn !== undefined && nowMs < turn.expiresMs) this.#setActive(stream, turn, true);
   }
 
   /** Finished or given up. */
-  leave(incomer: Incomer): void {
-    this.#waiting.delete(incomer);
-    const turn = this.#begun.get(incomer);
+  unregister(stream: InboundStream): void {
+    this.#waiting.delete(stream);
+    const turn = this.#admitted.get(stream);
     if (turn === undefined) return;
-    this.#setCounted(incomer, turn, false);
-    this.#begun.delete(incomer);
-    this.#bytes -= incomer.totalBytes;
+    this.#setActive(stream, turn, false);
+    this.#admitted.delete(stream);
+    this.#bytes -= stream.totalBytes;
   }
 
   /** What of a stream may be in flight now. */
-  windowBytes(incomer: Incomer): number {
-    if (!this.#begun.has(incomer)) return 0;
-    if (this.#options.heldBytes === null) return this.#options.windowBytes;
-    const share = Math.floor(this.#options.windowBytes / Math.max(1, this.#countedStreams));
-    return Math.max(share, leastBytes(incomer));
+  windowBytes(stream: InboundStream): number {
+    if (!this.#admitted.has(stream)) return 0;
+    if (this.#options.pendingRequestBytes === null) return this.#options.windowBytes;
+    const share = Math.floor(this.#options.windowBytes / Math.max(1, this.#activeStreams));
+    return Math.max(share, minWindowBytes(stream));
   }
 
   /** Lets in whose turn has come. */
   turn(nowMs: MonotonicMs): void {
-    for (const incomer of this.#waiting) {
-      if (nowMs - incomer.heardMs >= GONE_MS) {
-        this.#waiting.delete(incomer);
-        incomer.forget();
-      } else if (this.#mayBegin(incomer, nowMs)) {
-        this.#waiting.delete(incomer);
+    for (const stream of this.#waiting) {
+      if (nowMs - stream.lastChunkMs >= WAITING_STREAM_TIMEOUT_MS) {
+        this.#waiting.delete(stream);
+        stream.onExpired();
+      } else if (this.#canAdmit(stream, nowMs)) {
+        this.#waiting.delete(stream);
         // It counts from now on: the sender has to be told first.
-        incomer.heardMs = nowMs;
-        this.#begin(incomer, nowMs);
-        incomer.begin();
+        stream.lastChunkMs = nowMs;
+        this.#admit(stream, nowMs);
+        stream.onAdmitted();
       } else return;
     }
   }
 
-  #begin(incomer: Incomer, nowMs: MonotonicMs): void {
-    const untilMs = nowMs + SILENT_MS + incomer.totalBytes / SLOW_BYTES_PER_MS;
-    const turn = { counts: false, untilMs };
-    this.#firstSinceMs = nowMs;
-    this.#bytes += incomer.totalBytes;
-    this.#begun.set(incomer, turn);
-    this.#setCounted(incomer, turn, true);
+  #admit(stream: InboundStream, nowMs: MonotonicMs): void {
+    const expiresMs = nowMs + GRANT_IDLE_TIMEOUT_MS + stream.totalBytes / MIN_RATE_BYTES_PER_MS;
+    const turn = { isActive: false, expiresMs };
+    this.#queueHeadSinceMs = nowMs;
+    this.#bytes += stream.totalBytes;
+    this.#admitted.set(stream, turn);
+    this.#setActive(stream, turn, true);
   }
 
-  #setCounted(incomer: Incomer, turn: Turn, counts: boolean): void {
-    if (turn.counts === counts) return;
-    turn.counts = counts;
-    const sign = counts ? 1 : -1;
-    this.#countedStreams += sign;
-    this.#countedBytes += sign * incomer.totalBytes;
-    this.#shareBytes += sign * leastBytes(incomer);
+  #setActive(stream: InboundStream, turn: Grant, isActive: boolean): void {
+    if (turn.isActive === isActive) return;
+    turn.isActive = isActive;
+    const sign = isActive ? 1 : -1;
+    this.#activeStreams += sign;
+    this.#activeBytes += sign * stream.totalBytes;
+    this.#reservedWindowBytes += sign * minWindowBytes(stream);
   }
 
-  #fits({ totalBytes }: Incomer): boolean {
-    return this.#bytes + totalBytes <= this.#options.bytesMax;
+  #fitsInMemory({ totalBytes }: InboundStream): boolean {
+    return this.#bytes + totalBytes <= this.#options.maxBytes;
   }
 
-  #mayBegin(incomer: Incomer, nowMs: MonotonicMs): boolean {
-    if (!this.#fits(incomer)) return false;
-    if (this.#hasRoom(incomer, nowMs)) return true;
-    for (const [other, turn] of this.#begun) {
-      const isSilent = nowMs - other.heardMs >= SILENT_MS;
-      if (isSilent || nowMs >= turn.untilMs) this.#setCounted(other, turn, false);
+  #canAdmit(stream: InboundStream, nowMs: MonotonicMs): boolean {
+    if (!this.#fitsInMemory(stream)) return false;
+    if (this.#hasCapacity(stream, nowMs)) return true;
+    for (const [other, turn] of this.#admitted) {
+      const isIdle = nowMs - other.lastChunkMs >= GRANT_IDLE_TIMEOUT_MS;
+      if (isIdle || nowMs >= turn.expiresMs) this.#setActive(other, turn, false);
     }
-    return this.#hasRoom(incomer, nowMs);
+    return this.#hasCapacity(stream, nowMs);
   }
 
   /** One always has: there are frames that are larger than the window. */
-  #hasRoom(incomer: Incomer, nowMs: MonotonicMs): boolean {
-    const { windowBytes, heldBytes } = this.#options;
-    if (this.#countedStreams > 0 && this.#shareBytes + leastBytes(incomer) > windowBytes)
+  #hasCapacity(stream: InboundStream, nowMs: MonotonicMs): boolean {
+    const { windowBytes, pendingRequestBytes: heldBytes } = this.#options;
+    if (this.#activeStreams > 0 && this.#reservedWindowBytes + minWindowBytes(stream) > windowBytes)
       return false;
-    const taken = this.#countedBytes + (heldBytes?.() ?? 0);
-    if (taken === 0 || taken + incomer.totalBytes <= ROOM_BYTES) return true;
-    return this.#waiting.has(incomer) && nowMs - this.#firstSinceMs >= FIRST_MS;
+    const usedBytes = this.#activeBytes + (heldBytes?.() ?? 0);
+    if (usedBytes === 0 || usedBytes + stream.totalBytes <= CLIENT_BUDGET_BYTES) return true;
+    return this.#waiting.has(stream) && nowMs - this.#queueHeadSinceMs >= MAX_QUEUE_HEAD_WAIT_MS;
   }
 }
 
-function leastBytes({ totalBytes, partBytes }: Incomer): number {
-  return Math.min(totalBytes, PARTS_MIN * partBytes);
+function minWindowBytes({ totalBytes, chunkBytes: partBytes }: InboundStream): number {
+  return Math.min(totalBytes, MIN_WINDOW_CHUNKS * partBytes);
 }

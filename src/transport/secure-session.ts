@@ -3,70 +3,79 @@
 import type { KeyObject } from "node:crypto";
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { ConnectionKeys } from "./crypto.ts";
-import { type Header, openDatagram, type Opening, sealDatagram } from "./datagram.ts";
+import type { SessionKeys } from "./crypto.ts";
+import {
+  type DatagramHeader,
+  decryptDatagram,
+  type InitiationFields,
+  encryptDatagram,
+} from "./datagram.ts";
 import { ReplayWindow } from "./replay-window.ts";
 
 /** Its keys seal and open nothing more. */
-const OVER_MS = 180_000;
+const SESSION_LIFETIME_MS = 180_000;
 
-interface SessionStart {
+interface SessionParameters {
   /** True on the side that asked. */
-  readonly opened: boolean;
+  readonly isInitiator: boolean;
   /** Both ends' numbers of the connection. */
-  readonly local: number;
-  readonly remote: number;
+  readonly localIndex: number;
+  readonly remoteIndex: number;
   /** Where this side asked, or where the other proved that it hears. It never changes. */
   readonly address: Address;
   /** The opener proved that it has the node key. */
   readonly hasNodeKey: boolean;
-  readonly madeMs: MonotonicMs;
+  readonly createdMs: MonotonicMs;
 }
 
 /** Counts all that a process seals: no nonce comes twice, and of two datagrams the later is
  *  known. */
-interface SealCounter {
+interface SendCounter {
   last: number;
 }
 
-export class Session<Peer = unknown> {
-  readonly start: SessionStart;
+export class SecureSession<Peer = unknown> {
+  readonly parameters: SessionParameters;
   /** null: nobody has been met on it yet. */
   peer: Peer | null = null;
   /** Data came then; 0: none yet. */
-  dataMs: MonotonicMs = 0;
+  lastDataMs: MonotonicMs = 0;
   /** Data went there, and goes elsewhere since. */
-  isLeft = false;
+  isRetired = false;
   readonly #sendKey: KeyObject;
   readonly #receiveKey: KeyObject;
-  readonly #counter: SealCounter;
-  readonly #window = new ReplayWindow();
+  readonly #counter: SendCounter;
+  readonly #replayWindow = new ReplayWindow();
 
-  constructor(start: SessionStart, keys: ConnectionKeys, counter: SealCounter) {
-    this.start = start;
-    [this.#sendKey, this.#receiveKey] = start.opened ? keys : [keys[1], keys[0]];
+  constructor(parameters: SessionParameters, keys: SessionKeys, counter: SendCounter) {
+    this.parameters = parameters;
+    [this.#sendKey, this.#receiveKey] = parameters.isInitiator ? keys : [keys[1], keys[0]];
     this.#counter = counter;
   }
 
   get address(): Address {
-    return this.start.address;
+    return this.parameters.address;
   }
 
-  isOver(nowMs: MonotonicMs): boolean {
-    return nowMs - this.start.madeMs >= OVER_MS;
+  isExpired(nowMs: MonotonicMs): boolean {
+    return nowMs - this.parameters.createdMs >= SESSION_LIFETIME_MS;
   }
 
-  seal(kind: number, body: Uint8Array, opening: Opening | null = null): Uint8Array {
-    const header = { kind, connection: this.start.remote, counter: ++this.#counter.last };
-    return sealDatagram(this.#sendKey, header, body, opening);
+  encrypt(type: number, body: Uint8Array, initiation: InitiationFields | null = null): Uint8Array {
+    const header = {
+      type,
+      sessionIndex: this.parameters.remoteIndex,
+      counter: ++this.#counter.last,
+    };
+    return encryptDatagram(this.#sendKey, header, body, initiation);
   }
 
   /** The body, or the reason to drop the datagram. */
-  open(datagram: Uint8Array, header: Header): Uint8Array | string {
-    if (!this.#window.isFresh(header.counter)) return "replayed";
-    const body = openDatagram(this.#receiveKey, datagram, header);
+  decrypt(datagram: Uint8Array, header: DatagramHeader): Uint8Array | string {
+    if (!this.#replayWindow.isFresh(header.counter)) return "replayed";
+    const body = decryptDatagram(this.#receiveKey, datagram, header);
     if (body === null) return "seal";
-    this.#window.record(header.counter);
+    this.#replayWindow.record(header.counter);
     return body;
   }
 }

@@ -4,7 +4,7 @@ import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Entropy } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
-import type { Introduction, NodeHello } from "../protocol/hello.ts";
+import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
 import type { ClusterKey } from "./key.ts";
 
 /** The other end of a connection. */
@@ -22,9 +22,9 @@ export type Remote =
 export interface Connection {
   readonly remote: Remote;
   readonly rttMs: number | null;
-  readonly lastHeardMs: MonotonicMs;
+  readonly lastContactMs: MonotonicMs;
   /** Something was sent then, and nothing has come back since; else Infinity. */
-  readonly unansweredMs: MonotonicMs;
+  readonly unansweredSinceMs: MonotonicMs;
 }
 
 export interface EndpointOptions {
@@ -37,26 +37,26 @@ export interface EndpointOptions {
   readonly hello: (() => NodeHello) | null;
   readonly entropy: Entropy;
   /** The largest datagram for that address: about 60,000 on loopback, 1,200 elsewhere, or --mtu. */
-  readonly datagramBytesMax: (address: Address) => number;
+  readonly maxDatagramBytes: (address: Address) => number;
   /** Bytes that the kernel's receive buffer really holds. */
   readonly receiveWindowBytes: number;
   /** Node: bytes of clients' requests that were handed on and are still in memory there; large
    *  ones wait at the clients while these are many. */
-  readonly heldBytes?: () => number;
+  readonly pendingRequestBytes?: () => number;
   readonly transmit: UdpSocket["send"];
   /** A node was met (both directions proven), or a met node's hello changed; a client is also told
    *  when one is reached another way. */
-  readonly onHello: (connection: Connection, hello: NodeHello, first: boolean) => void;
+  readonly onHello: (connection: Connection, hello: NodeHello, isFirst: boolean) => void;
   /** In order of arrival. `nowMs`: when its datagram was taken in. The frame's bytes are lent for
    *  the call: whoever needs them longer copies them (buffer-pool.ts). */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
-  /** Somebody who holds the key and claims my own id with another incarnation or boot id. `again`:
+  /** Somebody who holds the key and claims my own id with another incarnation or boot id. `isUpdate`:
    *  its hello has changed since, and with it perhaps whose the id is. */
-  readonly onDouble: (hello: NodeHello, address: Address, again: boolean) => void;
+  readonly onDuplicateId: (hello: NodeHello, address: Address, isUpdate: boolean) => void;
 }
 
 /** Counters of what went out; bad datagrams that came in are counted by reason and dropped. */
-export interface WireCounters {
+export interface TransportCounters {
   datagramsOut: number;
   bytesOut: number;
   dropped: Record<string, number>;
@@ -89,10 +89,10 @@ export function isNode(connection: Connection): connection is NodeConnection {
 }
 
 /** How all parts of an endpoint speak. */
-export interface Outlet {
+export interface EndpointContext {
   /** What this process says of itself now. */
-  readonly introduction: () => Introduction;
+  readonly peerInfo: () => PeerInfo;
   readonly transmit: UdpSocket["send"];
   /** Counts what is not used, by its reason. */
-  readonly drop: (reason: string, count?: number) => void;
+  readonly countDrop: (reason: string, count?: number) => void;
 }

@@ -18,36 +18,36 @@ import { type Socket, type SocketOptions, createSocket } from "node:dgram";
 import { type Address, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "../os/clock.ts";
-import { freeMemory, giveBackWireMemory } from "./buffer-pool.ts";
+import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import type { UdpSocket } from "./types.ts";
 
 /** Asked of the kernel in each direction. */
-const BUFFER_BYTES_WANTED = 4 * 1_048_576;
+const REQUESTED_BUFFER_BYTES = 4 * 1_048_576;
 /** A kernel that does not say is taken to have given this. */
-const BUFFER_BYTES_UNKNOWN = 65_536;
+const FALLBACK_BUFFER_BYTES = 65_536;
 /** Each resend can meet one more ICMP error of one more dead peer. */
-const RESENDS_MAX = 3;
-const PAUSE_MS = 2;
+const MAX_RESENDS = 3;
+const SEND_PAUSE_MS = 2;
 /** So long are datagrams taken in at a stretch. */
-const TAKING_MS_MAX = 25;
+const MAX_RECEIVE_BURST_MS = 25;
 /** Whoever sent one that has waited for longer has given it up, or will soon; it holds up newer
  *  ones. */
-const WAITING_MS_MAX = 100;
+const MAX_QUEUE_DELAY_MS = 100;
 /** The clock is looked at after so many. */
-const TAKEN_A_LOOK = 8;
+const DATAGRAMS_PER_CLOCK_CHECK = 8;
 /** More than the kernel holds: what had arrived before a process was starved is not lost here. */
-const WAITING_BYTES_MAX = 4 * BUFFER_BYTES_WANTED;
+const MAX_QUEUED_BYTES = 4 * REQUESTED_BUFFER_BYTES;
 /** What the smallest one that waits takes of memory. */
 const DATAGRAM_OVERHEAD_BYTES = 512;
 /** Errors of an earlier datagram to somebody else. */
-const OF_ANOTHER = new Set([
+const DEFERRED_ICMP_ERRORS = new Set([
   "ECONNREFUSED",
   "ECONNRESET",
   "EHOSTUNREACH",
   "ENETUNREACH",
   "EHOSTDOWN",
 ]);
-const NO_ROOM = new Set(["EAGAIN", "EWOULDBLOCK", "ENOBUFS", "ENOMEM"]);
+const BUFFER_FULL_ERRORS = new Set(["EAGAIN", "EWOULDBLOCK", "ENOBUFS", "ENOMEM"]);
 
 export interface UdpSocketOptions {
   /** IPv4 literal of an interface of this machine, or 0.0.0.0. */
@@ -73,7 +73,7 @@ export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult>
     socket.on("error", (error) => {
       // What fails later is lost, as on any network.
       if (opened) return;
-      const code = codeOf(error);
+      const code = socketErrorCode(error);
       resolve({ ok: false, code, reason: `cannot listen on ${host}:${port}: ${code}` });
       socket.close();
     });
@@ -84,10 +84,10 @@ export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult>
   });
 }
 
-interface Waiting {
+interface QueuedDatagram {
   readonly datagram: Uint8Array;
   readonly from: Address;
-  readonly sinceMs: MonotonicMs;
+  readonly queuedAtMs: MonotonicMs;
 }
 
 /** An IPv4 socket, not bound yet; the bytes are lent for the call. `shared`: others may have its
@@ -97,55 +97,56 @@ export function createUdpSocket(
   shared = false,
   onDrop: () => void = () => {},
 ): Socket {
-  const socket = createSocket({ type: "udp4", reuseAddr: shared, lookup: literalOnly });
+  const socket = createSocket({ type: "udp4", reuseAddr: shared, lookup: lookupLiteralOnly });
   /** What came after the time of this round was over, in order. */
-  const waiting: Waiting[] = [];
-  let waitingBytes = 0;
-  let isOver = false;
-  let taken = 0;
-  let sinceMs: MonotonicMs = 0;
-  const take = (datagram: Uint8Array, from: Address): void => {
+  const queue: QueuedDatagram[] = [];
+  let queuedBytes = 0;
+  let isBurstExhausted = false;
+  let delivered = 0;
+  let burstStartMs: MonotonicMs = 0;
+  const deliver = (datagram: Uint8Array, from: Address): void => {
     onDatagram(datagram, from);
     freeMemory(datagram);
-    taken += 1;
-    if (taken % TAKEN_A_LOOK !== 0) return;
+    delivered += 1;
+    if (delivered % DATAGRAMS_PER_CLOCK_CHECK !== 0) return;
     const nowMs = systemClock.monotonicMs();
-    if (taken > TAKEN_A_LOOK) isOver = nowMs - sinceMs >= TAKING_MS_MAX;
+    if (delivered > DATAGRAMS_PER_CLOCK_CHECK)
+      isBurstExhausted = nowMs - burstStartMs >= MAX_RECEIVE_BURST_MS;
     else {
-      sinceMs = nowMs;
-      systemClock.defer(nextRound);
+      burstStartMs = nowMs;
+      systemClock.defer(startNextBurst);
     }
   };
   const drop = (datagram: Uint8Array): void => {
     onDrop();
     freeMemory(datagram);
   };
-  const nextRound = (): void => {
-    taken = 0;
-    isOver = false;
-    const tooOldMs = systemClock.monotonicMs() - WAITING_MS_MAX;
+  const startNextBurst = (): void => {
+    delivered = 0;
+    isBurstExhausted = false;
+    const tooOldMs = systemClock.monotonicMs() - MAX_QUEUE_DELAY_MS;
     let next = 0;
-    for (const one of waiting) {
-      if (isOver) break;
+    for (const queued of queue) {
+      if (isBurstExhausted) break;
       next += 1;
-      waitingBytes -= one.datagram.length + DATAGRAM_OVERHEAD_BYTES;
-      if (one.sinceMs > tooOldMs) take(one.datagram, one.from);
-      else drop(one.datagram);
+      queuedBytes -= queued.datagram.length + DATAGRAM_OVERHEAD_BYTES;
+      if (queued.queuedAtMs > tooOldMs) deliver(queued.datagram, queued.from);
+      else drop(queued.datagram);
     }
-    waiting.splice(0, next);
+    queue.splice(0, next);
   };
   socket.on("message", (datagram, { address, port }) => {
     const from = { host: address, port };
-    if (!isOver) return take(datagram, from);
-    if (waitingBytes >= WAITING_BYTES_MAX) return drop(datagram);
-    waitingBytes += datagram.length + DATAGRAM_OVERHEAD_BYTES;
-    waiting.push({ datagram, from, sinceMs: systemClock.monotonicMs() });
+    if (!isBurstExhausted) return deliver(datagram, from);
+    if (queuedBytes >= MAX_QUEUED_BYTES) return drop(datagram);
+    queuedBytes += datagram.length + DATAGRAM_OVERHEAD_BYTES;
+    queue.push({ datagram, from, queuedAtMs: systemClock.monotonicMs() });
   });
-  socket.on("close", () => waiting.splice(0));
+  socket.on("close", () => queue.splice(0));
   return socket;
 }
 
-const literalOnly: NonNullable<SocketOptions["lookup"]> = (host, _options, done) => {
+const lookupLiteralOnly: NonNullable<SocketOptions["lookup"]> = (host, _options, done) => {
   if (isIpv4(host)) done(null, host, 4);
   else done(Object.assign(new Error(`not an IPv4 address: ${host}`), { code: "ENOTFOUND" }), "", 4);
 };
@@ -163,14 +164,14 @@ class DgramSocket implements UdpSocket {
     const bound = socket.address();
     this.address = { host: bound.address, port: bound.port };
     this.#socket = socket;
-    this.receiveBufferBytes = askForBuffers(socket);
+    this.receiveBufferBytes = requestBufferSizes(socket);
   }
 
   send(datagram: Uint8Array, to: Address): void {
-    if (this.#closed || this.#paused) return giveBackWireMemory(datagram);
+    if (this.#closed || this.#paused) return releaseBuffer(datagram);
     sendDatagram(this.#socket, datagram, to, (code) => {
-      giveBackWireMemory(datagram);
-      if (code !== null && NO_ROOM.has(code)) this.#pause();
+      releaseBuffer(datagram);
+      if (code !== null && BUFFER_FULL_ERRORS.has(code)) this.#pause();
     });
   }
 
@@ -183,7 +184,7 @@ class DgramSocket implements UdpSocket {
   #pause(): void {
     if (this.#paused) return;
     this.#paused = true;
-    systemClock.after(PAUSE_MS, () => {
+    systemClock.after(SEND_PAUSE_MS, () => {
       this.#paused = false;
     });
   }
@@ -195,35 +196,36 @@ export function sendDatagram(
   datagram: Uint8Array,
   to: Address,
   done: (code: string | null) => void,
-  resends = RESENDS_MAX,
+  resends = MAX_RESENDS,
 ): void {
   try {
     socket.send(datagram, to.port, to.host, (error) => {
       if (error === null || error === undefined) done(null);
-      else if (resends === 0 || !OF_ANOTHER.has(codeOf(error))) done(codeOf(error));
+      else if (resends === 0 || !DEFERRED_ICMP_ERRORS.has(socketErrorCode(error)))
+        done(socketErrorCode(error));
       else sendDatagram(socket, datagram, to, done, resends - 1);
     });
   } catch (error) {
-    done(codeOf(error));
+    done(socketErrorCode(error));
   }
 }
 
 /** Returns the receive buffer that the kernel really gave, bytes. */
-function askForBuffers(socket: Socket): number {
+function requestBufferSizes(socket: Socket): number {
   try {
-    socket.setRecvBufferSize(BUFFER_BYTES_WANTED);
-    socket.setSendBufferSize(BUFFER_BYTES_WANTED);
+    socket.setRecvBufferSize(REQUESTED_BUFFER_BYTES);
+    socket.setSendBufferSize(REQUESTED_BUFFER_BYTES);
   } catch {
     // A refusal leaves the stock sizes, which are read back below.
   }
   try {
     return socket.getRecvBufferSize();
   } catch {
-    return BUFFER_BYTES_UNKNOWN;
+    return FALLBACK_BUFFER_BYTES;
   }
 }
 
-export function codeOf(error: unknown): string {
+export function socketErrorCode(error: unknown): string {
   const code =
     typeof error === "object" && error !== null && "code" in error ? error.code : undefined;
   return typeof code === "string" ? code : "EUNKNOWN";

@@ -9,8 +9,13 @@ import { createSecretKey } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { giveBackWireMemory } from "../../src/transport/buffer-pool.ts";
-import { kinds, openDatagram, readHeader, sealDatagram } from "../../src/transport/datagram.ts";
+import { releaseBuffer } from "../../src/transport/buffer-pool.ts";
+import {
+  MESSAGE_TYPE,
+  decryptDatagram,
+  readHeader,
+  encryptDatagram,
+} from "../../src/transport/datagram.ts";
 import { Running } from "../support/e2e/process-fixture.ts";
 import { median } from "../support/quantile.ts";
 
@@ -103,7 +108,7 @@ async function measureRoundTrip(): Promise<number> {
           resolve();
         });
         const datagram = sealed();
-        socket.send(datagram, port, "127.0.0.1", () => giveBackWireMemory(datagram));
+        socket.send(datagram, port, "127.0.0.1", () => releaseBuffer(datagram));
       });
       socket.removeAllListeners("error");
       spansMs.push(performance.now() - startedMs);
@@ -125,7 +130,7 @@ export function measureSeal(): number {
     for (let number = 0; number < SEALS_PER_BURST; number++) {
       const datagram = sealed();
       opened(datagram);
-      giveBackWireMemory(datagram);
+      releaseBuffer(datagram);
     }
     const { user, system } = process.cpuUsage(before);
     if (burst >= 0) leastUs = Math.min(leastUs, user + system);
@@ -138,13 +143,17 @@ const BODY = Buffer.alloc(BODY_BYTES, 3);
 let counter = 0;
 
 function sealed(): Uint8Array {
-  return sealDatagram(KEY, { kind: kinds.data, connection: 1, counter: ++counter }, BODY);
+  return encryptDatagram(
+    KEY,
+    { type: MESSAGE_TYPE.data, sessionIndex: 1, counter: ++counter },
+    BODY,
+  );
 }
 
 function opened(datagram: Uint8Array): void {
   const header = readHeader(datagram);
   if (typeof header === "string") throw new Error(`not a sealed datagram: ${header}`);
-  if (openDatagram(KEY, datagram, header) === null) throw new Error("the seal does not hold");
+  if (decryptDatagram(KEY, datagram, header) === null) throw new Error("the seal does not hold");
 }
 
 function other(...args: string[]): Running {
@@ -157,7 +166,7 @@ function echo(): void {
   socket.on("message", (datagram, from) => {
     opened(datagram);
     const answer = sealed();
-    socket.send(answer, from.port, from.address, () => giveBackWireMemory(answer));
+    socket.send(answer, from.port, from.address, () => releaseBuffer(answer));
   });
   socket.bind(0, "127.0.0.1", () => console.log(socket.address().port));
 }

@@ -4,7 +4,7 @@ import { afterEach, expect, it } from "vitest";
 import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
 import { randomId, systemEntropy } from "../../src/os/clock.ts";
-import { kinds } from "../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { median } from "../support/quantile.ts";
 import { cluster, Flow, sleep, until, type World } from "../support/e2e/cluster-fixture.ts";
 import { beaconAt, Ear, flood, Relay } from "../support/e2e/attacker.ts";
@@ -38,9 +38,9 @@ it("a relay that comes between two nodes hands on their handshake, and never the
   const data: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const relay = await Relay.between(ports[1], ports[0]);
-    await until("they meet through it", () => relay.of(kinds.accept).length > 0);
+    await until("they meet through it", () => relay.of(MESSAGE_TYPE.response).length > 0);
     for (let entry = 0; entry < 50; entry++) await client.send(`entry ${entry}`);
-    data.push(relay.of(kinds.data).length);
+    data.push(relay.of(MESSAGE_TYPE.data).length);
   }
   expect(median(data), data.join(" ")).toBe(0);
   expect(await made.leader()).toEqual(before);
@@ -49,7 +49,7 @@ it("a relay that comes between two nodes hands on their handshake, and never the
 it("nobody is sent more than was said in his name, whatever that was", async () => {
   const { ports } = await victims();
   const relay = await Relay.between(ports[1], ports[0]);
-  await until("they meet through it", () => relay.of(kinds.accept).length > 0);
+  await until("they meet through it", () => relay.of(MESSAGE_TYPE.response).length > 0);
   const beacon = await beaconAt(ports[0]);
   const framed: Ear[] = [];
   for (const port of ports) {
@@ -89,7 +89,7 @@ it("whoever answers all questions with leaders and goodbyes of his own keeps no 
     const decoded = decodeDiscovery(datagram);
     if (typeof decoded === "string" || decoded.type !== "query") return;
     questions++;
-    for (const beacon of beacons) liar.say(encodeBeacon({ ...beacon, bye: true }), port);
+    for (const beacon of beacons) liar.say(encodeBeacon({ ...beacon, isShuttingDown: true }), port);
     for (let at = 0; at < LIES; at++) {
       const state = { type: "leader", term: 2 ** 40 } as const;
       const lie = { bootId: randomId(systemEntropy), port: 1_024 + at, state };

@@ -2,7 +2,7 @@
  *  process, against the executable. */
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { DEFAULT_TIMINGS, openKey } from "../../src/index.ts";
+import { DEFAULT_TIMINGS, unauthenticatedKey } from "../../src/index.ts";
 import { systemEnvironment } from "../../src/node/environment.ts";
 import { startNodeIn } from "../../src/node/start.ts";
 import { cluster, until, type World } from "../support/e2e/cluster-fixture.ts";
@@ -15,7 +15,7 @@ const SHOWN = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e";
 async function changedNode(made: World, id: number): Promise<void> {
   const node = await startNodeIn((enter) => ({ ...systemEnvironment(enter), userHost: EVIL }), {
     id,
-    key: openKey(made.cluster),
+    key: unauthenticatedKey(made.cluster),
     founders: [1, 2, 3],
     foundersTyped: false,
     dataDir: join(made.directory, `changed-${id}`),

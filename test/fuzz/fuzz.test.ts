@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
 import { decodeDiscovery } from "../../src/discovery/beacon.ts";
-import { introduction } from "../../src/protocol/hello.ts";
+import { peerInfoSchema } from "../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../src/protocol/requests.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
@@ -22,7 +22,7 @@ const decoders = {
   decodeRequest,
   decodeResponse,
   decodeDiscovery,
-  decodeIntroduction: (bytes: Uint8Array) => decode(introduction, bytes),
+  decodeIntroduction: (bytes: Uint8Array) => decode(peerInfoSchema, bytes),
 };
 
 describe("datagrams from an enemy", () => {

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
-import { kinds } from "../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 
 /** Nodes and clients listen on all addresses of their machines. */
@@ -84,7 +84,7 @@ describe("a client that no multicast reaches, and that was told where nodes may 
     network.move(leader.host, ELSEWHERE);
     let foundMs = Infinity;
     network.recorder = (_from, _to, datagram) => {
-      if (datagram[3] === kinds.accept) foundMs = Math.min(foundMs, cluster.nowMs);
+      if (datagram[3] === MESSAGE_TYPE.response) foundMs = Math.min(foundMs, cluster.nowMs);
     };
     await stage.settled("it is added", sent);
     expect(cluster.nowMs - foundMs).toBeLessThan(20);

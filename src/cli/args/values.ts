@@ -5,7 +5,7 @@ import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, quoted, parseFailure } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { clusterNameProblem } from "../../transport/key.ts";
+import { validateClusterName } from "../../transport/key.ts";
 
 export function parseNodeId(text: string): Parsed<NodeId> {
   return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
@@ -48,7 +48,7 @@ export function parseSeconds(text: string, min: number, max: number): Parsed<num
 }
 
 export function parseClusterName(text: string): Parsed<string> {
-  if (clusterNameProblem(text) === null) return { ok: true, value: text };
+  if (validateClusterName(text) === null) return { ok: true, value: text };
   return parseFailure(
     "a cluster name must have 1 to 32 letters, digits, dots, underscores or hyphens, and start with a letter or digit",
   );

@@ -6,7 +6,7 @@ import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
 import { orNull } from "../../os/disk.ts";
 import { checkAccess, isReadable } from "../../os/file-system.ts";
-import { openKey, type ClusterKey } from "../../transport/key.ts";
+import { unauthenticatedKey, type ClusterKey } from "../../transport/key.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, flagsOf, LOCAL_CLUSTER } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
@@ -44,7 +44,7 @@ export function readTarget(
   const search = { named, typedPath: args.text("key-file"), running: instead, isKeyOptional };
   const { cluster, found } = findClusterKey(search, machine);
   const fromKeyFile = found?.key.cluster ?? null;
-  const key = found === null ? openKey(cluster) : { ...found.key, cluster };
+  const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
   // What nobody typed other commands find as this one did, the nodes of --local in the usual place.
   const isUsual = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
   const isElsewhere = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;

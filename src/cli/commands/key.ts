@@ -11,13 +11,13 @@ import {
   untrustedOwnerOf,
   writeNewFile,
 } from "../../os/file-system.ts";
-import { parseKeyFile, renderKeyFile } from "../../transport/key-file.ts";
+import { parseKeyFile, formatKeyFile } from "../../transport/key-file.ts";
 import {
-  clientKey,
+  toClientKey,
   keyTagOf,
-  newKey,
-  openKey,
-  withFormer,
+  generateKey,
+  unauthenticatedKey,
+  withPreviousKey,
   type ClusterKey,
 } from "../../transport/key.ts";
 import { flagFor } from "../args/options.ts";
@@ -116,7 +116,7 @@ export const keyCommand: RaftCommand = {
       if (!(await agrees("Create the key anyway?", "No key was created.", context))) return 4;
     }
     const path = newPath(typedPath, cluster, machine);
-    const key = newKey(cluster, systemEntropy);
+    const key = generateKey(cluster, systemEntropy);
     write(path, key, CHOOSE_ANOTHER_PATH);
     await terminal.out(`${path}\n`);
     terminal.say(
@@ -152,20 +152,20 @@ async function rotateKey(
   const { cluster, found } = isNew
     ? { cluster: search.named ?? defaultCluster(search.running ?? [], machine), found: null }
     : findClusterKey(search, machine);
-  const former = found?.key ?? openKey(cluster);
+  const former = found?.key ?? unauthenticatedKey(cluster);
   const path = found?.path ?? newPath(typed, cluster, machine);
   if (former.node === null)
     throw new CommandError(
       `cannot rotate the key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
       8,
     );
-  if (former.former !== null)
+  if (former.previous !== null)
     throw new CommandError(
       `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "former" from every copy of the file, and restart the nodes one at a time.`,
       8,
     );
-  const key = newKey(former.cluster, systemEntropy);
-  const both = withFormer(key, former);
+  const key = generateKey(former.cluster, systemEntropy);
+  const both = withPreviousKey(key, former);
   // Another user may have planted an empty file in order to read the key.
   const isReusable =
     found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
@@ -249,11 +249,12 @@ async function createClients(
     );
   const { dirname, join } = pathRules(machine);
   const path = join(dirname(found.path), CLIENTS_FILE_NAME);
-  const key = clientKey(found.key);
+  const key = toClientKey(found.key);
   const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
   const holds = (source: ClusterKey | null): boolean =>
-    source !== null && new TextDecoder().decode(there?.bytes) === renderKeyFile(clientKey(source));
-  if (holds(found.key.former)) rewrite(path, key);
+    source !== null &&
+    new TextDecoder().decode(there?.bytes) === formatKeyFile(toClientKey(source));
+  if (holds(found.key.previous)) rewrite(path, key);
   else if (there === null || holds(key))
     write(
       path,
@@ -274,14 +275,14 @@ async function createClients(
 }
 
 function rewrite(path: string, key: ClusterKey): void {
-  rewriteKeyFile(path, renderKeyFile(key), (old) => parseKeyFile(old).ok);
+  rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
 }
 
 /** `otherwise`: the advice if the file already exists. `model`: a file whose owner and
  *  mode the new one gets. */
 function write(path: string, key: ClusterKey, otherwise: string, model?: string): void {
   try {
-    writeNewFile(path, new TextEncoder().encode(renderKeyFile(key)), model);
+    writeNewFile(path, new TextEncoder().encode(formatKeyFile(key)), model);
   } catch (thrown) {
     if (!(thrown instanceof DiskFailure) || thrown.code !== "EEXIST") throw thrown;
     throw new CommandError(
@@ -308,7 +309,7 @@ async function show(
     );
     return 0;
   }
-  const rotating = found.key.former === null ? "" : ", key rotation in progress";
+  const rotating = found.key.previous === null ? "" : ", key rotation in progress";
   await terminal.out(
     `${found.path}  cluster "${found.key.cluster}", ${fingerprint(found.key)}${rotating}\n`,
   );
@@ -318,7 +319,7 @@ async function show(
 /** Tells two keys apart without giving either away. */
 function fingerprint(key: ClusterKey): string {
   const use = key.node === null ? ", client key (append and read only)" : "";
-  return `fingerprint ${keyTagOf({ ...key, former: null })
+  return `fingerprint ${keyTagOf({ ...key, previous: null })
     .toString(16)
     .padStart(8, "0")}${use}`;
 }

@@ -112,7 +112,7 @@ async function resume(
 
 /** Returns the successor clusters for which a node withholds its vote. */
 function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
-  return hello.children.filter(({ outlived }) => !outlived).map(({ clusterId }) => clusterId);
+  return hello.successors.filter(({ outlived }) => !outlived).map(({ clusterId }) => clusterId);
 }
 
 /** Throws a CommandError if a successor is running or has data on this machine. */

@@ -31,8 +31,10 @@ export interface ClusterSummary {
 
 /** Groups the nodes that have a log by cluster ID. Predecessors come before their successors. */
 export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly ClusterSummary[] {
-  const withLog = nodes.filter(({ hello, report }) => hello.founding && report.configuration);
-  const groups = Map.groupBy(withLog, ({ hello }) => clusterIdOf(hello.founding!));
+  const withLog = nodes.filter(
+    ({ hello, report }) => hello.bootstrapRecord && report.configuration,
+  );
+  const groups = Map.groupBy(withLog, ({ hello }) => clusterIdOf(hello.bootstrapRecord!));
   const summaries = [...groups].map(([clusterId, group]): ClusterSummary => {
     const reports = group
       .map(({ report, hello, connection }) => {
@@ -43,7 +45,7 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
     const { configuration, lastIndex } = reports[0]!;
     return {
       clusterId,
-      founding: group[0]!.hello.founding!,
+      founding: group[0]!.hello.bootstrapRecord!,
       voters: votersOf(configuration!).map(({ id }) => id),
       members: configuration!.members.map(({ id }) => id),
       leader: reports.find(({ role }) => role === "leader")?.id ?? null,

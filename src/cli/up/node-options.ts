@@ -8,7 +8,7 @@ import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
-import { DATAGRAM_BYTES_MAX } from "../../protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, DEFAULT_SIZE, flagFor, flagsOf, LOCAL_CLUSTER } from "../args/options.ts";
@@ -198,7 +198,7 @@ function readNodeFlags(reader: SettingsReader) {
   const timings = readTimings(reader);
   const port = reader.whole("port", "a port", 1, 65_535);
   const bytes = "a datagram size in bytes";
-  const mtuBytes = reader.whole("mtu", bytes, DATAGRAM_BYTES_MIN, DATAGRAM_BYTES_MAX);
+  const mtuBytes = reader.whole("mtu", bytes, DATAGRAM_BYTES_MIN, MAX_DATAGRAM_BYTES);
   const listen = reader.text("listen");
   if (reader.on("print-systemd-unit") && reader.on("detach"))
     reader.problems.push(

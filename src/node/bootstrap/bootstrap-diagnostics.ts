@@ -5,7 +5,7 @@ import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { foundersSaid, networkFacts } from "../../diagnostics/findings.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
-import type { Hint } from "../../discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import type { Member, RaftTimings } from "../../raft/types.ts";
@@ -54,7 +54,7 @@ export interface FormationSurroundings {
   readonly ownHost: string | null;
   readonly cluster: PresentCluster | null;
   /** Nodes of this very cluster that were never met. */
-  readonly unmet: readonly Hint[];
+  readonly unmet: readonly DiscoveredNode[];
 }
 
 /** What stands between this node and its cluster, the most telling first. */
@@ -67,7 +67,7 @@ export function formationFacts(
   // Whoever waits for founders may wait for those that have the key; so may a member that meets
   // nobody: its key file has changed. Else that of one member may have.
   const isMissed = standing !== "member" || (processes.length === 0 && founderIds.length > 1);
-  const missed = isMissed ? network : networkFacts({ ...discovery, heard: unmet }, key);
+  const missed = isMissed ? network : networkFacts({ ...discovery, discovered: unmet }, key);
   const strangers = missed.filter(isNotUnderstood);
   const told = obstaclesOf(formation, cluster).filter((fact) => {
     if (fact.type === "not a founder" && hearsCluster(discovery, key)) return false;
@@ -103,7 +103,7 @@ function isNotUnderstood(fact: Fact): boolean {
 }
 
 /** A cluster of this name and key is heard on the network, so nothing is founded here. */
-function hearsCluster({ heard }: DiscoveryReport, key: ClusterKey): boolean {
+function hearsCluster({ discovered: heard }: DiscoveryReport, key: ClusterKey): boolean {
   return heard.some(
     ({ beacon: { cluster, keyTag, clusterId } }) =>
       cluster === key.cluster && hasKeyTag(key, keyTag) && clusterId !== null,
@@ -112,7 +112,7 @@ function hearsCluster({ heard }: DiscoveryReport, key: ClusterKey): boolean {
 
 function otherClusters(
   waitingFor: readonly NodeId[],
-  { heard }: DiscoveryReport,
+  { discovered: heard }: DiscoveryReport,
   key: ClusterKey,
 ): readonly Fact[] {
   const found = new Map(
@@ -129,13 +129,16 @@ function otherClusters(
 function unmet(formation: Formation, hellos: readonly NodeHello[]): readonly Fact[] {
   const found: Fact[] = [];
   const others = formation.founders.filter((id) => id !== formation.id);
-  const fresh = hellos.filter((hello) => hello.founding === null && others.includes(hello.id));
-  const said = foundersSaid([formation, ...fresh]);
+  const fresh = hellos.filter(
+    (hello) => hello.bootstrapRecord === null && others.includes(hello.id),
+  );
+  const proposals = fresh.map(({ id, initialVoters }) => ({ id, founders: initialVoters }));
+  const said = foundersSaid([formation, ...proposals]);
   if (said.length > 1) found.push({ type: "other founders", said });
   for (const peer of fresh) {
-    if (!sameIds(peer.founders, formation.founders)) continue;
+    if (!sameIds(peer.initialVoters, formation.founders)) continue;
     for (const id of others) {
-      const hearsIt = peer.met.some((other) => other.id === id);
+      const hearsIt = peer.connectedMembers.some((other) => other.id === id);
       if (hearsIt && formation.metAs(id).length === 0)
         found.push({ type: "not between them", hears: peer.id, unheard: id });
     }
@@ -155,23 +158,24 @@ function strangers(
   const signed = foreign.filter((hello) => !holdsLog(hello));
   // Whoever is no founder of that record only watches others sign theirs.
   const rivals = signed.filter(
-    ({ founding }) => founding !== null && namedIncarnation(founding, formation.id) !== null,
+    ({ bootstrapRecord: founding }) =>
+      founding !== null && namedIncarnation(founding, formation.id) !== null,
   );
   if (standing === "signed")
     return foreign.length === 0 ? [] : [twoFoundings(signed, members, false)];
   const found: Fact[] = [];
   if (rivals.length > 0 && members.length === 0) found.push(twoFoundings(rivals, [], false));
   const [first] = members;
-  const founding = first?.founding ?? null;
+  const founding = first?.bootstrapRecord ?? null;
   if (first !== undefined && founding !== null) {
     const holders = members.filter(
-      (hello) => hello.founding !== null && sameRecord(hello.founding, founding),
+      (hello) => hello.bootstrapRecord !== null && sameRecord(hello.bootstrapRecord, founding),
     );
-    const { clusterId, foundedMs, lastIndex: entries } = first;
+    const { clusterId, createdAtMs: foundedMs, lastIndex: entries } = first;
     const shown = cluster?.clusterId === clusterId ? cluster : null;
     const ids = (shown?.members ?? founding.founders).map(({ id }) => id);
     const voters = votersOf(founding, shown).map(({ id }) => id);
-    const fresh = hellos.filter((hello) => hello.founding === null).map(({ id }) => id);
+    const fresh = hellos.filter((hello) => hello.bootstrapRecord === null).map(({ id }) => id);
     const holding = holders.map(({ id }) => id);
     const past = shown?.lives === true ? null : pastOf(voters, holding, [id, ...fresh]);
     if (past !== null && standing === "waiting") {
@@ -180,7 +184,7 @@ function strangers(
     } else if (ids.includes(formation.id)) found.push({ type: "fenced", id, foundedMs });
     else found.push({ type: "outside", id, members: ids });
   } else if (standing === "outside") {
-    const founders = signed[0]?.founding?.founders.map(({ id }) => id) ?? formation.founders;
+    const founders = signed[0]?.bootstrapRecord?.founders.map(({ id }) => id) ?? formation.founders;
     found.push({ type: "not a founder", id, founders });
   }
   return found;
@@ -192,7 +196,12 @@ function votersOf(founding: BootstrapRecord, cluster: PresentCluster | null): re
 }
 
 /** A member, or a copy of one: it has entries, and nobody may be told to wipe it. */
-function holdsLog({ id, incarnation, founding, member }: NodeHello): boolean {
+function holdsLog({
+  id,
+  incarnation,
+  bootstrapRecord: founding,
+  isMember: member,
+}: NodeHello): boolean {
   return member || (founding !== null && namedIncarnation(founding, id) !== incarnation);
 }
 
@@ -201,9 +210,11 @@ function holdsLog({ id, incarnation, founding, member }: NodeHello): boolean {
 function isForeign(formation: Formation, hello: NodeHello): boolean {
   const { id, incarnation, record } = formation;
   if (record === null) {
-    return hello.founding !== null && namedIncarnation(hello.founding, id) !== incarnation;
+    return (
+      hello.bootstrapRecord !== null && namedIncarnation(hello.bootstrapRecord, id) !== incarnation
+    );
   }
-  if (hello.founding !== null) return !sameRecord(hello.founding, record);
+  if (hello.bootstrapRecord !== null) return !sameRecord(hello.bootstrapRecord, record);
   const named = namedIncarnation(record, hello.id);
   if (named === null || named === hello.incarnation) return false;
   return !formation.metAs(hello.id).some((other) => other.incarnation === named);
@@ -220,7 +231,7 @@ function newFounders(
   if (record === null) return [];
   // Whoever waits because of this cluster says so.
   const rivals = hellos.filter(
-    ({ founding, children }) =>
+    ({ bootstrapRecord: founding, successors: children }) =>
       founding !== null && !sameRecord(founding, record) && heirOf(children) === undefined,
   );
   const { id, member } = formation;
@@ -231,7 +242,7 @@ function newFounders(
   if (peers.length > 0) found.push(twoFoundings(peers, members, true));
   else if (other !== undefined) {
     const self = { id, userHost: null, address: null, dataDir: null };
-    const newer = whichIsSuccessor(record, other.founding);
+    const newer = whichIsSuccessor(record, other.bootstrapRecord);
     found.push({ type: "two clusters", peers: [self, nameOf(other)], newer });
   }
   const voters = votersOf(record, cluster);
@@ -249,7 +260,8 @@ function newFounders(
   }
   const present = [id, ...holding.map((hello) => hello.id)];
   const fresh = hellos.filter(
-    ({ id, founding }) => founding === null && ids.includes(id) && !present.includes(id),
+    ({ id, bootstrapRecord: founding }) =>
+      founding === null && ids.includes(id) && !present.includes(id),
   );
   const [peer] = fresh;
   const renewed = fresh.map(({ id }) => id);

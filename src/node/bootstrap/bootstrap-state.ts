@@ -117,7 +117,7 @@ export class Formation {
 
   /** A record that names this very directory, shown by somebody who is met. */
   #shownRecord(): BootstrapRecord | null {
-    for (const { founding } of this.processes) {
+    for (const { bootstrapRecord: founding } of this.processes) {
       if (founding === null || founding.cluster !== this.cluster) continue;
       if (namedIncarnation(founding, this.id) === this.incarnation) return founding;
     }
@@ -135,13 +135,13 @@ export class Formation {
       if (id === this.id) continue;
       const [peer, second] = this.metAs(id);
       if (peer === undefined || second !== undefined) return null;
-      if (peer.founding !== null || peer.member) return null;
-      if (!sameIds(peer.founders, this.founders)) return null;
+      if (peer.bootstrapRecord !== null || peer.isMember) return null;
+      if (!sameIds(peer.initialVoters, this.founders)) return null;
       peers.push(peer);
     }
     const record = foundingRecord(this.cluster, [this, ...peers]);
     const agree = peers.every(
-      ({ met }) =>
+      ({ connectedMembers: met }) =>
         met.some(({ id }) => id === this.id) &&
         met.every(({ id, incarnation }) => namedIncarnation(record, id) === incarnation),
     );
@@ -154,10 +154,10 @@ export class Formation {
   #recordIsComplete(record: BootstrapRecord): boolean {
     let rival = false;
     for (const hello of this.processes) {
-      if (hello.founding === null) continue;
+      if (hello.bootstrapRecord === null) continue;
       const named = namedIncarnation(record, hello.id);
-      if (!sameRecord(hello.founding, record)) rival ||= named !== null;
-      else if (hello.member) return true;
+      if (!sameRecord(hello.bootstrapRecord, record)) rival ||= named !== null;
+      else if (hello.isMember) return true;
       else if (named === hello.incarnation) this.signers.add(hello.id);
     }
     return !rival && record.founders.every(({ id }) => id === this.id || this.signers.has(id));

@@ -6,13 +6,13 @@ import { isLoopback, splitUserHost } from "../../base/hosts.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
-import type { Hint } from "../../discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { LIVE_MS } from "../../transport/connection-table.ts";
+import { ACTIVE_PEER_TIMEOUT_MS } from "../../transport/connection-table.ts";
 import type { Connection } from "../../transport/types.ts";
 import { KEEP_ALIVE_MS } from "../peers.ts";
 import type { NodeEdges } from "../types.ts";
@@ -32,7 +32,7 @@ const LISTEN_MS = 1_000;
 /** Nobody is said to be waited for before. */
 const ANSWERED_MS = 500;
 
-type Shown = Configuration & Pick<NodeHello, "clusterId" | "foundedMs">;
+type Shown = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
 
 /** Whatever comes in may make this node a member: then the founding record is returned by which it
  *  is one from now on, else null. */
@@ -45,7 +45,7 @@ export class Founding {
   #waitsFor = "";
   /** The newest committed configuration that a member of that cluster showed: an older one is late
    *  and says nothing. */
-  #shown: Shown = { clusterId: null, foundedMs: null, index: 0, members: [] };
+  #shown: Shown = { clusterId: null, createdAtMs: null, index: 0, members: [] };
   /** The cluster that had a leader while this node runs. */
   #living: ClusterId | null = null;
   /** Until then nobody knows whether this cluster was founded anew while the node was away. */
@@ -92,11 +92,11 @@ export class Founding {
     if (clusterId !== (core === undefined ? hello.clusterId : directory.clusterId)) return null;
     if (clusterId === this.#shown.clusterId && index < this.#shown.index) return null;
     if (core !== undefined && core.configuration.index > index) return null;
-    const { foundedMs, founding } = hello;
-    this.#shown = { clusterId, foundedMs, ...configuration };
+    const { createdAtMs: foundedMs, bootstrapRecord: founding } = hello;
+    this.#shown = { clusterId, createdAtMs: foundedMs, ...configuration };
     const named = members.find((member) => isSame(member, self));
     if (named === undefined) core?.reportLeftOut(index);
-    if (named === undefined || !hello.member || founding === null || !formation.admits(founding))
+    if (named === undefined || !hello.isMember || founding === null || !formation.admits(founding))
       return null;
     formation.admitted(founding);
     const record = this.#makeDurable(foundedMs);
@@ -109,7 +109,7 @@ export class Founding {
   get #removal(): Fact | null {
     const { self, directory, peers } = this.#parts;
     const own = peers.membership?.core.configuration;
-    const { clusterId, foundedMs, index, members } = this.#shown;
+    const { clusterId, createdAtMs: foundedMs, index, members } = this.#shown;
     const names = (of: Configuration): boolean => of.members.some((one) => isSame(one, self));
     if (own === undefined || clusterId !== directory.clusterId || names(this.#shown)) return null;
     if (own.index > index && names(own)) return null;
@@ -145,8 +145,8 @@ export class Founding {
     }
     const { configuration } = core;
     const missing = configuration.members.filter(({ id, incarnation }) => {
-      const heardMs = peers.connectionTo(id, incarnation)?.lastHeardMs ?? -Infinity;
-      return id !== self.id && nowMs - heardMs >= LIVE_MS;
+      const heardMs = peers.connectionTo(id, incarnation)?.lastContactMs ?? -Infinity;
+      return id !== self.id && nowMs - heardMs >= ACTIVE_PEER_TIMEOUT_MS;
     });
     const others = votersOf(configuration).filter(({ id }) => id !== self.id);
     if (others.length > 0 && others.every((voter) => missing.includes(voter)))
@@ -168,9 +168,9 @@ export class Founding {
    */
   resume(successors: readonly ClusterId[], nowMs: MonotonicMs): ClusterId | null {
     const { directory, endpoint } = this.#parts;
-    for (const { remote, lastHeardMs } of endpoint.nodes()) {
+    for (const { remote, lastContactMs: lastHeardMs } of endpoint.nodes()) {
       const { clusterId } = remote.hello;
-      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_MS + LIVE_MS;
+      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_MS + ACTIVE_PEER_TIMEOUT_MS;
       if (isRunning && clusterId !== null && successors.includes(clusterId)) return clusterId;
     }
     directory.writeChildren(
@@ -204,7 +204,7 @@ export class Founding {
       key: options.key,
       ownHost: isLoopback(host) && !options.loopbackOnly ? null : host,
       cluster: this.#cluster(discovery),
-      unmet: discovery.heard.filter(({ beacon: { clusterId, id, bootId } }) => {
+      unmet: discovery.discovered.filter(({ beacon: { clusterId, id, bootId } }) => {
         const isMet = peers.memories.get(id)?.hello.bootId === bootId;
         return clusterId === directory.clusterId && !isMet;
       }),
@@ -220,7 +220,7 @@ export class Founding {
   #tellMissing(): void {
     const { self, formation, clock, emit } = this.#parts;
     // Those who run answer in that time, and may say that the cluster is there.
-    const isFounded = formation.processes.some(({ member }) => member);
+    const isFounded = formation.processes.some(({ isMember: member }) => member);
     const isEarly = clock.monotonicMs() < this.#startedMs + ANSWERED_MS;
     if (!this.#waits || isFounded || isEarly) return;
     const ids = formation.founderIds.filter((id) => id !== self.id && !this.#met.has(id));
@@ -230,12 +230,12 @@ export class Founding {
   }
 
   /** This node's cluster, or the one that has shown itself to it; null: none. */
-  #cluster({ heard }: DiscoveryReport): PresentCluster | null {
+  #cluster({ discovered: heard }: DiscoveryReport): PresentCluster | null {
     const { formation, directory, peers } = this.#parts;
     const core = peers.membership?.core;
     const clusterId = core === undefined ? this.#shown.clusterId : directory.clusterId;
     if (clusterId === null) return null;
-    const saysSo = ({ beacon }: Hint): boolean =>
+    const saysSo = ({ beacon }: DiscoveredNode): boolean =>
       beacon.clusterId === clusterId &&
       formation.processes.some(({ bootId }) => bootId === beacon.bootId) &&
       knowsLeader(beacon);
@@ -259,7 +259,7 @@ export class Founding {
     return record;
   }
 
-  /** What the formation has decided: before anybody hears of it, and once each. `foundedMs`: when
+  /** What the formation has decided: before anybody hears of it, and once each. `createdAtMs`: when
    *  the cluster was founded, as the member has it that admits this node; null: now. */
   #makeDurable(foundedMs: WallMs | null): BootstrapRecord | null {
     const { formation, directory, endpoint, clock } = this.#parts;
@@ -297,7 +297,7 @@ export class Founding {
     if (core === undefined || clusterId === null) return;
     const { configuration, term, commitIndex } = core;
     const named = configuration.members.find((member) => member.id === hello.id);
-    const settled = named?.incarnation === hello.incarnation && hello.member;
+    const settled = named?.incarnation === hello.incarnation && hello.isMember;
     if (settled || commitIndex < configuration.index) return;
     endpoint.send(connection, { type: "fence", clusterId, term, configuration });
   }

@@ -16,7 +16,10 @@ const UPTIME_TIE_MS = 2_000;
 type ClaimOutcome = "mine" | "theirs" | "neither" | "both";
 
 /** What of a hello decides a claim. */
-type Claim = Pick<NodeHello, "id" | "incarnation" | "bootId" | "founding" | "member" | "uptimeMs">;
+type Claim = Pick<
+  NodeHello,
+  "id" | "incarnation" | "bootId" | "bootstrapRecord" | "isMember" | "uptimeMs"
+>;
 
 /** Decides who keeps an id; the other one ends with exit code 8.
  *
@@ -49,23 +52,24 @@ export function claimOfId(mine: Claim, theirs: Claim): ClaimOutcome {
 /** Not where the child was founded under that id, with the other one's data: of a node and its copy
  *  one must end. */
 function areOfParentAndChild(mine: Claim, theirs: Claim): boolean {
-  const records = [mine.founding, theirs.founding] as const;
+  const records = [mine.bootstrapRecord, theirs.bootstrapRecord] as const;
   const newer = whichIsSuccessor(...records);
-  if (!mine.member || !theirs.member || newer === null) return false;
+  if (!mine.isMember || !theirs.isMember || newer === null) return false;
   const child = records[newer];
   return child !== null && namedIncarnation(child, mine.id) === null;
 }
 
 /** Both are members of one cluster, and only the other one has been one since its founding. */
 function isReplacement(claim: Claim, other: Claim): boolean {
-  const { founding } = claim;
-  if (!claim.member || !other.member || founding === null || other.founding === null) return false;
-  if (!sameRecord(founding, other.founding)) return false;
+  const { bootstrapRecord: founding } = claim;
+  if (!claim.isMember || !other.isMember || founding === null || other.bootstrapRecord === null)
+    return false;
+  if (!sameRecord(founding, other.bootstrapRecord)) return false;
   const founder = namedIncarnation(founding, claim.id);
   return founder === other.incarnation && founder !== claim.incarnation;
 }
 
 function claimRank(claim: Claim): number {
-  if (claim.member) return 2;
-  return claim.founding === null ? 0 : 1;
+  if (claim.isMember) return 2;
+  return claim.bootstrapRecord === null ? 0 : 1;
 }

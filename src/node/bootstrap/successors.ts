@@ -28,10 +28,10 @@ export function childrenHeard(
   known: readonly Child[],
   own: BootstrapRecord,
   leads: boolean,
-  hellos: Iterable<Pick<NodeHello, "founding" | "children">>,
+  hellos: Iterable<Pick<NodeHello, "bootstrapRecord" | "successors">>,
 ): readonly Child[] {
   const all = [...known];
-  for (const { founding, children } of hellos) {
+  for (const { bootstrapRecord: founding, successors: children } of hellos) {
     if (founding === null) continue;
     if (sameRecord(founding, own)) all.push(...children);
     else if (isSuccessorOf(founding, own))

@@ -46,7 +46,7 @@ export class LeftBehind {
     const nowMs = clock.monotonicMs();
     if (log === undefined || nowMs < this.#askAtMs) return;
     for (const connection of endpoint.nodes()) {
-      const { founding } = connection.remote.hello;
+      const { bootstrapRecord: founding } = connection.remote.hello;
       if (founding === null || clusterIdOf(founding) !== clusterId) continue;
       const from = Math.min(log.lastIndex, founding.parent?.index ?? 0);
       const here = log.checksumAt(from);

@@ -37,7 +37,7 @@ export class ChainCheck {
       const chain = this.#log.checksumAt(index);
       if (index === 0 || term === undefined || chain?.lastIndex !== index) continue;
       assertTermHeld(this.#core, this.#log, index);
-      checks.push({ to, frame: { type: "check", index, term, chain: chain.checksum } });
+      checks.push({ to, frame: { type: "check", index, term, checksum: chain.checksum } });
       const { firstEntry } = this.#log;
       if (firstEntry > 1) checks.push({ to, frame: { type: "first", firstEntry } });
     }
@@ -52,7 +52,7 @@ export class ChainCheck {
     const here = this.#log.checksumAt(check.index);
     if (term === undefined || here === undefined) return false;
     if (term !== check.term) assertTermHeld(this.#core, this.#log, check.index);
-    if (term !== check.term || here.checksum !== check.chain) return true;
+    if (term !== check.term || here.checksum !== check.checksum) return true;
     this.#sameTo = Math.max(this.#sameTo, check.index);
     return false;
   }

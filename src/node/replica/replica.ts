@@ -359,7 +359,8 @@ export class Member {
     const { self, peers } = this.#parts;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
       const met = peers.connectionTo(id, incarnation);
-      if (met?.remote.kind !== "node" || nowMs - met.lastHeardMs > SECOND_MS) return id === self.id;
+      if (met?.remote.kind !== "node" || nowMs - met.lastContactMs > SECOND_MS)
+        return id === self.id;
       return versionToFormat(met.remote.hello.version) >= CURRENT_FORMAT;
     });
     if (isReady) this.appendOwn(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));

@@ -86,8 +86,8 @@ export class Replication {
       const message: Append = { type: "append", term, round, ...place, records: [] };
       const frame: Frame =
         read === null
-          ? { type: "raft", message, prevChain }
-          : { type: "raft", message, prevChain, bytes: read.bytes };
+          ? { type: "raft", message, prevChecksum: prevChain }
+          : { type: "raft", message, prevChecksum: prevChain, bytes: read.bytes };
       endpoint.send(connection, frame, isBackground);
     }
     core.sent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
@@ -120,7 +120,7 @@ export class Replication {
     nowMs: MonotonicMs,
   ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
     const { core, log } = this.#parts;
-    const { bytes = EMPTY, prevChain = 0 } = frame;
+    const { bytes = EMPTY, prevChecksum: prevChain = 0 } = frame;
     const { prevIndex } = message;
     let heads: readonly RecordHeader[] = [];
     if (bytes.length > 0) {

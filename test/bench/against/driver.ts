@@ -3,7 +3,7 @@
  *  each with a line (`DriverResult`); ends with its input. */
 import { createInterface } from "node:readline";
 import type { LoadTarget } from "../../../src/bench/load.ts";
-import { openKey, RaftClient } from "../../../src/index.ts";
+import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
 import { LibraryLoad, type Readable } from "../library-load.ts";
 import { processUse } from "../process-use.ts";
 import { EtcdClient } from "./etcd-client.ts";
@@ -66,7 +66,11 @@ async function drive(work: DriverWork): Promise<DriverResult> {
 async function open(target: Target) {
   if (target.side === "raft") {
     const { cluster, multicastPort } = target;
-    return RaftClient.connect({ key: openKey(cluster), multicastPort, loopbackOnly: true });
+    return RaftClient.connect({
+      key: unauthenticatedKey(cluster),
+      multicastPort,
+      loopbackOnly: true,
+    });
   }
   const { side, port } = target;
   if (side === "nats") return new NatsClient(port);

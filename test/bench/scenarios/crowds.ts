@@ -6,7 +6,7 @@ import { systemDiscovery } from "../../../src/discovery/discovery.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";
-import { openKey } from "../../../src/transport/key.ts";
+import { unauthenticatedKey } from "../../../src/transport/key.ts";
 import { Ear, flood } from "../../support/e2e/attacker.ts";
 import { sleep, until } from "../../support/e2e/process-fixture.ts";
 import { median } from "../../support/quantile.ts";
@@ -108,7 +108,7 @@ async function crowdOf(cluster: Cluster, { defer }: Bench): Promise<readonly Raf
   const environment = environmentOn(() => ({ ...systemGround, discovery }));
   const { rows } = await (await cluster.client()).status();
   const options = {
-    key: openKey(cluster.cluster),
+    key: unauthenticatedKey(cluster.cluster),
     loopbackOnly: true,
     multicastPort: cluster.multicastPort,
     remembered: rows.flatMap(({ address }) => address ?? []),

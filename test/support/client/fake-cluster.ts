@@ -9,7 +9,7 @@ import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientWire, ClientEnvironment, WireListener } from "../../../src/client/network.ts";
 import { RaftError } from "../../../src/client/types.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
@@ -32,7 +32,7 @@ import {
   type Response,
 } from "../../../src/protocol/requests.ts";
 import type { Member } from "../../../src/raft/types.ts";
-import { keyTagOf, openKey } from "../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { type Connection, isNode } from "../../../src/transport/types.ts";
 import { beaconOf } from "../discovery/discovery-fixture.ts";
 import { REPORT } from "../fuzz/sample-frames.ts";
@@ -40,7 +40,7 @@ import { FakeLeader } from "../node/fake-leader.ts";
 import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
 import { VirtualTime } from "./fake-clock.ts";
 
-export const KEY = openKey("raft");
+export const KEY = unauthenticatedKey("raft");
 
 interface FakeNode {
   readonly id: number;
@@ -235,7 +235,7 @@ export class FakeCluster {
         this.#wire().dial(connection.remote.address);
       },
       send: (to, frame) => {
-        Object.assign(to, { unansweredMs: Math.min(to.unansweredMs, this.time.nowMs) });
+        Object.assign(to, { unansweredSinceMs: Math.min(to.unansweredSinceMs, this.time.nowMs) });
         // Like the real wire, this copies the body: the client frees it when the call ends.
         const sent = frame.type === "request" ? { ...frame, body: frame.body.slice() } : frame;
         this.#deliver(() => this.#arrive(to, sent));
@@ -249,18 +249,18 @@ export class FakeCluster {
       },
       report: () => ({
         interfaces: ["127.0.0.1"],
-        ways: ["multicast"],
-        heard: [...this.nodes.values()]
+        methods: ["multicast"],
+        discovered: [...this.nodes.values()]
           .filter((node) => node.heardByClient && node.alive)
           .map(({ id }) => this.hintOf(id)),
-        deaf: [],
+        multicastBlocked: [],
         problems: [],
       }),
       close: () => Promise.resolve(),
     };
   }
 
-  hintOf(id: number): Hint {
+  hintOf(id: number): DiscoveredNode {
     return hintOf(id, { clusterId: this.node(id).clusterId });
   }
 
@@ -282,8 +282,8 @@ export class FakeCluster {
         address: node.address,
       },
       rttMs: 2 * this.latencyMs,
-      lastHeardMs: this.time.nowMs,
-      unansweredMs: Infinity,
+      lastContactMs: this.time.nowMs,
+      unansweredSinceMs: Infinity,
     };
     this.met = [...this.met.filter((other) => other !== known), connection];
     this.#listener?.onMet(connection);
@@ -307,7 +307,7 @@ export class FakeCluster {
     // A node answers whatever reaches it, with nothing if need be.
     this.time.after(50, () => {
       if (node.alive && node.heardByClient)
-        Object.assign(connection, { lastHeardMs: this.time.nowMs, unansweredMs: Infinity });
+        Object.assign(connection, { lastContactMs: this.time.nowMs, unansweredSinceMs: Infinity });
     });
     // Another client may have connected when the answer arrives; its requests have the same ids.
     const listener = this.#listener;
@@ -316,7 +316,10 @@ export class FakeCluster {
       for (let copy = this.#random() < this.doubling ? 2 : 1; copy > 0; copy--) {
         this.#deliver(() => {
           if (!node.alive || !node.heardByClient) return;
-          Object.assign(connection, { lastHeardMs: this.time.nowMs, unansweredMs: Infinity });
+          Object.assign(connection, {
+            lastContactMs: this.time.nowMs,
+            unansweredSinceMs: Infinity,
+          });
           const response = { type: "response", requestId: frame.requestId, body } as const;
           listener?.onFrame(connection, response, this.time.nowMs);
         });
@@ -579,10 +582,10 @@ function helloOf(node: FakeNode): NodeHello {
   };
 }
 
-export function hintOf(id: number, fields: Partial<Beacon> = {}): Hint {
+export function hintOf(id: number, fields: Partial<Beacon> = {}): DiscoveredNode {
   const state = { type: "member", term: 1, leader: null } as const;
   const beacon = beaconOf(id, { keyTag: keyTagOf(KEY), state, ...fields });
-  return { beacon, address: addressOf(id), heardMs: 0 };
+  return { beacon, address: addressOf(id), receivedMs: 0 };
 }
 
 export function refusal(

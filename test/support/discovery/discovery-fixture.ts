@@ -4,7 +4,7 @@
 import { createCipheriv, createHash } from "node:crypto";
 import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
@@ -30,7 +30,7 @@ export function beaconOf(id: number, parts: Partial<Beacon> = {}): Beacon {
     userHost: `ana@lab-0${id}`,
     port: 7_400 + id,
     state: { type: "waiting", for: [2, 3] },
-    bye: false,
+    isShuttingDown: false,
     ...parts,
   };
 }
@@ -51,7 +51,7 @@ export function forged(fields: readonly MsgpackValue[] | Uint8Array, kind: numbe
 
 export interface Voice {
   readonly discovery: Discovery;
-  readonly hints: Hint[];
+  readonly hints: DiscoveredNode[];
 }
 
 /** A node (with a beacon) or a client (null). */
@@ -60,13 +60,13 @@ export async function openVoice(
   beacon: Beacon | null,
   parts: Partial<DiscoveryOptions & DiscoveryEnvironment> = {},
 ): Promise<Voice> {
-  const hints: Hint[] = [];
+  const hints: DiscoveredNode[] = [];
   const options = {
     host: "127.0.0.1",
     peers: [],
     remembered: [],
     beacon: beacon && (() => beacon),
-    onHint: (hint: Hint) => hints.push(hint),
+    onDiscovered: (hint: DiscoveredNode) => hints.push(hint),
     onAddress: () => {},
     multicastPort,
     now: systemClock.monotonicMs,

@@ -6,9 +6,9 @@ import {
   encodeBeacon,
   encodeQuery,
 } from "../../../src/discovery/beacon.ts";
-import { GROUP } from "../../../src/discovery/multicast-socket.ts";
+import { MULTICAST_GROUP } from "../../../src/discovery/multicast-socket.ts";
 import { randomId, systemEntropy } from "../../../src/os/clock.ts";
-import { kinds } from "../../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./process-fixture.ts";
 
@@ -48,7 +48,7 @@ export class Ear {
   static async ofEverybody(port: number): Promise<Ear> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     await new Promise<void>((resolve) => socket.bind(port, () => resolve()));
-    socket.addMembership(GROUP, "127.0.0.1");
+    socket.addMembership(MULTICAST_GROUP, "127.0.0.1");
     return new Ear(socket);
   }
 
@@ -69,9 +69,9 @@ export class Ear {
 export async function beaconAt(port: number): Promise<Beacon> {
   const ear = await Ear.open();
   const question = {
-    voice: randomId(systemEntropy),
+    senderId: randomId(systemEntropy),
     interface: "127.0.0.1",
-    way: "unicast",
+    method: "unicast",
   } as const;
   return new Promise((resolve) => {
     ear.onHeard = (datagram) => {
@@ -120,9 +120,12 @@ export class Relay {
 export async function flood(leader: number, follower: number, forMs: number): Promise<number> {
   const beacon = await beaconAt(follower);
   // The handshake stays unfinished, so that its cookie is good for each of the changed copies.
-  const relay = await Relay.between(follower, leader, (kind) => kind !== kinds.open);
-  await until("an OPEN", () => relay.of(kinds.open).length > 0);
-  const [ask, open] = [relay.of(kinds.ask)[0]!, relay.of(kinds.open)[0]!];
+  const relay = await Relay.between(follower, leader, (kind) => kind !== MESSAGE_TYPE.initiation);
+  await until("an OPEN", () => relay.of(MESSAGE_TYPE.initiation).length > 0);
+  const [ask, open] = [
+    relay.of(MESSAGE_TYPE.cookieRequest)[0]!,
+    relay.of(MESSAGE_TYPE.initiation)[0]!,
+  ];
   let flooded = 0;
   const sinceMs = performance.now();
   for (let passedMs = 0; passedMs < forMs; passedMs = performance.now() - sinceMs) {
@@ -131,7 +134,7 @@ export async function flood(leader: number, follower: number, forMs: number): Pr
       const place = open.length - 1 - (flooded % 100);
       const forged = open.with(place, open[place]! ^ 1);
       const noise = systemEntropy(flooded % 200);
-      relay.far.say([ask, forged, forged.with(3, kinds.data), noise][flooded % 4]!, leader);
+      relay.far.say([ask, forged, forged.with(3, MESSAGE_TYPE.data), noise][flooded % 4]!, leader);
     }
     relay.near.lure(beacon, leader);
     await sleep(1);

@@ -14,7 +14,7 @@ import { threadId } from "node:worker_threads";
 import {
   type ClientOptions,
   type NodeId,
-  openKey,
+  unauthenticatedKey,
   RaftClient,
   type Term,
 } from "../../../src/index.ts";
@@ -368,7 +368,7 @@ export class World {
   /** A client of the cluster in this process; it ends with the world. */
   async client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {
     const { cluster, multicastPort } = this;
-    const usual = { key: openKey(cluster), loopbackOnly: true, multicastPort };
+    const usual = { key: unauthenticatedKey(cluster), loopbackOnly: true, multicastPort };
     const client = await RaftClient.connect({ ...usual, ...options });
     this.#clients.push(client);
     return client;

@@ -8,8 +8,11 @@
 import { pack } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
-import { CLIENTS_MAX, NODES_MAX } from "../../../src/transport/connection-table.ts";
-import { HEADER_BYTES, WIRE_VERSION, kinds } from "../../../src/transport/datagram.ts";
+import {
+  MAX_CLIENT_CONNECTIONS,
+  MAX_NODE_CONNECTIONS,
+} from "../../../src/transport/connection-table.ts";
+import { HEADER_BYTES, WIRE_VERSION, MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { forged } from "../discovery/discovery-fixture.ts";
 import { mutate, Rolls } from "./bytes.ts";
 import { beacons, exchanges, frames, query, strangersHello } from "./sample-frames.ts";
@@ -114,7 +117,7 @@ export class WireFuzz {
     const party = world.parties.find(({ address }) => address.port === to.port)!;
     const made = datagram.slice(0, rolls.oneIn(4) ? rolls.below(datagram.length) : undefined);
     const isDeep = made.length > 2 * HEADER_BYTES && !rolls.oneIn(4);
-    if (isDeep && made[3]! >= kinds.open) made[10] = 1 + (rolls.u32() & 127);
+    if (isDeep && made[3]! >= MESSAGE_TYPE.initiation) made[10] = 1 + (rolls.u32() & 127);
     mutate(rolls, made, isDeep ? HEADER_BYTES : 0, made.length);
     party.endpoint.receive(made, from, world.nowMs);
   }
@@ -155,7 +158,7 @@ export class WireFuzz {
     const how = rolls.below(7);
     const body =
       how < 4 ? this.#mutatedBody() : how < 6 ? this.#disfiguredBody() : this.#madeUpBody();
-    const datagram = session.seal(kinds.data, body);
+    const datagram = session.encrypt(MESSAGE_TYPE.data, body);
     const sentBefore = world.bytesToEnemy;
     party.endpoint.receive(datagram, rolls.oneIn(64) ? ANYWHERE : from, world.nowMs);
     if (world.bytesToEnemy - sentBefore > ANSWER_BYTES_MAX * (datagram.length + 100))
@@ -175,7 +178,7 @@ export class WireFuzz {
       const totalBytes = rolls.oneIn(32) ? 1 + rolls.below(2_621_440) : whole.length;
       const chunk = { type: "chunk" as const, stream, totalBytes, partBytes, part, bytes };
       const body = pack([7, null, encodeFrame(chunk)]);
-      party.endpoint.receive(session.seal(kinds.data, body), from, world.nowMs);
+      party.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, world.nowMs);
     }
   }
 
@@ -207,7 +210,7 @@ export class WireFuzz {
   #look(): void {
     const { world } = this;
     for (const { endpoint } of world.parties) {
-      if (endpoint.connections().length > NODES_MAX + CLIENTS_MAX)
+      if (endpoint.connections().length > MAX_NODE_CONNECTIONS + MAX_CLIENT_CONNECTIONS)
         this.failures.push("more connections than there may be");
       if (!Number.isFinite(endpoint.nextDeadlineMs()) && endpoint.nextDeadlineMs() !== Infinity)
         this.failures.push("a deadline that is no time");

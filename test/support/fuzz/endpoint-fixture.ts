@@ -5,7 +5,7 @@ import type { Address } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { decodeRequest, decodeResponse } from "../../../src/protocol/requests.ts";
-import type { Session } from "../../../src/transport/secure-session.ts";
+import type { SecureSession } from "../../../src/transport/secure-session.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import {
   Network,
@@ -21,7 +21,7 @@ const OVERHEARD_MAX = 256;
 
 /** An enemy's conversation with one party. */
 export interface Hold {
-  readonly session: Session;
+  readonly session: SecureSession;
   readonly party: Party;
   readonly from: Address;
 }

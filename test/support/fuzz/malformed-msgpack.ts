@@ -2,7 +2,7 @@
  *  every limit. */
 
 import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
-import { DATAGRAM_BYTES_MAX } from "../../../src/protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../../src/protocol/frames.ts";
 import type { Rolls } from "./bytes.ts";
 
 /** A value that is already bytes. */
@@ -92,7 +92,7 @@ function disfigureOnce(rolls: Rolls, value: readonly HostileWire[]): readonly Ho
 
 /** The bytes of it, as many as a datagram holds. */
 export function packHostile(value: HostileWire): Uint8Array {
-  return new Uint8Array(Buffer.concat(partsOf(value))).subarray(0, DATAGRAM_BYTES_MAX);
+  return new Uint8Array(Buffer.concat(partsOf(value))).subarray(0, MAX_DATAGRAM_BYTES);
 }
 
 function partsOf(value: HostileWire): readonly Uint8Array[] {

@@ -131,7 +131,7 @@ export class MemberWorld {
         identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
       sightOf: (peer: number) => {
         const connection = connections.get(peer);
-        return { connection, lastHeardMs: connection?.lastHeardMs ?? null, stopped: false };
+        return { connection, lastHeardMs: connection?.lastContactMs ?? null, stopped: false };
       },
       nameOf: (peer: number) => ({ id: peer }),
       membership: null as Member | null,
@@ -209,5 +209,5 @@ function connectionTo(id: number): Connection {
   const identity = identityOf(id);
   const address = { host: `10.0.0.${id}`, port: 7_400 + id };
   const remote = { kind: "node" as const, identity, hello: helloOf(identity), address };
-  return { remote, rttMs: 1, lastHeardMs: 0, unansweredMs: Infinity };
+  return { remote, rttMs: 1, lastContactMs: 0, unansweredSinceMs: Infinity };
 }

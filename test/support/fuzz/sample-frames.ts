@@ -66,20 +66,20 @@ const hello: NodeHello = {
   bootId: hex16(0xbb),
   bootCount: 4,
   clusterId: hex16(0xcc),
-  founding,
-  foundedMs: 1_700_000_000_000,
+  bootstrapRecord: founding,
+  createdAtMs: 1_700_000_000_000,
   lastIndex: index,
-  member: true,
-  founders: [1, 2, 3],
+  isMember: true,
+  initialVoters: [1, 2, 3],
   timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
-  met: [{ id: 3, incarnation: hex16(0x33) }],
+  connectedMembers: [{ id: 3, incarnation: hex16(0x33) }],
   version: "1.2.3",
   addresses: [address, { host: "192.168.1.255", port: 65_535 }],
   receiveWindowBytes: 425_984,
   userHost: "zoë@lab-07",
   uptimeMs: 12_345,
   dataDir: "/home/zoë/d2",
-  children: [{ clusterId: hex16(0xdd), outlived: true }],
+  successors: [{ clusterId: hex16(0xdd), outlived: true }],
 };
 
 export const frames: readonly WireFrame[] = [
@@ -87,7 +87,7 @@ export const frames: readonly WireFrame[] = [
   {
     type: "raft",
     message: { type: "append", ...at, prevIndex: 5, prevTerm: 4, commitIndex: 3, records: [] },
-    prevChain: 0xfedc_ba98,
+    prevChecksum: 0xfedc_ba98,
     bytes,
   },
   {
@@ -95,7 +95,7 @@ export const frames: readonly WireFrame[] = [
     message: { type: "installSnapshot", ...at, lastIndex: 5, lastTerm: 4, configuration },
     bytes,
   },
-  { type: "check", index, term: 4, chain: 0xfedc_ba98 },
+  { type: "check", index, term: 4, checksum: 0xfedc_ba98 },
   { type: "request", requestId: index, hops: 2, body: bytes },
   { type: "response", requestId: index, body: bytes },
   { type: "fence", clusterId: hex16(0xcc), term: 4, configuration },
@@ -108,7 +108,12 @@ export const frames: readonly WireFrame[] = [
   {
     type: "introduction",
     sequence: 6,
-    introduction: introductionOf({ ...hello, clusterId: null, founding: null, foundedMs: null }),
+    introduction: introductionOf({
+      ...hello,
+      clusterId: null,
+      bootstrapRecord: null,
+      createdAtMs: null,
+    }),
   },
   { type: "introduction", sequence: 7, introduction: introductionOf(null) },
   { type: "introductionAck", sequence: 5 },
@@ -227,19 +232,19 @@ export const beacon: Beacon = {
   userHost: "zoë@lab-07",
   port: 7_402,
   state: { type: "member", term: 4, leader: 7 },
-  bye: false,
+  isShuttingDown: false,
 };
 export const beacons: readonly Beacon[] = [
   beacon,
   { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
-  { ...beacon, state: { type: "leader", term: 4 }, bye: true },
+  { ...beacon, state: { type: "leader", term: 4 }, isShuttingDown: true },
   { ...beacon, state: { type: "waiting", for: [1, 3] } },
   { ...beacon, state: { type: "outside" }, auth: "open" },
 ];
 export const query: Query = {
-  voice: hex16(0xdd),
+  senderId: hex16(0xdd),
   interface: "10.0.0.7",
-  way: "broadcast",
+  method: "broadcast",
   beacon: null,
 };
 

@@ -20,7 +20,7 @@ export function helloOf(parts: Partial<NodeHello> & Pick<NodeHello, "id">): Node
   const identity = { id: parts.id, incarnation: `${parts.id}a`, bootId: `${parts.id}a.1` };
   return {
     ...helloOfNode(identity, { clusterId: null }),
-    member: false,
+    isMember: false,
     timings: DEFAULT_TIMINGS,
     addresses: [],
     userHost: `ana@lab-0${parts.id}`,

@@ -97,8 +97,8 @@ function* stepsFrom(world: World): Generator<World> {
     ];
     for (const next of inputs) if (next !== machine) yield put(world, at, next);
     // Also between the record and the membership, which is written after it.
-    const cutOff = inputs.filter((next) => next.hello.member && hello.founding === null);
-    const durable = [hello, ...cutOff.map((next) => ({ ...next.hello, member: false }))];
+    const cutOff = inputs.filter((next) => next.hello.isMember && hello.bootstrapRecord === null);
+    const durable = [hello, ...cutOff.map((next) => ({ ...next.hello, isMember: false }))];
     for (const held of crashesLeft > 0 ? durable : []) {
       const next = started({ ...held, bootCount: hello.bootCount + 1 });
       yield put({ ...world, crashesLeft: crashesLeft - 1 }, at, next);
@@ -117,7 +117,7 @@ function put(world: World, at: number, machine: Machine): World {
     if (place === at) return machine;
     return machine.hello === before.hello ? other : mailed(other, before.hello);
   });
-  const begins = machine.hello.member && !before.hello.member;
+  const begins = machine.hello.isMember && !before.hello.isMember;
   const member = begins ? [saidBy({ ...machine.hello, bootCount: 0 })] : [];
   const memberships = [...new Set([...world.memberships, ...member])];
   return { ...world, machines, memberships, from: world };
@@ -135,7 +135,7 @@ function problemOf(world: World): string | null {
   const inWords = (): string => machines.map(({ text }) => text).join(" | ");
   const [record, other] = new Set(memberships.map((member) => recordText(member)));
   if (other !== undefined) return `a split, members are of ${record} and ${other}: ${inWords()}`;
-  const outside = machines.filter(({ hello }) => !hello.member);
+  const outside = machines.filter(({ hello }) => !hello.isMember);
   if (outside.length === 0) return null;
   if (machines.every(({ hello }) => !hello.incarnation.includes("'")))
     return `nobody was wiped, and not everybody becomes a member: ${inWords()}`;
@@ -199,7 +199,7 @@ function mailed(machine: Machine, said: NodeHello): Machine {
   );
 }
 
-const FRESH = { bootCount: 1, founding: null, member: false };
+const FRESH = { bootCount: 1, bootstrapRecord: null, isMember: false };
 
 function started(as: Parameters<typeof saidBy>[0]): Machine {
   return run({ hello: saidBy(as), processes: [], signers: [], mail: [] });
@@ -207,19 +207,19 @@ function started(as: Parameters<typeof saidBy>[0]): Machine {
 
 function run(held: Held): Machine {
   const { record: founding, member, signers } = formationOf(held, held.processes);
-  const hello = saidBy({ ...held.hello, founding, member });
+  const hello = saidBy({ ...held.hello, bootstrapRecord: founding, isMember: member });
   return machineOf({ ...held, hello, signers: [...signers] });
 }
 
 /** The production object that stands where this machine does, when it has heard these. */
 function formationOf({ hello, signers }: Held, processes: readonly NodeHello[]): Formation {
-  const { id, incarnation, founding: record, member } = hello;
+  const { id, incarnation, bootstrapRecord: record, isMember: member } = hello;
   const who = { cluster: CLUSTER, id, incarnation, founders: IDS };
   const formation = new Formation({ ...who, record, member });
   for (const signer of signers) formation.signers.add(signer);
   // Whoever says it has met the one that hears it, and nobody else: so nothing that others have met
   // keeps anybody from signing, and more foundings are searched than there can be.
-  formation.look(processes.map((said) => ({ ...said, met: [{ id, incarnation }] })));
+  formation.look(processes.map((said) => ({ ...said, connectedMembers: [{ id, incarnation }] })));
   return formation;
 }
 
@@ -237,15 +237,15 @@ const numbers = new Map<string, number>();
 function machineOf({ hello, ...held }: Held): Machine {
   const own = recordText(hello);
   const counts = (said: NodeHello): boolean => {
-    if (hello.member || hello.founding === null) return !hello.member;
-    const isNews = recordText(said) !== own || said.member || !held.signers.includes(said.id);
-    return said.founding !== null && isNews;
+    if (hello.isMember || hello.bootstrapRecord === null) return !hello.isMember;
+    const isNews = recordText(said) !== own || said.isMember || !held.signers.includes(said.id);
+    return said.bootstrapRecord !== null && isNews;
   };
   const processes = held.processes.filter(counts);
   const isLate = (said: NodeHello): boolean =>
-    hello.founding === null && processes.some((latest) => isKnown(said, latest));
+    hello.bootstrapRecord === null && processes.some((latest) => isKnown(said, latest));
   const mail = held.mail.filter((said) => counts(said) && !isLate(said));
-  const signers = hello.member ? [] : held.signers;
+  const signers = hello.isMember ? [] : held.signers;
   const texts = NAMINGS.map((ids) => {
     const listed = [processes, mail].map((hellos) =>
       hellos.map((said) => helloText(said, ids)).sort(),
@@ -264,18 +264,28 @@ function machineOf({ hello, ...held }: Held): Machine {
 
 function isKnown(said: NodeHello, latest: NodeHello): boolean {
   if (said.bootId !== latest.bootId) return false;
-  return (said.founding === null || latest.founding !== null) && (!said.member || latest.member);
+  return (
+    (said.bootstrapRecord === null || latest.bootstrapRecord !== null) &&
+    (!said.isMember || latest.isMember)
+  );
 }
 
 const hellos = new Map<string, NodeHello>();
 
 /** One object for each thing that can be said. */
 function saidBy(
-  as: Pick<NodeHello, "id" | "incarnation" | "bootCount" | "founding" | "member">,
+  as: Pick<NodeHello, "id" | "incarnation" | "bootCount" | "bootstrapRecord" | "isMember">,
 ): NodeHello {
-  const { id, incarnation, bootCount, founding, member } = as;
+  const { id, incarnation, bootCount, bootstrapRecord: founding, isMember: member } = as;
   const bootId = `${incarnation}.${bootCount}`;
-  const said = helloOf({ id, incarnation, bootCount, founding, member, bootId });
+  const said = helloOf({
+    id,
+    incarnation,
+    bootCount,
+    bootstrapRecord: founding,
+    isMember: member,
+    bootId,
+  });
   return remembered(hellos, helloText(said), () => said);
 }
 
@@ -295,12 +305,12 @@ function keyOf(world: World, naming: number): string {
 }
 
 function helloText(hello: NodeHello, ids: string = NAMINGS[0]): string {
-  const { bootId, member } = hello;
+  const { bootId, isMember: member } = hello;
   return `${named(bootId, ids)} ${recordText(hello, ids)}${member ? " member" : ""}`;
 }
 
 /** The directories that it names. */
-function recordText({ founding }: NodeHello, ids: string = NAMINGS[0]): string {
+function recordText({ bootstrapRecord: founding }: NodeHello, ids: string = NAMINGS[0]): string {
   const names = founding?.founders.map(({ incarnation }) => named(incarnation, ids));
   return names?.sort().join("") ?? "-";
 }

@@ -5,11 +5,11 @@ import { seededRandom } from "../../../src/base/random.ts";
 import type { ClusterId, NodeIdentity } from "../../../src/base/types.ts";
 import type { Entropy } from "../../../src/os/clock.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import type { Introduction, NodeHello } from "../../../src/protocol/hello.ts";
+import type { PeerInfo, NodeHello } from "../../../src/protocol/hello.ts";
 import { Endpoint } from "../../../src/transport/endpoint.ts";
 import { Handshake, type HandshakeOptions } from "../../../src/transport/handshake.ts";
-import { openKey, type ClusterKey } from "../../../src/transport/key.ts";
-import type { Session } from "../../../src/transport/secure-session.ts";
+import { unauthenticatedKey, type ClusterKey } from "../../../src/transport/key.ts";
+import type { SecureSession } from "../../../src/transport/secure-session.ts";
 import type { Connection, EndpointOptions } from "../../../src/transport/types.ts";
 
 export function seededEntropy(seed: number): Entropy {
@@ -25,7 +25,7 @@ export const heartbeat = (round: number): Frame => ({
 /** Records for a follower, as many bytes as you like. */
 export function append(prevIndex: number, bytes: Uint8Array): Frame {
   const at = { term: 3, round: 1, prevIndex, prevTerm: 2, commitIndex: 4 };
-  return { type: "raft", message: { type: "append", ...at, records: [] }, prevChain: 77, bytes };
+  return { type: "raft", message: { type: "append", ...at, records: [] }, prevChecksum: 77, bytes };
 }
 
 /** A frame to that node, which is met: the heartbeat of a round unless another is given. */
@@ -133,7 +133,7 @@ export class Network {
   }
 
   /** Has asked whoever is at `to`, and met him if that was allowed. null: as a client. */
-  stranger(to: Address, hello: NodeHello | null, key = openKey("test")): Stranger {
+  stranger(to: Address, hello: NodeHello | null, key = unauthenticatedKey("test")): Stranger {
     const address = { host: STRANGERS, port: 1 + (this.#strangers++ % 60_000) };
     const transmit = (datagram: Uint8Array, at: Address) => this.inject(datagram, address, at);
     const parts = { entropy: seededEntropy(this.#strangers), transmit };
@@ -238,16 +238,16 @@ export class Network {
       hello: hello === null ? null : { ...hello, addresses: [address] },
     };
     const endpoint = new Endpoint({
-      key: spec.key ?? openKey("test"),
+      key: spec.key ?? unauthenticatedKey("test"),
       self,
       hello: hello === null ? null : () => party.hello!,
       entropy,
-      datagramBytesMax: () => this.#options.datagramBytesMax ?? 1_200,
+      maxDatagramBytes: () => this.#options.datagramBytesMax ?? 1_200,
       receiveWindowBytes: this.#options.receiveWindowBytes ?? 425_984,
       transmit: (datagram, to) => this.#transmit(datagram, party.address, to),
       onHello: (connection, heard, first) => party.hellos.push({ connection, hello: heard, first }),
       onFrame: (connection, frame) => party.take(connection, frame),
-      onDouble: (heard) => party.doubles.push(heard),
+      onDuplicateId: (heard) => party.doubles.push(heard),
     });
     const whole = Object.assign(party, { endpoint });
     this.parties.set(formatAddress(address), whole);
@@ -271,24 +271,24 @@ export function helloOf(
     ...identity,
     bootCount: spec.bootCount ?? 1,
     clusterId: spec.clusterId === undefined ? CLUSTER_ID : spec.clusterId,
-    founding: null,
-    foundedMs: null,
+    bootstrapRecord: null,
+    createdAtMs: null,
     lastIndex: 0,
-    member: true,
-    founders: [1, 2, 3],
+    isMember: true,
+    initialVoters: [1, 2, 3],
     timings: { heartbeatMs: 75, electionMinMs: 300, electionMaxMs: 600 },
-    met: [],
+    connectedMembers: [],
     version: "1.0.0",
     addresses: [{ host: "10.0.0.1", port: 7401 }],
     receiveWindowBytes,
     userHost: "ana@lab-07",
     uptimeMs: 12,
     dataDir: "/home/ana/d1",
-    children: [],
+    successors: [],
   };
 }
 
-export function introductionOf(hello: NodeHello | null): Introduction {
+export function introductionOf(hello: NodeHello | null): PeerInfo {
   const { bootId, receiveWindowBytes } = hello ?? { bootId: hex16(0xee), receiveWindowBytes: 9 };
   return { bootId, receiveWindowBytes, hello };
 }
@@ -297,14 +297,14 @@ export function introductionOf(hello: NodeHello | null): Introduction {
 export class Stranger {
   readonly address: Address;
   /** His connections, in the order in which they were made. */
-  readonly sessions: Session[] = [];
+  readonly sessions: SecureSession[] = [];
   readonly #handshake: Handshake;
 
   constructor(
     address: Address,
     parts: Pick<HandshakeOptions, "entropy" | "transmit">,
     hello: NodeHello | null,
-    key = openKey("test"),
+    key = unauthenticatedKey("test"),
   ) {
     const introduction = introductionOf(hello);
     this.address = address;
@@ -312,19 +312,19 @@ export class Stranger {
       ...parts,
       key,
       isNode: hello !== null,
-      introduction: () => introduction,
-      drop: () => {},
-      onMet: (session) => {
+      peerInfo: () => introduction,
+      countDrop: () => {},
+      onEstablished: (session) => {
         this.sessions.push(session);
-        if (!session.start.opened) this.#handshake.accept(session);
+        if (!session.parameters.isInitiator) this.#handshake.sendResponse(session);
       },
-      onAsked: () => {},
+      onProbe: () => {},
       onData: () => {},
     });
   }
 
   ask(address: Address, nowMs: number): void {
-    this.#handshake.ask(address, nowMs);
+    this.#handshake.initiate(address, nowMs);
   }
 
   receive(datagram: Uint8Array, from: Address, nowMs: number): void {

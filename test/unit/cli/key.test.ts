@@ -6,8 +6,8 @@ import { expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../../src/cli/commands/key.ts";
 import { findKey } from "../../../src/cli/host/key-file.ts";
 import { acquireLock } from "../../../src/storage/directory/lock.ts";
-import { renderKeyFile } from "../../../src/transport/key-file.ts";
-import { newKey } from "../../../src/transport/key.ts";
+import { formatKeyFile } from "../../../src/transport/key-file.ts";
+import { generateKey } from "../../../src/transport/key.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import {
   commandContext,
@@ -74,13 +74,13 @@ it("makes a file for clients of the key in force, once, and none of itself", asy
   const run = (flags: Record<string, unknown> = {}) =>
     runTyped(keyCommand, { _: ["client"], ...flags }, context).catch((error) => String(error));
   expect(await run()).toContain("no cluster key was found");
-  const own = newKey("g4", (count) => new Uint8Array(count).fill(7));
-  writeFileSync(join(folder, "raft.key"), renderKeyFile(own), { mode: 0o600 });
+  const own = generateKey("g4", (count) => new Uint8Array(count).fill(7));
+  writeFileSync(join(folder, "raft.key"), formatKeyFile(own), { mode: 0o600 });
   expect(await run()).toBe(0);
   const path = join(folder, "client.key");
   expect(findKey(path, machine)?.key).toMatchObject({ cluster: "g4", node: null });
   expect(await run()).toMatch(/already exists[^]* you can copy it/);
-  writeFileSync(join(folder, "raft.key"), renderKeyFile({ ...own, cluster: "g5" }));
+  writeFileSync(join(folder, "raft.key"), formatKeyFile({ ...own, cluster: "g5" }));
   expect(await run()).toMatch(/not derived from the current cluster key\nMove the file away/);
   expect(await run({ "key-file": path })).toContain("is already a client key");
 });

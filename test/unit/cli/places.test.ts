@@ -20,8 +20,8 @@ import { findKey, usualKeyPaths } from "../../../src/cli/host/key-file.ts";
 import { stateDirectory, typedExecutable, usualDirectory } from "../../../src/cli/host/paths.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../../src/os/file-system.ts";
-import { renderKeyFile } from "../../../src/transport/key-file.ts";
-import { newKey } from "../../../src/transport/key.ts";
+import { formatKeyFile } from "../../../src/transport/key-file.ts";
+import { generateKey } from "../../../src/transport/key.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "../../support/cli/cli-fixture.ts";
 
@@ -106,7 +106,10 @@ describe("the key file", () => {
   mkdirSync(join(folder, "raft"));
 
   function write(path: string, cluster: string): void {
-    writeFileSync(path, renderKeyFile(newKey(cluster, (count) => new Uint8Array(count).fill(7))));
+    writeFileSync(
+      path,
+      formatKeyFile(generateKey(cluster, (count) => new Uint8Array(count).fill(7))),
+    );
     chmodSync(path, 0o600);
   }
 

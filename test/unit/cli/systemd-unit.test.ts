@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { Typed } from "../../../src/cli/args/argument-reader.ts";
 import { upCommand } from "../../../src/cli/commands/up.ts";
-import { renderKeyFile } from "../../../src/transport/key-file.ts";
-import { newKey } from "../../../src/transport/key.ts";
+import { formatKeyFile } from "../../../src/transport/key-file.ts";
+import { generateKey } from "../../../src/transport/key.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { commandContext, linuxMachine, makeNode, runTyped } from "../../support/cli/cli-fixture.ts";
 
@@ -64,8 +64,8 @@ describe("raft up --print-systemd-unit", () => {
     const root = temporaryFolder("unit");
     const writeKey = (directory: string, byte: number): void => {
       mkdirSync(join(root, directory), { recursive: true });
-      const key = newKey("g4", (count) => new Uint8Array(count).fill(byte));
-      writeFileSync(join(root, directory, "raft.key"), renderKeyFile(key), { mode: 0o600 });
+      const key = generateKey("g4", (count) => new Uint8Array(count).fill(byte));
+      writeFileSync(join(root, directory, "raft.key"), formatKeyFile(key), { mode: 0o600 });
     };
     const print = () => printUnit({}, { XDG_CONFIG_HOME: join(root, "config") }, root);
     const installed = join(root, "etc/raft/g4/raft.key");

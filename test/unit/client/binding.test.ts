@@ -169,18 +169,18 @@ describe("a bound client", () => {
 
 describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
   const first: BootstrapRecord = { cluster: "raft", founders: [], parent: null };
-  const superseded = { founding: first, children: [{ clusterId: NEW, outlived: false }] };
+  const superseded = { bootstrapRecord: first, successors: [{ clusterId: NEW, outlived: false }] };
 
   async function recover(): ReturnType<typeof connectedWith> {
     const parent = { clusterId: clusterIdOf(first), index: 2, term: 1, chain: 0, earlier: [] };
     const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.hello = { founding: first };
+    for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: first };
     cluster.elect(1);
     const client = await connect(cluster);
     await cluster.time.settled(client.send("before"));
     await cluster.time.run(5_000);
     for (const id of [1, 3]) cluster.kill(id);
-    const hello = { founding: { ...first, parent } };
+    const hello = { bootstrapRecord: { ...first, parent } };
     Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello });
     return { cluster, client };
   }

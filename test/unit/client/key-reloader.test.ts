@@ -2,23 +2,23 @@
 import { describe, expect, it } from "vitest";
 import { KeyReloader } from "../../../src/client/key-reloader.ts";
 import {
-  clientKey,
+  toClientKey,
   keyTagOf,
-  newKey,
-  withFormer,
+  generateKey,
+  withPreviousKey,
   type ClusterKey,
 } from "../../../src/transport/key.ts";
 
-const OLD = newKey("raft", (count) => new Uint8Array(count).fill(1));
-const NEW = newKey("raft", (count) => new Uint8Array(count).fill(2));
-const BOTH = withFormer(NEW, OLD);
+const OLD = generateKey("raft", (count) => new Uint8Array(count).fill(1));
+const NEW = generateKey("raft", (count) => new Uint8Array(count).fill(2));
+const BOTH = withPreviousKey(NEW, OLD);
 
 const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
 
 describe("KeyReloader", () => {
   it("keeps the old key until a node announces the new one", () => {
-    const key = clientKey(NEW);
-    const reloader = new KeyReloader({ key: clientKey(OLD), reloadKey: () => key }, 0);
+    const key = toClientKey(NEW);
+    const reloader = new KeyReloader({ key: toClientKey(OLD), reloadKey: () => key }, 0);
     expect(reloader.handleBeacon(beaconOf(OLD), 1_000)).toBeNull();
     expect(reloader.handleBeacon(beaconOf(NEW), 1_001)).toBe(key);
     expect(reloader.handleBeacon(beaconOf(NEW), 2_000)).toBeNull();

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/network.ts";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { connectedWith, FakeCluster, KEY } from "../../support/client/fake-cluster.ts";
 
 /** Of the last request for an entry. */
@@ -160,7 +160,7 @@ describe("a client that meets a second cluster of the same name", () => {
       cluster.elect(1);
       other.leader = null;
       const { world } = cluster;
-      let hear: (hint: Hint) => void = () => {};
+      let hear: (hint: DiscoveredNode) => void = () => {};
       const openWire: ClientEnvironment["openWire"] = (options, listener) => {
         hear = (hint) => listener.onHint(hint);
         return world.openWire(options, listener);

@@ -9,11 +9,11 @@ import { Finder, heardClusters } from "../../../src/client/leader-tracker.ts";
 import type { ClientWire } from "../../../src/client/network.ts";
 import { newClientId, parseRequestId, renderRequestId } from "../../../src/client/session.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { systemEntropy } from "../../../src/os/clock.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
-import { keyTagOf, newKey, openKey } from "../../../src/transport/key.ts";
+import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 import { hintOf, refusal } from "../../support/client/fake-cluster.ts";
 
@@ -83,17 +83,17 @@ describe("what may be said of a request", () => {
 });
 
 describe("clusters heard", () => {
-  const own = openKey("raft");
-  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): Hint =>
+  const own = unauthenticatedKey("raft");
+  const hint = (id: number, state: Beacon["state"], fields: Partial<Beacon> = {}): DiscoveredNode =>
     hintOf(id, { state, ...fields });
 
   it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
-    const secret = newKey("raft", systemEntropy);
+    const secret = generateKey("raft", systemEntropy);
     const clusters = heardClusters(
       [
         hint(2, { type: "leader", term: 7 }),
         hint(1, { type: "member", term: 6, leader: 3 }),
-        hint(3, { type: "leader", term: 5 }, { bye: true }),
+        hint(3, { type: "leader", term: 5 }, { isShuttingDown: true }),
         hint(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
         hint(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
         hint(9, { type: "outside" }, { auth: "key", keyTag: keyTagOf(secret) }),
@@ -129,14 +129,14 @@ it("asks an address once for each beacon that names it, and what was typed again
   } as unknown as ClientWire;
   const finder = new Finder(
     wire,
-    openKey("raft"),
+    unauthenticatedKey("raft"),
     new ClusterBinding(wire, "raft", null),
     () => undefined,
   );
   const [typed, named] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
   finder.addAddress(typed!);
-  const beacon = { cluster: "raft", bye: false };
-  finder.hinted({ beacon, address: named!, heardMs: 0 } as unknown as Hint);
+  const beacon = { cluster: "raft", isShuttingDown: false };
+  finder.hinted({ beacon, address: named!, heardMs: 0 } as unknown as DiscoveredNode);
   finder.look(1_000);
   expect(asked).toEqual([
     [typed, undefined],

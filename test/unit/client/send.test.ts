@@ -237,7 +237,7 @@ async function copiesOf(arrivedMs: number, heardMs: number): Promise<readonly nu
   void client.send(LARGE, { timeoutMs: 60_000 }).catch(() => undefined);
   while (passedMs() < 8_000) {
     if (passedMs() >= heardMs) cluster.node(1).heardByClient = false;
-    else for (const one of cluster.met) Object.assign(one, { lastHeardMs: cluster.time.nowMs });
+    else for (const one of cluster.met) Object.assign(one, { lastContactMs: cluster.time.nowMs });
     await cluster.time.run(200);
   }
   return sent;

@@ -20,7 +20,11 @@ describe("beacons and questions", () => {
     const ids = Array.from({ length: 16 }, (_, at) => 984 + at);
     const names = { cluster: "x".repeat(32), userHost: "x".repeat(64), clusterId: bootId(1) };
     const beacon = beaconOf(999, { ...names, state: { type: "waiting", for: ids } });
-    const query = { voice: bootId(2), interface: "255.255.255.255", way: "broadcast" } as const;
+    const query = {
+      senderId: bootId(2),
+      interface: "255.255.255.255",
+      method: "broadcast",
+    } as const;
     const bytes = encodeQuery({ ...query, beacon });
     expect(decodeDiscovery(bytes)).toEqual({ type: "query", query: { ...query, beacon } });
   });

@@ -2,26 +2,30 @@
 
 import { describe, expect, it } from "vitest";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
-import { HEARD_MAX, HEARD_MS_MAX, HeardTable } from "../../../src/discovery/discovered-nodes.ts";
-import { SelfHearing } from "../../../src/discovery/multicast-probe.ts";
-import { HostLimit } from "../../../src/discovery/rate-limiter.ts";
+import {
+  MAX_DISCOVERED_NODES,
+  DISCOVERED_NODE_TTL_MS,
+  DiscoveredNodes,
+} from "../../../src/discovery/discovered-nodes.ts";
+import { MulticastProbe } from "../../../src/discovery/multicast-probe.ts";
+import { HostRateLimiter } from "../../../src/discovery/rate-limiter.ts";
 import { beaconOf, bootId } from "../../support/discovery/discovery-fixture.ts";
 
-function hint(beacon: Beacon, heardMs: number) {
-  return { beacon, address: { host: "10.0.0.8", port: beacon.port }, heardMs };
+function hint(beacon: Beacon, receivedMs: number) {
+  return { beacon, address: { host: "10.0.0.8", port: beacon.port }, receivedMs };
 }
 
 describe("what was heard", () => {
   it("is the latest of each process, and two claims of one id stand side by side", () => {
-    const table = new HeardTable();
+    const table = new DiscoveredNodes();
     table.add(hint(beaconOf(1), 1));
     table.add(hint(beaconOf(1, { bootId: bootId(77) }), 2));
     table.add(hint(beaconOf(1, { state: { type: "leader", term: 3 } }), 3));
-    expect(table.list(4).map(({ heardMs }) => heardMs)).toEqual([2, 3]);
+    expect(table.list(4).map(({ receivedMs }) => receivedMs)).toEqual([2, 3]);
   });
 
   it("keeps the address that others than this machine reach, however the voice comes", () => {
-    const table = new HeardTable();
+    const table = new DiscoveredNodes();
     const hosts = ["127.0.0.1", "10.0.0.8", "127.0.0.1", "10.0.0.9", "127.0.0.1"].map(
       (host, at) => {
         table.add({ ...hint(beaconOf(1), at), address: { host, port: 7_401 } });
@@ -32,28 +36,28 @@ describe("what was heard", () => {
   });
 
   it("is forgotten after a BYE and after two minutes of silence", () => {
-    const table = new HeardTable();
+    const table = new DiscoveredNodes();
     table.add(hint(beaconOf(1), 0));
     table.add(hint(beaconOf(2), 0));
-    table.add(hint(beaconOf(2, { bye: true }), 1));
-    expect(table.list(HEARD_MS_MAX).map(({ beacon }) => beacon.id)).toEqual([1]);
-    expect(table.list(HEARD_MS_MAX + 1)).toEqual([]);
+    table.add(hint(beaconOf(2, { isShuttingDown: true }), 1));
+    expect(table.list(DISCOVERED_NODE_TTL_MS).map(({ beacon }) => beacon.id)).toEqual([1]);
+    expect(table.list(DISCOVERED_NODE_TTL_MS + 1)).toEqual([]);
   });
 
   it("is bounded: the one heard longest ago makes room", () => {
-    const table = new HeardTable();
+    const table = new DiscoveredNodes();
     for (let at = 0; at < 1_000; at++) table.add(hint(beaconOf(1, { bootId: bootId(at) }), at));
-    expect(table.list(1_000)).toHaveLength(HEARD_MAX);
-    expect(table.list(1_000)[0]?.heardMs).toBe(1_000 - HEARD_MAX);
+    expect(table.list(1_000)).toHaveLength(MAX_DISCOVERED_NODES);
+    expect(table.list(1_000)[0]?.receivedMs).toBe(1_000 - MAX_DISCOVERED_NODES);
   });
 });
 
 describe("answers", () => {
-  const answered = (limit: HostLimit, host: string, asked: number, nowMs: number): number =>
-    Array.from({ length: asked }, () => limit.allows(host, nowMs)).filter(Boolean).length;
+  const answered = (limit: HostRateLimiter, host: string, asked: number, nowMs: number): number =>
+    Array.from({ length: asked }, () => limit.tryConsume(host, nowMs)).filter(Boolean).length;
 
   it("to one host are limited, and others are not held up by it", () => {
-    const limit = new HostLimit();
+    const limit = new HostRateLimiter();
     expect(answered(limit, "10.0.0.8", 1_000, 0)).toBe(64);
     expect(answered(limit, "10.0.0.9", 10, 0)).toBe(10);
     expect(answered(limit, "10.0.0.8", 1_000, 500)).toBe(32);
@@ -61,7 +65,7 @@ describe("answers", () => {
   });
 
   it("to all hosts together are limited, so that forged sources gain nothing", () => {
-    const limit = new HostLimit();
+    const limit = new HostRateLimiter();
     let sum = 0;
     for (let host = 0; host < 10_000; host++)
       sum += answered(limit, `10.0.${host >> 8}.${host & 255}`, 1, 0);
@@ -71,28 +75,28 @@ describe("answers", () => {
 
 describe("a machine that does not hear itself", () => {
   it("is reported after two tries, each with time to come back", () => {
-    const hearing = new SelfHearing();
-    hearing.sent("10.0.0.7", 0);
-    expect(hearing.deaf(["10.0.0.7"], 10_000)).toEqual([]);
-    hearing.sent("10.0.0.7", 1_000);
-    expect(hearing.deaf(["10.0.0.7"], 1_100)).toEqual([]);
-    expect(hearing.deaf(["10.0.0.7"], 1_250)).toEqual(["10.0.0.7"]);
-    expect(hearing.deaf(["127.0.0.1"], 1_250)).toEqual([]);
+    const hearing = new MulticastProbe();
+    hearing.recordSent("10.0.0.7", 0);
+    expect(hearing.blockedInterfaces(["10.0.0.7"], 10_000)).toEqual([]);
+    hearing.recordSent("10.0.0.7", 1_000);
+    expect(hearing.blockedInterfaces(["10.0.0.7"], 1_100)).toEqual([]);
+    expect(hearing.blockedInterfaces(["10.0.0.7"], 1_250)).toEqual(["10.0.0.7"]);
+    expect(hearing.blockedInterfaces(["127.0.0.1"], 1_250)).toEqual([]);
   });
 
   it("counts tries in quick succession as one", () => {
-    const hearing = new SelfHearing();
-    for (let at = 0; at < 100; at++) hearing.sent("10.0.0.7", at);
-    expect(hearing.deaf(["10.0.0.7"], 1_000)).toEqual([]);
+    const hearing = new MulticastProbe();
+    for (let at = 0; at < 100; at++) hearing.recordSent("10.0.0.7", at);
+    expect(hearing.blockedInterfaces(["10.0.0.7"], 1_000)).toEqual([]);
   });
 
   it("is not reported any more once it heard itself, nor when its interface is gone", () => {
-    const hearing = new SelfHearing();
+    const hearing = new MulticastProbe();
     for (const atMs of [0, 1_000, 2_000])
-      for (const address of ["10.0.0.7", "10.1.0.7"]) hearing.sent(address, atMs);
-    hearing.heard("10.0.0.7");
-    expect(hearing.deaf(["10.0.0.7", "10.1.0.7"], 9_000)).toEqual(["10.1.0.7"]);
-    hearing.keep([]);
-    expect(hearing.deaf(["10.0.0.7", "10.1.0.7"], 9_000)).toEqual([]);
+      for (const address of ["10.0.0.7", "10.1.0.7"]) hearing.recordSent(address, atMs);
+    hearing.recordEcho("10.0.0.7");
+    expect(hearing.blockedInterfaces(["10.0.0.7", "10.1.0.7"], 9_000)).toEqual(["10.1.0.7"]);
+    hearing.retainInterfaces([]);
+    expect(hearing.blockedInterfaces(["10.0.0.7", "10.1.0.7"], 9_000)).toEqual([]);
   });
 });

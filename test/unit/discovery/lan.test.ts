@@ -4,7 +4,11 @@ import { Socket } from "node:dgram";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
-import { REJOIN_MS, SCAN_MS, broadcastOf } from "../../../src/discovery/multicast-socket.ts";
+import {
+  REJOIN_INTERVAL_MS,
+  SCAN_INTERVAL_MS,
+  broadcastOf,
+} from "../../../src/discovery/multicast-socket.ts";
 import { boundSocket, freePort } from "../../support/sockets.ts";
 import {
   type Voice,
@@ -30,7 +34,7 @@ async function asking({ discovery }: Voice, holds: () => boolean): Promise<void>
 
 /** By which a node says who it is. */
 function questionOf(id: number): Uint8Array {
-  const query = { voice: bootId(99), interface: "10.0.0.9", way: "unicast" } as const;
+  const query = { senderId: bootId(99), interface: "10.0.0.9", method: "unicast" } as const;
   return encodeQuery({ ...query, beacon: beaconOf(id) });
 }
 
@@ -55,12 +59,12 @@ describe("without multicast", () => {
       socket.on("message", (datagram) => {
         const decoded = decodeDiscovery(datagram);
         if (typeof decoded === "string" || decoded.type !== "query") return;
-        if (decoded.query.way === "unicast") asked.add(socket);
+        if (decoded.query.method === "unicast") asked.add(socket);
       });
     const [dataPort, discoveryPort] = sockets.map((socket) => socket.address().port);
     const elsewhere = await voice(discoveryPort!, null, { peers: [`2=127.0.0.1:${dataPort}`] });
     await asking(elsewhere, () => asked.size === 2);
-    expect(elsewhere.discovery.report().ways).toEqual(["multicast", "peers"]);
+    expect(elsewhere.discovery.report().methods).toEqual(["multicast", "peers"]);
     for (const socket of sockets) socket.close();
   });
 
@@ -83,7 +87,7 @@ describe("without multicast", () => {
     for (const id of [2, 3])
       node.discovery.receive(encodeBeacon(beaconOf(id)), { host: "10.0.0.7", port: 1 });
     expect(idsHeard(node)).toEqual([3]);
-    expect(node.discovery.report().heard).toHaveLength(1);
+    expect(node.discovery.report().discovered).toHaveLength(1);
   });
 
   it("a node is looked for where its beacon came from, whatever that says", async () => {
@@ -173,13 +177,13 @@ describe("over time", () => {
     const node = await voice(port, beaconOf(1), {
       now: () => nowMs,
       after: (delayMs, run) => {
-        if (delayMs === SCAN_MS) scan = run;
+        if (delayMs === SCAN_INTERVAL_MS) scan = run;
         return () => {};
       },
     });
     const client = await voice(port, null);
     for (let round = 0; round < 3; round++) {
-      nowMs += REJOIN_MS;
+      nowMs += REJOIN_INTERVAL_MS;
       scan();
       client.hints.length = 0;
       await asking(client, () => idsHeard(client).includes(1));
@@ -210,7 +214,7 @@ describe("where the network refuses", () => {
     expect(client.discovery.report().problems).toEqual([
       expect.stringContaining(`cannot open UDP port ${port} for discovery`),
     ]);
-    expect(client.discovery.report().deaf).toEqual([]);
+    expect(client.discovery.report().multicastBlocked).toEqual([]);
     other.addMembership("239.255.82.70", "127.0.0.1");
     client.discovery.query();
     await heard;

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { parsePeer } from "../../../src/base/hosts.ts";
-import { expandPeer, parsePeers, PEERS_MAX } from "../../../src/discovery/peer-addresses.ts";
+import { expandPeer, parsePeers, MAX_PEERS } from "../../../src/discovery/peer-addresses.ts";
 import { systemResolve } from "../../../src/discovery/resolver.ts";
 
 describe("--peers", () => {
@@ -39,8 +39,8 @@ describe("--peers", () => {
       peers: [{ host: "lab" }],
       problems: [expect.any(String)],
     });
-    const many = parsePeers(Array.from({ length: PEERS_MAX + 1 }, (_, at) => `lab-${at}`));
-    expect(many.peers).toHaveLength(PEERS_MAX);
+    const many = parsePeers(Array.from({ length: MAX_PEERS + 1 }, (_, at) => `lab-${at}`));
+    expect(many.peers).toHaveLength(MAX_PEERS);
     expect(many.problems).toHaveLength(1);
   });
 });

@@ -7,7 +7,7 @@ import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../src/storage/directory/identity.ts";
 import { FOUNDING } from "../../support/storage/log-fixture.ts";
 
-type Said = Pick<NodeHello, "founding" | "children">;
+type Said = Pick<NodeHello, "bootstrapRecord" | "successors">;
 
 function childOf(of: BootstrapRecord, index: number, digit: string): BootstrapRecord {
   const founders = [{ id: 3, incarnation: digit.repeat(32) }];
@@ -18,7 +18,7 @@ function childOf(of: BootstrapRecord, index: number, digit: string): BootstrapRe
 
 const CHILD = childOf(FOUNDING, 20, "7");
 const ID = clusterIdOf(CHILD);
-const hears = (founding: BootstrapRecord): Said => ({ founding, children: [] });
+const hears = (founding: BootstrapRecord): Said => ({ bootstrapRecord: founding, successors: [] });
 const WAITS = [{ clusterId: ID, outlived: false }];
 const OUTLIVED = [{ clusterId: ID, outlived: true }];
 
@@ -38,16 +38,16 @@ describe("a member that hears a child of its cluster", () => {
   });
 
   it("waits for a child that another member knows", () => {
-    expect(childrenHeard([], FOUNDING, false, [{ founding: FOUNDING, children: WAITS }])).toEqual(
-      WAITS,
-    );
+    expect(
+      childrenHeard([], FOUNDING, false, [{ bootstrapRecord: FOUNDING, successors: WAITS }]),
+    ).toEqual(WAITS);
   });
 
   it("waits no more when it leads, or hears a member that did so since", () => {
     expect(childrenHeard(WAITS, FOUNDING, true, [])).toEqual(OUTLIVED);
-    const member = { founding: FOUNDING, children: OUTLIVED };
+    const member = { bootstrapRecord: FOUNDING, successors: OUTLIVED };
     expect(childrenHeard(WAITS, FOUNDING, false, [hears(CHILD), member])).toEqual(OUTLIVED);
-    const another = { founding: CHILD, children: OUTLIVED };
+    const another = { bootstrapRecord: CHILD, successors: OUTLIVED };
     expect(childrenHeard(WAITS, FOUNDING, false, [another])).toEqual(WAITS);
   });
 

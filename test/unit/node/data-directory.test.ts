@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
-import { openKey, startNode } from "../../../src/index.ts";
+import { unauthenticatedKey, startNode } from "../../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
 import { endOf } from "../../../src/node/shutdown.ts";
 import { systemClock, systemEntropy } from "../../../src/os/clock.ts";
@@ -197,7 +197,7 @@ it("leaves nothing behind, and what was there before as it was", async () => {
   onTestFinished(() => void other.close());
   const { port } = other.address();
   const dataDir = join(folder, "4");
-  const start = { key: openKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
+  const start = { key: unauthenticatedKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
   await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
   expect(existsSync(dataDir)).toBe(false);
   writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });

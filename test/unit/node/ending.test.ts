@@ -4,7 +4,7 @@
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { openKey, RaftClient, startNode } from "../../../src/index.ts";
+import { unauthenticatedKey, RaftClient, startNode } from "../../../src/index.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { NodeLoop } from "../../../src/node/event-loop.ts";
 import { Ending, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
@@ -54,7 +54,7 @@ describe("a fresh process that hears its id from another one", () => {
     const parts = {
       options: { dataDir: "d2" },
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
-      description: { hello: () => helloOf({ ...own, founding }) },
+      description: { hello: () => helloOf({ ...own, bootstrapRecord: founding }) },
       directory: { identity: { founding: null }, abandon: () => {} },
       peers: { freeId: () => 4, membership: null },
       endpoint: { connections: () => [], flush: () => {} },
@@ -114,7 +114,11 @@ const breaks: readonly (readonly [string, Break])[] = [
 describe("a broken invariant ends the node, with its reason, and not the program around it", () => {
   it.each(breaks)("when %s", async (_, breakIt) => {
     const dataDir = temporaryFolder("broken");
-    const here = { key: openKey("broken"), loopbackOnly: true, multicastPort: await freePort() };
+    const here = {
+      key: unauthenticatedKey("broken"),
+      loopbackOnly: true,
+      multicastPort: await freePort(),
+    };
     const options = { ...here, id: 1, founders: [1], port: 0, dataDir };
     const node = await startNode(options);
     if (!(node instanceof NodeLoop)) throw new Error("a node is a loop");

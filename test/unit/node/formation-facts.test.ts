@@ -2,32 +2,32 @@
 
 import { expect, it } from "vitest";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../../src/discovery/discovery.ts";
 import { formationFacts, otherTimings } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
-import { keyTagOf, openKey } from "../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
 
-const KEY = openKey(CLUSTER);
+const KEY = unauthenticatedKey(CLUSTER);
 
 const quiet: DiscoveryReport = {
   interfaces: ["10.0.0.7", "127.0.0.1"],
-  ways: ["multicast"],
-  heard: [],
-  deaf: [],
+  methods: ["multicast"],
+  discovered: [],
+  multicastBlocked: [],
   problems: [],
 };
 
-function hears(...heard: readonly Hint[]): DiscoveryReport {
-  return { ...quiet, heard };
+function hears(...heard: readonly DiscoveredNode[]): DiscoveryReport {
+  return { ...quiet, discovered: heard };
 }
 
-function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): Hint {
+function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): DiscoveredNode {
   const beacon = beaconOf(2, { keyTag: keyTagOf(KEY), ...parts });
-  return { beacon, address: { host, port: 7_402 }, heardMs: 0 };
+  return { beacon, address: { host, port: 7_402 }, receivedMs: 0 };
 }
 
 function formationOf(id: number): Formation {
@@ -38,7 +38,7 @@ function formationOf(id: number): Formation {
 function factsOf(
   formation: Formation,
   discovery: DiscoveryReport,
-  unmet: readonly Hint[] = [],
+  unmet: readonly DiscoveredNode[] = [],
 ): readonly Fact[] {
   const around = { discovery, key: KEY, ownHost: "10.0.0.7", cluster: null, unmet };
   return formationFacts(formation, around);
@@ -55,8 +55,8 @@ it("a founder suspects a firewall only where nothing was measured", () => {
 });
 
 it("another machine that is heard is named, never this one, where the own multicast is dropped", () => {
-  const tried = (...heard: readonly Hint[]): unknown =>
-    factsOf(formationOf(1), { ...hears(...heard), deaf: ["10.0.0.7"] });
+  const tried = (...heard: readonly DiscoveredNode[]): unknown =>
+    factsOf(formationOf(1), { ...hears(...heard), multicastBlocked: ["10.0.0.7"] });
   const own = [heardFrom("127.0.0.1"), heardFrom("10.0.0.7")];
   const deaf = { type: "own multicast unheard", interface: "10.0.0.7" };
   expect(tried(...own)).toEqual([{ ...deaf, tryHost: null }]);
@@ -75,7 +75,7 @@ it("who runs with other timings is named, and nobody else", () => {
 it("a founder that left before it had signed is waited for", () => {
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
   const formation = formationOf(1);
-  hear(formation, helloOf({ id: 2, founding: foundingRecord(CLUSTER, founders) }));
+  hear(formation, helloOf({ id: 2, bootstrapRecord: foundingRecord(CLUSTER, founders) }));
   expect(factsOf(formation, quiet)).toEqual([{ ...unheard, ids: [3] }]);
 });
 
@@ -95,9 +95,9 @@ it("a member is told of another key where it meets nobody, or where another memb
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
   const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
   expect(factsOf(member, other)).toEqual([fact]);
-  hear(member, helloOf({ id: 2, incarnation: "2a", founding: record, member: true }));
+  hear(member, helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, isMember: true }));
   expect(factsOf(member, other)).toEqual([]);
-  expect(factsOf(member, other, other.heard)).toEqual([fact]);
+  expect(factsOf(member, other, other.discovered)).toEqual([fact]);
 });
 
 it("nobody is told to begin anew while a cluster of this name has another key", () => {
@@ -107,7 +107,7 @@ it("nobody is told to begin anew while a cluster of this name has another key", 
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: id === 1 ? "old" : `${id}a` }));
   const renewed = formationOf(1);
   const founding = foundingRecord(CLUSTER, founders);
-  hear(renewed, helloOf({ id: 2, incarnation: "2a", founding, member: true }));
+  hear(renewed, helloOf({ id: 2, incarnation: "2a", bootstrapRecord: founding, isMember: true }));
   const types = (parts: Parameters<typeof beaconOf>[1]): readonly string[] =>
     factsOf(renewed, hears(heardFrom("10.0.0.8", parts))).map(({ type }) => type);
   expect(types({ ...key, cluster: "g4" })).toContain("older cluster");

@@ -43,10 +43,10 @@ const wipedTwo = (): Formation => founder(2, null, { incarnation: "2b" });
 
 /** What a founder says that has met node 1. */
 const metOne: typeof helloOf = (parts) =>
-  helloOf({ met: [{ id: 1, incarnation: "1a" }], ...parts });
+  helloOf({ connectedMembers: [{ id: 1, incarnation: "1a" }], ...parts });
 
-const signed = (id: NodeId): NodeHello => helloOf({ id, founding: R });
-const member = (id: NodeId): NodeHello => helloOf({ id, founding: R, member: true });
+const signed = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: R });
+const member = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: R, isMember: true });
 
 /** What people are told where that node hears these. */
 function told(
@@ -62,7 +62,7 @@ describe("signing", () => {
   it("is not finished by the successor of a founder that was wiped", () => {
     const one = founder(1, R);
     hear(one, signed(3));
-    hear(one, helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", founding: R }));
+    hear(one, helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", bootstrapRecord: R }));
     expect(one.member).toBe(false);
     hear(one, signed(2));
     expect(one.member).toBe(true);
@@ -75,11 +75,11 @@ describe("signing", () => {
     });
     hear(one, helloOf({ id: 2 }));
     hear(one, metOne({ id: 3 }));
-    hear(one, helloOf({ id: 3, met: [self!, two!, double!] }));
+    hear(one, helloOf({ id: 3, connectedMembers: [self!, two!, double!] }));
     hear(one, metOne({ id: 2 }));
-    hear(one, helloOf({ id: 3, met: [self!, double!] }));
+    hear(one, helloOf({ id: 3, connectedMembers: [self!, double!] }));
     expect(one.record).toBeNull();
-    hear(one, helloOf({ id: 3, met: [self!, two!] }));
+    hear(one, helloOf({ id: 3, connectedMembers: [self!, two!] }));
     expect(one.record).toEqual(R);
   });
 
@@ -89,16 +89,16 @@ describe("signing", () => {
       { founders: [1, 2, 3], by: [1, 3] },
       { founders: [1, 2], by: [2] },
     ];
-    const hellos = [metOne({ id: 2, founders: [1, 2] }), metOne({ id: 3 })];
+    const hellos = [metOne({ id: 2, initialVoters: [1, 2] }), metOne({ id: 3 })];
     expect(told(one, hellos)).toContainEqual({ type: "other founders", said });
     expect(one.record).toBeNull();
   });
 
   it("does not take a record of another incarnation or cluster, nor sign beside it", () => {
     const three = founder(3);
-    const other = helloOf({ id: 1, founding: recordOf("1a", "2a", "3b") });
+    const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
     expect(told(three, [helloOf({ id: 2 }), other])).toMatchObject([{ type: "two foundings" }]);
-    hear(three, helloOf({ id: 1, founding: { ...R, cluster: "g4" } }));
+    hear(three, helloOf({ id: 1, bootstrapRecord: { ...R, cluster: "g4" } }));
     expect(three.record).toBeNull();
   });
 
@@ -133,7 +133,7 @@ describe("what people are told", () => {
     [
       "a founder that only a peer hears",
       founder(1),
-      [helloOf({ id: 2, met: [{ id: 3, incarnation: "3a" }] })],
+      [helloOf({ id: 2, connectedMembers: [{ id: 3, incarnation: "3a" }] })],
       [{ type: "not between them", hears: 2, unheard: 3 }],
     ],
     [
@@ -190,13 +190,13 @@ describe("what people are told", () => {
     [
       "... that nobody can be let in, with two copies of three",
       founder(3, R, { incarnation: "3b" }),
-      [member(1), helloOf({ id: 2, incarnation: "2b", founding: R })],
+      [member(1), helloOf({ id: 2, incarnation: "2b", bootstrapRecord: R })],
       [{ type: "copied", id: 3, lost: [2, 3] }],
     ],
     [
       "... and to a wiped founder that such a copy has old data",
       wipedTwo(),
-      [helloOf({ id: 3, incarnation: "3b", founding: R })],
+      [helloOf({ id: 3, incarnation: "3b", bootstrapRecord: R })],
       [older],
     ],
   ])("%s", (_, formation, hellos, facts, cluster) => {
@@ -205,24 +205,32 @@ describe("what people are told", () => {
 
   it("says nothing of a dead founder's directory where its successor has signed", () => {
     const founding = recordOf("1a", "2b", "3a");
-    const successor = helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", founding });
+    const successor = helloOf({
+      id: 2,
+      incarnation: "2b",
+      bootId: "2b.1",
+      bootstrapRecord: founding,
+    });
     const one = founder(1);
     expect([told(one, [helloOf({ id: 2 }), successor]), one.record]).toEqual([[], founding]);
-    expect([told(one, [helloOf({ id: 3, founding })]), one.member]).toEqual([[], true]);
+    expect([told(one, [helloOf({ id: 3, bootstrapRecord: founding })]), one.member]).toEqual([
+      [],
+      true,
+    ]);
   });
 
   it("goes by the members in force, not by those who founded the cluster", () => {
     const members = inForce.map((one) => (one.id === 2 ? { ...one, incarnation: "2b" } : one));
     const cluster = { clusterId: null, members, lives: false };
     const one = memberOne();
-    const renewed = helloOf({ id: 2, incarnation: "2b", founding: R, member: true });
+    const renewed = helloOf({ id: 2, incarnation: "2b", bootstrapRecord: R, isMember: true });
     expect(told(one, [renewed, helloOf({ id: 3, incarnation: "3b" })], cluster)).toEqual([]);
     one.look(one.processes.filter((hello) => hello !== renewed));
     expect(told(one, [], cluster)).toMatchObject([{ ...older, otherMembers: [2] }]);
     // Of five founders two are left, and they are a majority of three.
     const five = recordOf("1a", "2a", "3a", "4a", "5a");
     const wiped = wipedTwo();
-    const holders = [1, 3].map((id) => helloOf({ id, founding: five, member: true }));
+    const holders = [1, 3].map((id) => helloOf({ id, bootstrapRecord: five, isMember: true }));
     expect(told(wiped, holders)).toMatchObject([{ type: "older cluster" }]);
     expect(told(wiped, [], cluster)).toMatchObject([{ type: "fenced" }]);
   });
@@ -235,7 +243,14 @@ describe("an id claimed twice", () => {
         ["2a", "2b", "2c"].flatMap((incarnation) =>
           ["x", "y"].flatMap((bootId) =>
             [0, 1_000, 60_000].map((uptimeMs) =>
-              helloOf({ id: 2, founding, member, incarnation, bootId, uptimeMs }),
+              helloOf({
+                id: 2,
+                bootstrapRecord: founding,
+                isMember: member,
+                incarnation,
+                bootId,
+                uptimeMs,
+              }),
             ),
           ),
         ),
@@ -249,14 +264,20 @@ describe("an id claimed twice", () => {
 
   const fresh = helloOf({ id: 2, bootId: "x", incarnation: "2x", uptimeMs: 60_000 });
   const late = helloOf({ id: 2, bootId: "y", incarnation: "2y", uptimeMs: 10_000 });
-  const signed = helloOf({ id: 2, bootId: "z", incarnation: "2a", uptimeMs: 1, founding: R });
-  const member = { ...signed, bootId: "m", incarnation: "2m", member: true };
+  const signed = helloOf({
+    id: 2,
+    bootId: "z",
+    incarnation: "2a",
+    uptimeMs: 1,
+    bootstrapRecord: R,
+  });
+  const member = { ...signed, bootId: "m", incarnation: "2m", isMember: true };
   const founderOf2 = { ...member, bootId: "f", incarnation: "2a", uptimeMs: 90_000 };
-  const elsewhere = { ...founderOf2, founding: recordOf("1b", "2a", "3b") };
+  const elsewhere = { ...founderOf2, bootstrapRecord: recordOf("1b", "2a", "3b") };
   const twin = helloOf({ id: 2, bootId: "t", incarnation: "2x", uptimeMs: 70_000 });
   const parent = { clusterId: clusterIdOf(R), index: 9, term: 1, chain: 1, earlier: [] };
-  const heir = { ...member, founding: { ...recordOf("1h"), parent } };
-  const copy = { ...member, founding: { ...recordOf("2m"), parent } };
+  const heir = { ...member, bootstrapRecord: { ...recordOf("1h"), parent } };
+  const copy = { ...member, bootstrapRecord: { ...recordOf("2m"), parent } };
   const together = helloOf({ id: 2, bootId: "w", incarnation: "2w", uptimeMs: 60_500 });
 
   it.each([

@@ -1,18 +1,18 @@
 /** What a node makes of those that it meets, and of a configuration that a member shows it. */
 
 import { expect, it } from "vitest";
-import type { Hint } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { Founding } from "../../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS, type NodeEdges } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { keyTagOf, openKey } from "../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, helloOf } from "../../support/node/bootstrap-fixture.ts";
 
-const KEY = openKey(CLUSTER);
+const KEY = unauthenticatedKey(CLUSTER);
 const FOUNDERS = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
 const RECORD = foundingRecord(CLUSTER, FOUNDERS);
 
@@ -55,15 +55,27 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   };
   const founding = new Founding(parts as unknown as NodeEdges);
   const show = (clusterId: string, shown: Configuration) => {
-    const hello = helloOf({ id: 1, clusterId, founding: RECORD, member: true, foundedMs: 42 });
+    const hello = helloOf({
+      id: 1,
+      clusterId,
+      bootstrapRecord: RECORD,
+      isMember: true,
+      createdAtMs: 42,
+    });
     return founding.takeFence(hello, { type: "fence", clusterId, term: 1, configuration: shown });
   };
   const hear = (hello: NodeHello) => {
     met.splice(0, Infinity, ...met.filter(({ bootId }) => bootId !== hello.bootId), hello);
     founding.heard(hello);
   };
-  const look = (...heard: readonly Hint[]) =>
-    founding.look({ interfaces: [], ways: [], heard, deaf: [], problems: [] });
+  const look = (...heard: readonly DiscoveredNode[]) =>
+    founding.look({
+      interfaces: [],
+      methods: [],
+      discovered: heard,
+      multicastBlocked: [],
+      problems: [],
+    });
   return { founding, formation, identity, core, done, met, hear, show, look };
 }
 
@@ -82,7 +94,8 @@ it("whoever falls silent is told to the others at once: they sign with nobody wh
 it("a founder is said to be met, also where all have signed before this node looks around", () => {
   const { done, hear } = setUp(1);
   for (const record of [null, RECORD])
-    for (const id of [2, 3]) hear(helloOf({ id, founding: record, met: FOUNDERS.slice(0, 1) }));
+    for (const id of [2, 3])
+      hear(helloOf({ id, bootstrapRecord: record, connectedMembers: FOUNDERS.slice(0, 1) }));
   expect(done.filter((what) => what !== "hello")).toEqual(["met", "met", "founded"]);
 });
 
@@ -100,9 +113,9 @@ it("a cluster lives from when one of its nodes that are here has known a leader"
   const hears = (bootId: string, leader: number | null): string | undefined => {
     const state = { type: "member", term: 1, leader } as const;
     const beacon = beaconOf(1, { keyTag: keyTagOf(KEY), clusterId: "A", bootId, state });
-    return look({ beacon, address: { host: "10.0.0.1", port: 7_401 }, heardMs: 0 })[0]?.type;
+    return look({ beacon, address: { host: "10.0.0.1", port: 7_401 }, receivedMs: 0 })[0]?.type;
   };
-  hear(helloOf({ id: 1, clusterId: "A", founding: RECORD, member: true }));
+  hear(helloOf({ id: 1, clusterId: "A", bootstrapRecord: RECORD, isMember: true }));
   const before = hears("1a.1", 1);
   show("A", configuration(5, [1, 2, 3]));
   const told = [

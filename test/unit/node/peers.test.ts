@@ -17,7 +17,12 @@ const NOW_MS = 10_000;
 function met(id: number, host = `10.0.0.${id}`, parts = {}, lastHeardMs = 0): Connection {
   const hello = helloOf({ id, ...parts });
   const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
-  return { remote, rttMs: 0.2, lastHeardMs, unansweredMs: Infinity } as Connection;
+  return {
+    remote,
+    rttMs: 0.2,
+    lastContactMs: lastHeardMs,
+    unansweredSinceMs: Infinity,
+  } as Connection;
 }
 
 /** What node 1 knows, on 10.0.0.1, at 10,000 ms. `members`: of its cluster; null: it has none. */
@@ -55,7 +60,7 @@ it.each([
   ["a member", [{ id: 2, incarnation: "2a" }]],
   ["a node that waits outside", null],
 ])("%s takes orders from its own machine and from those that run members", (_who, members) => {
-  const { peers } = setUp([met(2, "10.0.0.2", { member: true }), met(5)], members);
+  const { peers } = setUp([met(2, "10.0.0.2", { isMember: true }), met(5)], members);
   const hosts = ["127.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.5", "10.0.0.11"];
   const may = hosts.map((host) => peers.mayOperate(met(9, host)));
   expect(may).toEqual([true, true, true, false, false]);

@@ -96,7 +96,12 @@ function append(
   records: readonly Uint8Array[],
 ): Extract<Frame, { type: "raft" }> {
   const bytes = new Uint8Array(records.flatMap((one) => [...one]));
-  return { type: "raft", message: appendMessage(2, prevIndex, prevTerm, []), prevChain, bytes };
+  return {
+    type: "raft",
+    message: appendMessage(2, prevIndex, prevTerm, []),
+    prevChecksum: prevChain,
+    bytes,
+  };
 }
 
 function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<typeof append>) {
@@ -195,7 +200,7 @@ describe("a node that remembers wrong terms", () => {
     expect(wrong([1, 0, 2], 3)).toThrow(WRONG);
     expect(wrong([1, 1, 1], 4)).toThrow(WRONG);
     const { core, log } = follower(held, [1, 1, 1], null);
-    const check = { type: "check", index: 3, term: 2, chain: chainOf(third) } as const;
+    const check = { type: "check", index: 3, term: 2, checksum: chainOf(third) } as const;
     expect(() => new ChainCheck(core, log).differs(check)).toThrow(WRONG);
   });
 });
@@ -236,7 +241,7 @@ describe("a leader's send order", () => {
   it("becomes one frame, and the core learns what really went out", () => {
     const { told, frames } = fulfil();
     const message = { prevIndex: 1, prevTerm: 1, round: 7 };
-    expect(frames).toMatchObject([{ type: "raft", prevChain: 9, message, bytes: second }]);
+    expect(frames).toMatchObject([{ type: "raft", prevChecksum: 9, message, bytes: second }]);
     expect(told).toEqual([[2, 2, 1, 2, second.length, 5]]);
   });
 
@@ -255,7 +260,7 @@ describe("a leader's send order", () => {
 
   it("beyond the log becomes an empty probe with the chain at prevIndex", () => {
     const { told, frames } = fulfil({ fromIndex: 4 });
-    expect(frames).toMatchObject([{ prevChain: 77, message: { prevIndex: 3 } }]);
+    expect(frames).toMatchObject([{ prevChecksum: 77, message: { prevIndex: 3 } }]);
     expect(told).toEqual([[2, 2, 3, 3, 0, 5]]);
   });
 
@@ -270,7 +275,7 @@ describe("the comparison of committed chains", () => {
     const { core, log } = follower([first, second], [1, 1], null);
     const check = new ChainCheck(core, log);
     const at = (index: number, chain: number) =>
-      ({ type: "check", index, term: 1, chain }) as const;
+      ({ type: "check", index, term: 1, checksum: chain }) as const;
     expect(check.differs(at(2, chainOf(second)))).toBe(false);
     expect(check.differs(at(2, chainOf(second) ^ 1))).toBe(true);
     expect(check.differs(at(3, 1))).toBe(false);
@@ -284,7 +289,7 @@ describe("the comparison of committed chains", () => {
     const { core, log, done } = follower([first, second, third], [1, 1, 2], null);
     const check = new ChainCheck(core, log);
     const differs = (chain: number): boolean =>
-      check.differs({ type: "check", index: 2, term: 1, chain });
+      check.differs({ type: "check", index: 2, term: 1, checksum: chain });
     check.letGo(9);
     expect([differs(chainOf(second) ^ 1), differs(chainOf(second))]).toEqual([true, false]);
     check.letGo(9);

@@ -11,7 +11,7 @@ const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
 /** Returns a node that waits for clusters A and B, and last had contact with A `ageMs` ago. */
 function waitingNode(ageMs: number) {
   const identity: { children: readonly Child[] } = { children: WAITING };
-  const connection = { remote: { hello: { clusterId: "A" } }, lastHeardMs: NOW_MS - ageMs };
+  const connection = { remote: { hello: { clusterId: "A" } }, lastContactMs: NOW_MS - ageMs };
   const founding = new Founding({
     clock: { monotonicMs: () => NOW_MS },
     directory: { identity, writeChildren: (children: Child[]) => (identity.children = children) },

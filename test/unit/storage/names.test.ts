@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from "vitest";
 import { packedBytes } from "../../../src/base/schema.ts";
-import { FRAME_BYTES_MAX } from "../../../src/protocol/frames.ts";
+import { MAX_FRAME_BYTES } from "../../../src/protocol/frames.ts";
 import type { LeaseChange, LeaseKind } from "../../../src/protocol/leases.ts";
 import { type LeaseSnapshot, LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { initialStateOf } from "../../../src/storage/directory/identity.ts";
@@ -174,7 +174,7 @@ describe("a full table", () => {
     const [configuration] = head.snapshot.configurations;
     const message = { type: "installSnapshot", ...at, configuration: configuration! } as const;
     const frame = encodeFrame({ type: "raft", message, bytes });
-    expect(packedBytes(frame)).toBeLessThan(FRAME_BYTES_MAX);
+    expect(packedBytes(frame)).toBeLessThan(MAX_FRAME_BYTES);
   });
 });
 

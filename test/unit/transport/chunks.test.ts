@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { LinkFrame } from "../../../src/protocol/frames.ts";
-import { takeWireMemory } from "../../../src/transport/buffer-pool.ts";
+import { acquireBuffer } from "../../../src/transport/buffer-pool.ts";
 import { ChunkReceiver } from "../../../src/transport/chunk-receiver.ts";
 import { ChunkSender } from "../../../src/transport/chunk-sender.ts";
 import { FlowControl } from "../../../src/transport/flow-control.ts";
@@ -13,9 +13,13 @@ import { append, metPair } from "../../support/transport/transport-fixture.ts";
 const WINDOW_BYTES = 20_000;
 type Chunk = Extract<LinkFrame, { type: "chunk" }>;
 
-/** `heldBytes`: of clients; without it streams need no turn. */
+/** `pendingRequestBytes`: of clients; without it streams need no turn. */
 function flow(bytesMax = 64 * 1_048_576, heldBytes: (() => number) | null = null): FlowControl {
-  return new FlowControl({ windowBytes: WINDOW_BYTES, bytesMax, heldBytes });
+  return new FlowControl({
+    windowBytes: WINDOW_BYTES,
+    maxBytes: bytesMax,
+    pendingRequestBytes: heldBytes,
+  });
 }
 
 function receiverFor(shared: FlowControl): ChunkReceiver {
@@ -29,7 +33,7 @@ function stage(unaskedBytes?: number, shared = flow()) {
   const whole: Uint8Array[] = [];
   const leave = (nowMs: number, windowBytes = WINDOW_BYTES, backgroundParts = 0): Chunk[] => {
     const chunks: Chunk[] = [];
-    sender.pump(nowMs, 20, windowBytes, (chunk) => chunks.push(chunk), backgroundParts);
+    sender.emitChunks(nowMs, 20, windowBytes, (chunk) => chunks.push(chunk), backgroundParts);
     return chunks;
   };
   return {
@@ -41,7 +45,7 @@ function stage(unaskedBytes?: number, shared = flow()) {
     exchange: (nowMs: number, isLost: (chunk: Chunk) => boolean = () => false): Chunk[] => {
       const chunks = leave(nowMs);
       for (const chunk of chunks) {
-        const result = isLost(chunk) ? null : receiver.accept(chunk, nowMs);
+        const result = isLost(chunk) ? null : receiver.handleChunk(chunk, nowMs);
         if (result instanceof Uint8Array) whole.push(result);
       }
       return chunks;
@@ -84,23 +88,23 @@ describe("a chunk stream", () => {
         const whole: Uint8Array[] = [];
         let wire: Chunk[] = [];
         let nowMs = 0;
-        while (sender.busy && nowMs < 100_000) {
+        while (sender.isBusy && nowMs < 100_000) {
           nowMs += 1;
-          const givenUp = sender.pump(nowMs, 20, WINDOW_BYTES, (chunk) => {
+          const givenUp = sender.emitChunks(nowMs, 20, WINDOW_BYTES, (chunk) => {
             for (let i = 0; i < copies; i++) if (random() >= loss) wire.push(chunk);
           });
           expect(givenUp).toBe(0);
           const arriving = wire.filter(() => random() < 0.5).toSorted(() => random() - 0.5);
           wire = wire.filter((chunk) => !arriving.includes(chunk));
           for (const chunk of arriving) {
-            const result = receiver.accept(chunk, nowMs);
+            const result = receiver.handleChunk(chunk, nowMs);
             if (result instanceof Uint8Array) whole.push(result);
           }
           receiver.takeAcks((ack) => {
             if (random() >= loss) sender.handleAck(ack, nowMs, 3);
           });
         }
-        expect(sender.busy).toBe(false);
+        expect(sender.isBusy).toBe(false);
         const inOrder = (all: readonly Uint8Array[]) =>
           all.map((bytes) => Buffer.from(bytes).toString("hex")).toSorted();
         expect(inOrder(whole)).toEqual(inOrder(frames));
@@ -115,26 +119,26 @@ describe("a chunk stream", () => {
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
     const size = { totalBytes: 2_000_000, partBytes: 1_000 };
     const chunk = { type: "chunk", stream: 1, ...size, part: 0, bytes: new Uint8Array(1_000) };
-    const accept = (at: ChunkReceiver) => at.accept(chunk as Chunk, 1);
+    const accept = (at: ChunkReceiver) => at.handleChunk(chunk as Chunk, 1);
     expect(accept(first)).toBeNull();
     expect(accept(second)).toBe("chunk: too much unfinished in all");
-    first.forget(Infinity);
+    first.expireStalled(Infinity);
     expect(accept(second)).toBeNull();
-    expect(second.forget(20_000)).toBe(1);
+    expect(second.expireStalled(20_000)).toBe(1);
     expect(shared.bytes).toBe(0);
   });
 
   it("gives the memory of a frame back when all of it has arrived, or when it is not taken", () => {
     const { sender, sent, hears } = stage();
-    const [bytes, same] = [takeWireMemory(200_000), takeWireMemory(200_000)];
+    const [bytes, same] = [acquireBuffer(200_000), acquireBuffer(200_000)];
     for (const one of [bytes, same]) expect(sender.add(one, "one", 60_000, 0)).toBe(true);
-    expect(takeWireMemory(200_000).buffer).toBe(same.buffer);
+    expect(acquireBuffer(200_000).buffer).toBe(same.buffer);
     sent(1, 1_000_000);
-    expect(takeWireMemory(200_000).buffer).not.toBe(bytes.buffer);
+    expect(acquireBuffer(200_000).buffer).not.toBe(bytes.buffer);
     hears(2, 1, 0, [0b0111]);
-    expect(takeWireMemory(200_000).buffer).not.toBe(bytes.buffer);
+    expect(acquireBuffer(200_000).buffer).not.toBe(bytes.buffer);
     hears(3, 1, 4);
-    expect(takeWireMemory(200_000).buffer).toBe(bytes.buffer);
+    expect(acquireBuffer(200_000).buffer).toBe(bytes.buffer);
   });
 
   it("that has to wait asks with one part now and then, and those behind it wait with it", () => {
@@ -158,7 +162,7 @@ describe("a chunk stream", () => {
     const { sender, whole, exchange, acknowledge } = stage();
     const all = Array.from({ length: 100 }, (_, i) => i + 1);
     for (const i of all) sender.add(new Uint8Array(150).fill(i), null, 100, 0);
-    for (let nowMs = 0; nowMs <= 200 && sender.busy; nowMs += 0.2) {
+    for (let nowMs = 0; nowMs <= 200 && sender.isBusy; nowMs += 0.2) {
       const chunks = exchange(nowMs, ({ stream }) => stream === 1 && nowMs < 15);
       expect(new Set(chunks.map(({ stream }) => stream)).size).toBeLessThanOrEqual(16);
       acknowledge(nowMs);
@@ -188,8 +192,11 @@ describe("a chunk stream", () => {
   ])("of %s and %d bytes: is its first part answered?", (_, totalBytes, held, isAnswered) => {
     const receiver = receiverFor(flow(undefined, held));
     const bytes = new Uint8Array(1_000);
-    receiver.accept({ type: "chunk", stream: 1, totalBytes, partBytes: 1_000, part: 0, bytes }, 0);
-    expect(receiver.owesAcks).toBe(isAnswered);
+    receiver.handleChunk(
+      { type: "chunk", stream: 1, totalBytes, partBytes: 1_000, part: 0, bytes },
+      0,
+    );
+    expect(receiver.hasPendingAcks).toBe(isAnswered);
   });
 
   it("leaves in one copy where the one before it met mere silence", () => {
@@ -210,9 +217,9 @@ describe("a chunk stream", () => {
       hears(2, i % 5, 0, Array<number>(i % 20).fill(0), i % 2);
       hears(2, 2 + i, 0xffff_ffff);
     }
-    expect(sender.busy).toBe(true);
+    expect(sender.isBusy).toBe(true);
     hears(2, 1, 0xffff_ffff, Array<number>(9).fill(0));
-    expect(sender.busy).toBe(false);
+    expect(sender.isBusy).toBe(false);
     expect(sender.nextDeadlineMs()).toBe(Number.POSITIVE_INFINITY);
   });
 });

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { decode, encode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import { introduction, type NodeHello } from "../../../src/protocol/hello.ts";
+import { peerInfoSchema, type NodeHello } from "../../../src/protocol/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -13,7 +13,7 @@ import {
   responses as responseKinds,
 } from "../../../src/protocol/requests.ts";
 import {
-  decodeAnyBody,
+  decodeBodyWithSchema,
   decodeBody,
   decodeLargeFrame,
   encodeFrame,
@@ -46,20 +46,20 @@ describe("a hello", () => {
       bootId: hex16(2),
       bootCount: big,
       clusterId: hex16(3),
-      founding: { cluster: "x".repeat(32), founders: pairs, parent },
-      foundedMs: big,
+      bootstrapRecord: { cluster: "x".repeat(32), founders: pairs, parent },
+      createdAtMs: big,
       lastIndex: big,
-      member: true,
-      founders: pairs.map((p) => p.id),
+      isMember: true,
+      initialVoters: pairs.map((p) => p.id),
       timings: { heartbeatMs: 5_000, electionMinMs: 60_000, electionMaxMs: 60_000 },
-      met: pairs,
+      connectedMembers: pairs,
       version: "1".repeat(32),
       addresses: pairs.slice(0, 4).map(() => ({ host: "255.255.255.255", port: 65_535 })),
       receiveWindowBytes: 0xffff_ffff,
       userHost: "x".repeat(64),
       uptimeMs: big,
       dataDir: "d".repeat(128),
-      children: [],
+      successors: [],
     };
     const encoded = encodeFrame({
       type: "introduction",
@@ -67,7 +67,7 @@ describe("a hello", () => {
       introduction: introductionOf(said),
     });
     expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThan(1_200 - 84);
-    const read = decode(introduction, encode(introduction, introductionOf(said)));
+    const read = decode(peerInfoSchema, encode(peerInfoSchema, introductionOf(said)));
     expect(read).toEqual(introductionOf({ ...said, dataDir: told }));
   });
 });
@@ -81,9 +81,9 @@ function datagramOf(type: string): Uint8Array {
 it.each([
   ["append", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
   ["answer", encodeResponse(responses[0]!), decodeResponse, (b) => decode(responseKinds, b)],
-  ["datagram", pack([1, 2, ...exchanges.map(encodeFrame)]), decodeBody, decodeAnyBody],
-  ["append frame", datagramOf("append"), decodeBody, decodeAnyBody],
-  ["appendReply", datagramOf("appendReply"), decodeBody, decodeAnyBody],
+  ["datagram", pack([1, 2, ...exchanges.map(encodeFrame)]), decodeBody, decodeBodyWithSchema],
+  ["append frame", datagramOf("append"), decodeBody, decodeBodyWithSchema],
+  ["appendReply", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
 ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
   "an %s that is changed or cut anywhere is read by hand as by its schema",
   (_, whole, byHand, bySchema) => {
@@ -104,9 +104,9 @@ it.each(["d\nd", "d".repeat(129), "\u202ed"])(
   "a directory that cannot be shown is none, and the hello stands: %j",
   (directory) => {
     const dialing = introductionOf({ ...HELLO, dataDir: null });
-    const [bootId, window, fields] = introduction.write(dialing) as MsgpackValue[];
+    const [bootId, window, fields] = peerInfoSchema.write(dialing) as MsgpackValue[];
     const odd = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
-    expect(decode(introduction, pack([bootId!, window!, odd]))).toEqual(dialing);
+    expect(decode(peerInfoSchema, pack([bootId!, window!, odd]))).toEqual(dialing);
   },
 );
 
@@ -117,7 +117,7 @@ describe("hostile bytes", () => {
   /** Behind the fields of a hello, as a later version would say more. */
   const laterOf = (field: Uint8Array) => {
     const window = { receiveWindowBytes: 2 ** 31 };
-    const dialing = encode(introduction, introductionOf({ ...HELLO, ...window }));
+    const dialing = encode(peerInfoSchema, introductionOf({ ...HELLO, ...window }));
     dialing[26] = 18;
     return Uint8Array.of(...dialing, ...field);
   };
@@ -149,7 +149,7 @@ describe("hostile bytes", () => {
     const startMs = performance.now();
     expect(decodeBody(bodyOf(value))).toBeTypeOf("string");
     expect(decodeLargeFrame(value)).toBeTypeOf("string");
-    expect(decode(introduction, later)).toBeTypeOf("string");
+    expect(decode(peerInfoSchema, later)).toBeTypeOf("string");
     noteIfSlow("rejecting a hostile frame (ms)", performance.now() - startMs, 1_000);
   });
 
@@ -157,7 +157,7 @@ describe("hostile bytes", () => {
     ["a number", Uint8Array.of(7)],
     ["a list of texts", Uint8Array.of(0x92, 0xa1, 0x41, 0xa1, 0x42)],
   ])("%s as a later field of a hello are passed over", (_, value) => {
-    expect(decode(introduction, laterOf(value))).toBeTypeOf("object");
+    expect(decode(peerInfoSchema, laterOf(value))).toBeTypeOf("object");
   });
 
   it.each([
@@ -208,7 +208,7 @@ describe("hostile bytes", () => {
   });
 
   it("one bad frame drops its whole datagram, and no frame of it is delivered", () => {
-    const good: Frame = { type: "check", index: 1, term: 1, chain: 1 };
+    const good: Frame = { type: "check", index: 1, term: 1, checksum: 1 };
     expect(decodeBody(Uint8Array.from(pack([1, null, encodeFrame(good), [99]])))).toBe(
       "unknown type",
     );

@@ -5,32 +5,32 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { encodeRequest, encodeResponse } from "../../../src/protocol/requests.ts";
-import { hexOf } from "../../../src/transport/bytes.ts";
-import { connectionKeys, pairOf, sharedSecret } from "../../../src/transport/crypto.ts";
+import { toHex } from "../../../src/transport/bytes.ts";
+import { deriveSessionKeys, keyPairFrom, sharedSecret } from "../../../src/transport/crypto.ts";
 import {
   WIRE_VERSION,
-  kinds,
+  MESSAGE_TYPE,
   readHeader,
-  sealDatagram,
-  writeOpening,
-  writeShort,
+  encryptDatagram,
+  writeInitiationCleartext,
+  writeCookieMessage,
 } from "../../../src/transport/datagram.ts";
 import { parseKeyFile } from "../../../src/transport/key-file.ts";
-import { REPLAY_WINDOW, ReplayWindow } from "../../../src/transport/replay-window.ts";
+import { REPLAY_WINDOW_SIZE, ReplayWindow } from "../../../src/transport/replay-window.ts";
 
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
 const body = new TextEncoder().encode("hello");
 const parsed = parseKeyFile(`raft key 1\ncluster test\nsecret ${"01".repeat(32)}\n`);
 if (!parsed.ok || parsed.key.node === null) throw new Error("no key");
-const { client, nodes, node } = parsed.key;
-const [opener, asked] = [pairOf(filled(2)), pairOf(filled(3))];
+const { client, staticPublicKey: nodes, node } = parsed.key;
+const [opener, asked] = [keyPairFrom(filled(2)), keyPairFrom(filled(3))];
 const cookie = filled(4, 16);
 const connection = 0x0a0b0c0d;
-const said = writeOpening(connection, opener.publicKey);
+const said = writeInitiationCleartext(connection, opener.publicKey);
 const shared = [sharedSecret(opener, asked.publicKey)!, sharedSecret(opener, nodes)!];
-const [fromOpener, fromAsked] = connectionKeys(client, shared, [asked.publicKey, cookie, said]);
-const header = { kind: kinds.data, connection: 0x04040404, counter: 2 };
-const sealed = sealDatagram(fromOpener, header, body);
+const [fromOpener, fromAsked] = deriveSessionKeys(client, shared, [asked.publicKey, cookie, said]);
+const header = { type: MESSAGE_TYPE.data, sessionIndex: 0x04040404, counter: 2 };
+const sealed = encryptDatagram(fromOpener, header, body);
 
 describe("the test vectors", () => {
   const promised = (name: string, file = "WIRE.md"): string => {
@@ -49,22 +49,32 @@ describe("the test vectors", () => {
     ["nodes' public", nodes],
     ["opener's public", opener.publicKey],
     ["asked's public", asked.publicKey],
-    ["ASK", writeShort(client, kinds.ask, connection, [])],
-    ["COOKIE", writeShort(client, kinds.cookie, connection, [asked.publicKey, cookie])],
+    ["ASK", writeCookieMessage(client, MESSAGE_TYPE.cookieRequest, connection, [])],
+    [
+      "COOKIE",
+      writeCookieMessage(client, MESSAGE_TYPE.cookieReply, connection, [asked.publicKey, cookie]),
+    ],
     ["client K->", fromOpener.export()],
     ["client K<-", fromAsked.export()],
     [
       "OPEN",
-      sealDatagram(fromOpener, { ...header, kind: kinds.open, counter: 1 }, body, {
-        said,
+      encryptDatagram(fromOpener, { ...header, type: MESSAGE_TYPE.initiation, counter: 1 }, body, {
+        cleartext: said,
         cookie,
         roleKey: client,
       }),
     ],
-    ["ACCEPT", sealDatagram(fromAsked, { kind: kinds.accept, connection, counter: 7 }, body)],
+    [
+      "ACCEPT",
+      encryptDatagram(
+        fromAsked,
+        { type: MESSAGE_TYPE.response, sessionIndex: connection, counter: 7 },
+        body,
+      ),
+    ],
     ["DATA", sealed],
   ])("of WIRE.md: %s", (name, bytes) => {
-    expect(hexOf(bytes)).toBe(promised(name));
+    expect(toHex(bytes)).toBe(promised(name));
   });
 
   const client16 = "05".repeat(16);
@@ -113,7 +123,7 @@ describe("the test vectors", () => {
       }),
     ],
   ])("of CLIENT.md: %s", (name, bytes) => {
-    expect(hexOf(bytes)).toBe(promised(name, "CLIENT.md"));
+    expect(toHex(bytes)).toBe(promised(name, "CLIENT.md"));
   });
 });
 
@@ -124,8 +134,11 @@ describe("a sealed datagram", () => {
     ["version", (d: Uint8Array) => d.with(2, WIRE_VERSION + 1)],
     ["kind", (d: Uint8Array) => d.with(3, 9)],
     ["counter", (d: Uint8Array) => d.with(8, 255)],
-    ["length", (d: Uint8Array) => d.with(3, kinds.ask)],
-    ["short", (d: Uint8Array) => Buffer.concat([d.with(3, kinds.open), Buffer.alloc(46)])],
+    ["length", (d: Uint8Array) => d.with(3, MESSAGE_TYPE.cookieRequest)],
+    [
+      "short",
+      (d: Uint8Array) => Buffer.concat([d.with(3, MESSAGE_TYPE.initiation), Buffer.alloc(46)]),
+    ],
   ])("is dropped before any crypto: %s", (reason, change) => {
     expect(readHeader(change(sealed))).toBe(reason);
   });
@@ -135,11 +148,17 @@ describe("the replay window", () => {
   it("lets each counter through once, as a set of all counters would, unless it is older than the window", () => {
     // Each counter lies at a distance from the highest so far, mostly at the edge of a 32-bit word
     // of the bitmap or of the window itself.
-    const edge = fc.constantFrom(0, 32, REPLAY_WINDOW - 32, REPLAY_WINDOW, REPLAY_WINDOW + 32);
+    const edge = fc.constantFrom(
+      0,
+      32,
+      REPLAY_WINDOW_SIZE - 32,
+      REPLAY_WINDOW_SIZE,
+      REPLAY_WINDOW_SIZE + 32,
+    );
     const distance = fc.oneof(
       fc.tuple(edge, fc.integer({ min: -2, max: 2 })).map(([at, offset]) => at + offset),
       fc.nat(40),
-      fc.nat(3 * REPLAY_WINDOW),
+      fc.nat(3 * REPLAY_WINDOW_SIZE),
     );
     const steps = fc.array(fc.tuple(fc.constantFrom(1, -1, -1), distance), {
       maxLength: 400,
@@ -153,7 +172,7 @@ describe("the replay window", () => {
         let highest = 0;
         for (const [direction, by] of moves) {
           const counter = Math.max(1, (highest || start) + direction * by);
-          const fresh = !seen.has(counter) && counter + REPLAY_WINDOW > highest;
+          const fresh = !seen.has(counter) && counter + REPLAY_WINDOW_SIZE > highest;
           expect(window.isFresh(counter)).toBe(fresh);
           if (!fresh) continue;
           window.record(counter);

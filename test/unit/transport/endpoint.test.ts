@@ -3,10 +3,10 @@
 import { seededRandom } from "../../../src/base/random.ts";
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { kinds } from "../../../src/transport/datagram.ts";
-import { IDLE_MS } from "../../../src/transport/endpoint.ts";
-import { CLIENTS_MAX } from "../../../src/transport/connection-table.ts";
-import { hexOf } from "../../../src/transport/bytes.ts";
+import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
+import { IDLE_TIMEOUT_MS } from "../../../src/transport/endpoint.ts";
+import { MAX_CLIENT_CONNECTIONS } from "../../../src/transport/connection-table.ts";
+import { toHex } from "../../../src/transport/bytes.ts";
 import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
@@ -29,7 +29,7 @@ function pattern(length: number, seed: number): Uint8Array {
 /** The same but for large bytes, whose comparison by `toEqual` is slow. */
 function outlineOf(frame: Frame): unknown {
   if (frame.type !== "raft" || frame.bytes === undefined) return frame;
-  return { ...frame, bytes: hexOf(createHash("sha256").update(frame.bytes).digest()) };
+  return { ...frame, bytes: toHex(createHash("sha256").update(frame.bytes).digest()) };
 }
 
 describe("frames between met nodes", () => {
@@ -85,7 +85,7 @@ describe("frames between met nodes", () => {
     }
     expect(toB.rttMs).toBeGreaterThan(19);
     expect(toB.rttMs).toBeLessThan(24);
-    expect(network.nowMs - toB.lastHeardMs).toBeLessThan(60);
+    expect(network.nowMs - toB.lastContactMs).toBeLessThan(60);
   });
 });
 
@@ -196,7 +196,7 @@ describe("clients", () => {
     // The last thing that it said is answered.
     network.run(100);
     const before = node.endpoint.counters.datagramsOut;
-    network.run(IDLE_MS + 2_000);
+    network.run(IDLE_TIMEOUT_MS + 2_000);
     expect(node.endpoint.counters.datagramsOut).toBe(before);
     expect(node.endpoint.connections()).toEqual([]);
     network.move(client, client.address);
@@ -206,7 +206,7 @@ describe("clients", () => {
 
   it("are at most 4,096 at a node: the longest silent of the machine with the most leaves", () => {
     const { network, node } = oneNode();
-    for (let i = 0; i < CLIENTS_MAX + 5; i++) {
+    for (let i = 0; i < MAX_CLIENT_CONNECTIONS + 5; i++) {
       const address = { host: i === 0 ? "10.0.1.2" : "10.0.1.1", port: 1_000 + i };
       const client = network.client({ boot: 9, address, seed: i });
       client.endpoint.dial(node.address, network.nowMs);
@@ -215,7 +215,7 @@ describe("clients", () => {
       node.endpoint.receive(network.seen.at(-1)!.datagram, address, network.nowMs);
       network.stop(client);
     }
-    expect(node.endpoint.connections().length).toBe(CLIENTS_MAX);
+    expect(node.endpoint.connections().length).toBe(MAX_CLIENT_CONNECTIONS);
     expect(node.endpoint.counters.dropped["too many clients"]).toBe(5);
     const hosts = node.endpoint.connections().map(({ remote }) => remote.address.host);
     expect(hosts.filter((host) => host === "10.0.1.2").length).toBe(1);
@@ -227,7 +227,11 @@ describe("clients", () => {
     const sayOnEach = (): void => {
       for (const { sessions } of strangers) {
         const body = pack([0, null]);
-        node.endpoint.receive(sessions[0]!.seal(kinds.data, body), node.address, network.nowMs);
+        node.endpoint.receive(
+          sessions[0]!.encrypt(MESSAGE_TYPE.data, body),
+          node.address,
+          network.nowMs,
+        );
       }
     };
     sayOnEach();
@@ -249,7 +253,7 @@ describe("datagrams sealed with the right keys", () => {
     const identity = { id: 3, incarnation: hex16(3), bootId: hex16(clusterId === null ? 4 : 3) };
     const { sessions } = network.stranger(to.address, helloOf(identity, { clusterId }));
     return (body) =>
-      to.endpoint.receive(sessions[0]!.seal(kinds.data, body), to.address, network.nowMs);
+      to.endpoint.receive(sessions[0]!.encrypt(MESSAGE_TYPE.data, body), to.address, network.nowMs);
   }
 
   it("but raft frames from outside the cluster are dropped", () => {
@@ -304,7 +308,7 @@ describe("datagrams sealed with the right keys", () => {
 describe("a dropped connection", () => {
   it("is forgotten on this side, and frames for it are counted", () => {
     const { network, a, b, toB, toA } = metPair();
-    a.endpoint.drop(toB);
+    a.endpoint.disconnect(toB);
     expect(a.endpoint.nodeConnection(2)).toBeUndefined();
     a.endpoint.send(toB, heartbeat(1));
     b.endpoint.send(toA, heartbeat(1));

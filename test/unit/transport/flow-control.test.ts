@@ -3,7 +3,11 @@
 
 import { describe, expect, it } from "vitest";
 import { HEADER_BYTES } from "../../../src/transport/datagram.ts";
-import { type Incomer, FlowControl, UNASKED_BYTES } from "../../../src/transport/flow-control.ts";
+import {
+  type InboundStream,
+  FlowControl,
+  MAX_INITIAL_WINDOW_BYTES,
+} from "../../../src/transport/flow-control.ts";
 import { oneNode } from "../../support/transport/transport-fixture.ts";
 
 const MIB = 1_048_576;
@@ -13,13 +17,17 @@ const PART_BYTES = 25_000;
 function stage(heldBytes: (() => number) | null = () => 0) {
   const begun: number[] = [];
   const forgotten: number[] = [];
-  const flow = new FlowControl({ windowBytes: WINDOW_BYTES, bytesMax: 64 * MIB, heldBytes });
-  const incomer = (id: number, totalBytes = MIB): Incomer => ({
+  const flow = new FlowControl({
+    windowBytes: WINDOW_BYTES,
+    maxBytes: 64 * MIB,
+    pendingRequestBytes: heldBytes,
+  });
+  const incomer = (id: number, totalBytes = MIB): InboundStream => ({
     totalBytes,
-    partBytes: PART_BYTES,
-    heardMs: 0,
-    begin: () => void begun.push(id),
-    forget: () => void forgotten.push(id),
+    chunkBytes: PART_BYTES,
+    lastChunkMs: 0,
+    onAdmitted: () => void begun.push(id),
+    onExpired: () => void forgotten.push(id),
   });
   return { flow, incomer, begun, forgotten };
 }
@@ -28,15 +36,15 @@ describe("flow control of large frames", () => {
   it("lets in as many as have a few parts each in the window, and the others in order", () => {
     const { flow, incomer, begun } = stage();
     const all = [1, 2, 3, 4, 5, 6, 7].map((id) => incomer(id));
-    const entered = all.map((one) => flow.enter(one, 0));
+    const entered = all.map((one) => flow.register(one, 0));
     expect(entered).toEqual(["begun", "begun", "begun", "begun", "wait", "wait", "wait"]);
     const windows = all.map((one) => flow.windowBytes(one));
     expect(windows).toEqual([100_000, 100_000, 100_000, 100_000, 0, 0, 0]);
     flow.turn(1);
     expect(begun).toEqual([]);
-    flow.leave(all[2]!);
+    flow.unregister(all[2]!);
     flow.turn(2);
-    flow.leave(all[0]!);
+    flow.unregister(all[0]!);
     flow.turn(3);
     expect(begun).toEqual([5, 6]);
   });
@@ -44,50 +52,50 @@ describe("flow control of large frames", () => {
   it("gives one alone the whole window, and shares it with each that comes", () => {
     const { flow, incomer } = stage();
     const [first, second] = [incomer(1), incomer(2)];
-    flow.enter(first, 0);
+    flow.register(first, 0);
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
-    flow.enter(second, 0);
+    flow.register(second, 0);
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES / 2);
-    flow.leave(second);
+    flow.unregister(second);
     expect(flow.windowBytes(first)).toBe(WINDOW_BYTES);
   });
 
   it("makes none wait that is no larger than what is sent unasked", () => {
     const { flow, incomer } = stage(() => 100 * MIB);
-    for (let id = 1; id <= 6; id++) flow.enter(incomer(id), 0);
-    expect(flow.enter(incomer(7, UNASKED_BYTES), 0)).toBe("begun");
+    for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
+    expect(flow.register(incomer(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("begun");
   });
 
   it("lets nothing more in while its owner holds much, but always one when it holds nothing", () => {
     let held = 7.5 * MIB;
     const { flow, incomer, begun } = stage(() => held);
-    expect(flow.enter(incomer(1), 0)).toBe("wait");
+    expect(flow.register(incomer(1), 0)).toBe("wait");
     flow.turn(1);
     expect(begun).toEqual([]);
     held = 6.5 * MIB;
     flow.turn(2);
     expect(begun).toEqual([1]);
     const other = stage(() => 0);
-    expect(other.flow.enter(other.incomer(1, 20 * MIB), 0)).toBe("begun");
+    expect(other.flow.register(other.incomer(1, 20 * MIB), 0)).toBe("begun");
   });
 
   it("passes on the turn of one that fell silent, and counts it again when it is heard", () => {
     const { flow, incomer, begun } = stage();
     const all = [1, 2, 3, 4].map((id) => incomer(id));
-    for (const one of all) flow.enter(one, 0);
-    for (const one of all.slice(1)) flow.heard(one, 600);
+    for (const one of all) flow.register(one, 0);
+    for (const one of all.slice(1)) flow.handleChunk(one, 600);
     const waiting = incomer(5);
-    waiting.heardMs = 600;
-    expect(flow.enter(waiting, 600)).toBe("begun");
+    waiting.lastChunkMs = 600;
+    expect(flow.register(waiting, 600)).toBe("begun");
     expect(begun).toEqual([]);
-    flow.heard(all[0]!, 700);
-    flow.heard(waiting, 700);
-    expect(flow.enter(incomer(6), 700)).toBe("wait");
+    flow.handleChunk(all[0]!, 700);
+    flow.handleChunk(waiting, 700);
+    expect(flow.register(incomer(6), 700)).toBe("wait");
   });
 
   it("lets in the first that waits after a while, however much its owner holds", () => {
     const { flow, incomer, begun } = stage(() => 100 * MIB);
-    for (const id of [1, 2]) expect(flow.enter(incomer(id), 0)).toBe("wait");
+    for (const id of [1, 2]) expect(flow.register(incomer(id), 0)).toBe("wait");
     flow.turn(249);
     expect(begun).toEqual([]);
     flow.turn(250);
@@ -101,25 +109,25 @@ describe("flow control of large frames", () => {
   it("passes on the turn of one that goes on too slowly, for good", () => {
     const { flow, incomer, begun } = stage();
     const slow = [1, 2, 3, 4].map((id) => incomer(id));
-    for (const one of slow) flow.enter(one, 0);
+    for (const one of slow) flow.register(one, 0);
     const [fifth, sixth] = [incomer(5), incomer(6)];
-    expect(flow.enter(fifth, 0)).toBe("wait");
+    expect(flow.register(fifth, 0)).toBe("wait");
     for (let nowMs = 100; nowMs <= 1_000; nowMs += 100) {
-      for (const one of [...slow, fifth]) flow.heard(one, nowMs);
+      for (const one of [...slow, fifth]) flow.handleChunk(one, nowMs);
       flow.turn(nowMs);
     }
     expect(begun).toEqual([]);
-    for (const one of [...slow, fifth]) flow.heard(one, 1_100);
+    for (const one of [...slow, fifth]) flow.handleChunk(one, 1_100);
     flow.turn(1_100);
     expect(begun).toEqual([5]);
-    for (const one of slow) flow.heard(one, 1_200);
-    expect(flow.enter(sixth, 1_200)).toBe("begun");
+    for (const one of slow) flow.handleChunk(one, 1_200);
+    expect(flow.register(sixth, 1_200)).toBe("begun");
     expect(flow.windowBytes(sixth)).toBe(WINDOW_BYTES / 2);
   });
 
   it("forgets one that waits and asks no more", () => {
     const { flow, incomer, begun, forgotten } = stage();
-    for (let id = 1; id <= 6; id++) flow.enter(incomer(id), 0);
+    for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
     flow.turn(2_000);
     expect(forgotten).toEqual([5, 6]);
     expect(begun).toEqual([]);
@@ -128,7 +136,7 @@ describe("flow control of large frames", () => {
   it("has no turns for nodes, and the whole window for each of their streams", () => {
     const { flow, incomer } = stage(null);
     const all = Array.from({ length: 20 }, (_, id) => incomer(id));
-    expect(all.map((one) => flow.enter(one, 0))).toEqual(all.map(() => "begun"));
+    expect(all.map((one) => flow.register(one, 0))).toEqual(all.map(() => "begun"));
     expect(flow.windowBytes(all[19]!)).toBe(WINDOW_BYTES);
   });
 });

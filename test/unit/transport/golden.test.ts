@@ -199,7 +199,7 @@ const samples: readonly Sample[] = [
     written: encodeBeacon(one, none),
     read: decodeDiscovery,
   })),
-  ...[query, { ...query, way: "unicast" as const, beacon }].map((one) => ({
+  ...[query, { ...query, method: "unicast" as const, beacon }].map((one) => ({
     name: "question",
     value: { type: "query", query: one },
     written: encodeQuery(one, none),

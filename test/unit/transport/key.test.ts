@@ -1,22 +1,22 @@
 /** The key file and the keys that are derived from it. */
 
 import { describe, expect, it } from "vitest";
-import { hexOf } from "../../../src/transport/bytes.ts";
-import { connectionKeys, pairOf, sharedSecret } from "../../../src/transport/crypto.ts";
-import { parseKeyFile, renderKeyFile } from "../../../src/transport/key-file.ts";
+import { toHex } from "../../../src/transport/bytes.ts";
+import { deriveSessionKeys, keyPairFrom, sharedSecret } from "../../../src/transport/crypto.ts";
+import { parseKeyFile, formatKeyFile } from "../../../src/transport/key-file.ts";
 import {
-  clientKey,
-  clusterNameProblem,
+  toClientKey,
+  validateClusterName,
   hasKeyTag,
   keyTagOf,
-  newKey,
-  openKey,
-  withFormer,
+  generateKey,
+  unauthenticatedKey,
+  withPreviousKey,
 } from "../../../src/transport/key.ts";
 import { seededEntropy } from "../../support/transport/transport-fixture.ts";
 
-const key = newKey("lab", seededEntropy(1));
-const text = renderKeyFile(key);
+const key = generateKey("lab", seededEntropy(1));
+const text = formatKeyFile(key);
 
 describe("a key file", () => {
   it("is three readable lines that read back as the same key", () => {
@@ -25,24 +25,24 @@ describe("a key file", () => {
   });
 
   it("for those who only send and read holds nothing that makes a node", () => {
-    const clients = renderKeyFile(clientKey(key));
+    const clients = formatKeyFile(toClientKey(key));
     expect(clients).toMatch(/^raft key 1\ncluster lab\nclient [0-9a-f]{64}\nnodes [0-9a-f]{64}\n$/);
-    expect(parseKeyFile(clients)).toEqual({ ok: true, key: clientKey(key) });
+    expect(parseKeyFile(clients)).toEqual({ ok: true, key: toClientKey(key) });
     for (const secret of [key.node!.secret, key.node!.key])
-      expect(clients).not.toContain(hexOf(secret));
+      expect(clients).not.toContain(toHex(secret));
   });
 
   it("may hold the key before it, or say that there was none, while a cluster changes", () => {
-    const other = newKey("lab", seededEntropy(2));
-    for (const former of [other, openKey("lab")]) {
-      const both = withFormer(key, former);
-      expect(parseKeyFile(renderKeyFile(both))).toEqual({ ok: true, key: both });
+    const other = generateKey("lab", seededEntropy(2));
+    for (const former of [other, unauthenticatedKey("lab")]) {
+      const both = withPreviousKey(key, former);
+      expect(parseKeyFile(formatKeyFile(both))).toEqual({ ok: true, key: both });
       expect(both.auth).toBe(former.auth);
       // Whoever has either key, or both, knows the beacons of those who have both; a client's file
       // has nothing of the former one.
       expect([former, both].map((one) => hasKeyTag(one, keyTagOf(both)))).toEqual([true, true]);
       expect(hasKeyTag(both, keyTagOf(key))).toBe(true);
-      expect(renderKeyFile(clientKey(both))).toBe(renderKeyFile(clientKey(key)));
+      expect(formatKeyFile(toClientKey(both))).toBe(formatKeyFile(toClientKey(key)));
     }
   });
 
@@ -76,31 +76,35 @@ describe("a key file", () => {
 
 describe("keys that are made of others", () => {
   it("of an open cluster depend on its name alone: it says so, and never passes for a secret", () => {
-    expect(renderKeyFile(openKey("raft"))).toBe(renderKeyFile(openKey("raft")));
-    expect(openKey("raft").auth).toBe("open");
+    expect(formatKeyFile(unauthenticatedKey("raft"))).toBe(
+      formatKeyFile(unauthenticatedKey("raft")),
+    );
+    expect(unauthenticatedKey("raft").auth).toBe("open");
     for (const other of ["g4", "Raft", "raft."])
-      expect(hexOf(openKey("raft").client)).not.toBe(hexOf(openKey(other).client));
+      expect(toHex(unauthenticatedKey("raft").client)).not.toBe(
+        toHex(unauthenticatedKey(other).client),
+      );
   });
 
   it("of a connection differ with everything that they mix", () => {
     const parts = [1, 2, 3, 4, 5].map((byte) => new Uint8Array(32).fill(byte));
     const keysOf = ([role, one, other, offered, opening]: readonly Uint8Array[]) =>
-      connectionKeys(role!, [one!, other!], [offered!, opening!]);
+      deriveSessionKeys(role!, [one!, other!], [offered!, opening!]);
     const changed = parts.map((_, i) => parts.with(i, new Uint8Array(32).fill(9)));
-    const all = [parts, ...changed].flatMap(keysOf).map((one) => hexOf(one.export()));
+    const all = [parts, ...changed].flatMap(keysOf).map((one) => toHex(one.export()));
     expect(new Set(all).size).toBe(12);
   });
 
   it("leave no secret with a public key of zeros, or of another point of small order", () => {
     const one = new Uint8Array(32).with(0, 1);
     for (const point of [new Uint8Array(32), one])
-      expect(sharedSecret(pairOf(new Uint8Array(32).fill(7)), point)).toBeNull();
+      expect(sharedSecret(keyPairFrom(new Uint8Array(32).fill(7)), point)).toBeNull();
   });
 
   it("of a name are checked before use", () => {
     for (const good of ["raft-1.a_B", "x", "x".repeat(32)])
-      expect(clusterNameProblem(good)).toBeNull();
+      expect(validateClusterName(good)).toBeNull();
     for (const bad of ["", "-x", "a b", "x".repeat(33), "é", "raft\n"])
-      expect(clusterNameProblem(bad)).toContain("is not a valid cluster name");
+      expect(validateClusterName(bad)).toContain("is not a valid cluster name");
   });
 });

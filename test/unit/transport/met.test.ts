@@ -1,7 +1,7 @@
 /** Who was met: what processes say of themselves, several under one id, and strangers. */
 
 import { describe, expect, it } from "vitest";
-import { newKey, withFormer } from "../../../src/transport/key.ts";
+import { generateKey, withPreviousKey } from "../../../src/transport/key.ts";
 import {
   append,
   metPair,
@@ -27,7 +27,10 @@ describe("nodes", () => {
 });
 
 describe("a node that has two keys, while its cluster changes them,", () => {
-  const [former, key] = [newKey("test", seededEntropy(5)), newKey("test", seededEntropy(6))];
+  const [former, key] = [
+    generateKey("test", seededEntropy(5)),
+    generateKey("test", seededEntropy(6)),
+  ];
 
   it.each([
     ["the former", former],
@@ -35,7 +38,7 @@ describe("a node that has two keys, while its cluster changes them,", () => {
   ])("meets those who have %s one only, whoever asks", (_, theirs) => {
     for (const asks of [0, 1]) {
       const network = new Network();
-      const both = network.node({ id: 1, boot: 1, key: withFormer(key, former) });
+      const both = network.node({ id: 1, boot: 1, key: withPreviousKey(key, former) });
       const other = network.node({ id: 2, boot: 2, key: theirs });
       network.meet([both, other][asks]!, [other, both][asks]!);
     }

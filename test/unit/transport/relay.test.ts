@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import { kinds } from "../../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import {
   metPair,
   type Network,
@@ -17,7 +17,7 @@ const ELSEWHERE: Address = { host: "10.66.6.6", port: 666 };
 /** Hands on at once, at his address, what two nodes send there, but larger data. */
 function relay(network: Network, a: Party, b: Party, at: Address, bytesMax = Infinity): void {
   network.ears.set(formatAddress(at), (datagram, from) => {
-    if (datagram[3] === kinds.data && datagram.length > bytesMax) return;
+    if (datagram[3] === MESSAGE_TYPE.data && datagram.length > bytesMax) return;
     (from === a.address ? b : a).endpoint.receive(datagram, at, network.nowMs);
   });
 }
@@ -49,7 +49,7 @@ describe("a relay without a key", () => {
     relay(network, a, b, ELSEWHERE);
     // He is asked at the same moment, and the direct question is lost.
     network.filter = (datagram, from, to) => {
-      if (datagram[3] !== kinds.ask || to === ELSEWHERE) return true;
+      if (datagram[3] !== MESSAGE_TYPE.cookieRequest || to === ELSEWHERE) return true;
       (from === a.address ? a : b).endpoint.dial(ELSEWHERE, network.nowMs, 1);
       return false;
     };
@@ -66,7 +66,7 @@ describe("a relay without a key", () => {
     relay(network, a, b, ELSEWHERE);
     let port = 0;
     network.filter = (datagram, from) => {
-      if (datagram[3] !== kinds.cookie || from !== b.address || port > 20) return true;
+      if (datagram[3] !== MESSAGE_TYPE.cookieReply || from !== b.address || port > 20) return true;
       for (const at of [1, 2].map(() => ({ ...ELSEWHERE, port: ++port }))) {
         relay(network, a, b, at);
         network.inject(datagram, at, a.address);

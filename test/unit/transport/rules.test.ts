@@ -4,17 +4,17 @@ import { describe, expect, it } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
 import { pack } from "../../../src/base/schema.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
-import { hexOf } from "../../../src/transport/bytes.ts";
-import { connectionKeys, pairOf, sharedSecret } from "../../../src/transport/crypto.ts";
+import { toHex } from "../../../src/transport/bytes.ts";
+import { deriveSessionKeys, keyPairFrom, sharedSecret } from "../../../src/transport/crypto.ts";
 import {
-  kinds,
-  openDatagram,
-  readCookie,
+  MESSAGE_TYPE,
+  decryptDatagram,
+  readCookieReply,
   readHeader,
-  readOpening,
-  writeShort,
+  readInitiationCleartext,
+  writeCookieMessage,
 } from "../../../src/transport/datagram.ts";
-import { clientKey, newKey, openKey } from "../../../src/transport/key.ts";
+import { toClientKey, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
 import {
   Network,
   oneNode,
@@ -41,8 +41,8 @@ function sentTo(network: Network, to: Address, kind: number): readonly Uint8Arra
 /** Two nodes, and what the first said to meet the other. */
 function recorded(): { network: Network; a: Party; b: Party; ask: Uint8Array; open: Uint8Array } {
   const { network, a, b } = metPair();
-  const [ask] = sentTo(network, b.address, kinds.ask);
-  const [open] = sentTo(network, b.address, kinds.open);
+  const [ask] = sentTo(network, b.address, MESSAGE_TYPE.cookieRequest);
+  const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
   return { network, a, b, ask: ask!, open: open! };
 }
 
@@ -60,8 +60,8 @@ describe("rule 1: an ASK", () => {
   });
 
   it.each([
-    ["of another cluster", openKey("other")],
-    ["under another key", newKey("test", seededEntropy(5))],
+    ["of another cluster", unauthenticatedKey("other")],
+    ["under another key", generateKey("test", seededEntropy(5))],
   ])("%s is not answered", (_, key) => {
     const { network, node: a } = oneNode();
     network.node({ id: 2, boot: 2, key }).endpoint.dial(a.address, network.nowMs);
@@ -92,10 +92,10 @@ describe("rule 3: an OPEN is dropped by the cheapest check that it fails", () =>
     ["seal", null, (open: Uint8Array) => open.with(70, open[70]! ^ 1)],
   ])("%s", (reason, from, change) => {
     const { network, a, b } = twoNodes();
-    network.filter = (datagram) => kindOf(datagram) !== kinds.open;
+    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
-    const [open] = sentTo(network, b.address, kinds.open);
+    const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
     b.endpoint.receive(change(open!), from ?? a.address, network.nowMs);
     expect(b.endpoint.counters.dropped).toEqual({ [reason]: 1 });
     // Nothing of that has used the cookie up.
@@ -107,20 +107,20 @@ describe("rule 3: an OPEN is dropped by the cheapest check that it fails", () =>
 describe("a changed copy of an OPEN", () => {
   it("costs the keys of a connection once, however many come", () => {
     let made = 0;
-    const key = openKey("test");
+    const key = unauthenticatedKey("test");
     const node = {
       ...key.node!,
-      get pair() {
+      get staticKeyPair() {
         made++;
-        return key.node!.pair;
+        return key.node!.staticKeyPair;
       },
     };
     const { network, node: a } = oneNode();
     const b = network.node({ id: 2, boot: 2, key: { ...key, node } });
-    network.filter = (datagram) => kindOf(datagram) !== kinds.open;
+    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(1);
-    const [open] = sentTo(network, b.address, kinds.open);
+    const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
     for (let i = 0; i < 100; i++)
       b.endpoint.receive(open!.with(70, open![70]! ^ (i + 1)), a.address, network.nowMs);
     expect(b.endpoint.counters.dropped).toEqual({ seal: 100 });
@@ -133,7 +133,7 @@ describe("a changed copy of an OPEN", () => {
 describe("rule 4: a copy of an OPEN", () => {
   it("makes no connection, also when the one that it made has ended", () => {
     const { network, a, b, open } = recorded();
-    b.endpoint.drop(b.endpoint.nodeConnection(1)!);
+    b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
     network.repeat(12, 1_000, () => network.inject(open, a.address, b.address));
     expect(b.endpoint.connections()).toEqual([]);
     expect(b.hellos.length).toBe(1);
@@ -142,7 +142,12 @@ describe("rule 4: a copy of an OPEN", () => {
 
 describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
   it("when nothing of one kind comes through for two seconds", () => {
-    for (const kind of [kinds.ask, kinds.cookie, kinds.open, kinds.accept]) {
+    for (const kind of [
+      MESSAGE_TYPE.cookieRequest,
+      MESSAGE_TYPE.cookieReply,
+      MESSAGE_TYPE.initiation,
+      MESSAGE_TYPE.response,
+    ]) {
       const { network, a, b } = twoNodes();
       network.filter = (datagram) => kindOf(datagram) !== kind || network.nowMs > 3_000;
       network.meet(a, b);
@@ -152,7 +157,7 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
 
   it("when the cookie was that of a process that has ended", () => {
     const { network, a, b } = twoNodes();
-    network.filter = (datagram) => kindOf(datagram) !== kinds.open;
+    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
     a.endpoint.dial(b.address, network.nowMs);
     network.run(10);
     network.stop(b);
@@ -171,28 +176,37 @@ describe("rule 5: ASK and OPEN are repeated until ACCEPT comes", () => {
       a.endpoint.dial({ host: "10.7.7.7", port }, network.nowMs, 1);
     network.runUntil("b", () => a.hellos.length === 1, 10);
     network.run(20_000);
-    expect(sentTo(network, ELSEWHERE, kinds.ask).length).toBe(10);
+    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(10);
   });
 
   it("ten times at most, though somebody with a client's key answers with ever new cookies", () => {
     const { network, node: a } = oneNode();
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
-    const connection = Buffer.from(sentTo(network, ELSEWHERE, kinds.ask)[0]!).readUInt32BE(4);
+    const connection = Buffer.from(
+      sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest)[0]!,
+    ).readUInt32BE(4);
     const entropy = seededEntropy(5);
     for (let round = 0; round < 300; round++) {
-      const content = [pairOf(entropy(32)).publicKey, entropy(16)];
-      const cookie = writeShort(openKey("test").client, kinds.cookie, connection, content);
+      const content = [keyPairFrom(entropy(32)).publicKey, entropy(16)];
+      const cookie = writeCookieMessage(
+        unauthenticatedKey("test").client,
+        MESSAGE_TYPE.cookieReply,
+        connection,
+        content,
+      );
       network.inject(cookie, ELSEWHERE, a.address);
       network.run(400);
     }
-    expect(sentTo(network, ELSEWHERE, kinds.open).length).toBeLessThan(12);
+    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.initiation).length).toBeLessThan(12);
   });
 
   it("with a pair of its own time, however long an address was asked in vain", () => {
     const { network, a, b } = twoNodes();
     const address = { host: "10.0.0.1", port: 7_403 };
     const pairs = (to: Address) =>
-      sentTo(network, to, kinds.open).map((open) => hexOf(readOpening(open).subarray(4)));
+      sentTo(network, to, MESSAGE_TYPE.initiation).map((open) =>
+        toHex(readInitiationCleartext(open).subarray(4)),
+      );
     a.endpoint.dial(b.address, network.nowMs);
     network.repeat(20, 2_000, () => a.endpoint.dial(address, network.nowMs));
     network.node({ id: 3, boot: 3, address });
@@ -213,7 +227,9 @@ describe("rule 6: a counter", () => {
       network.run(5);
     }
     const counters = network.seen
-      .filter(({ from, datagram }) => from === a.address && kindOf(datagram)! >= kinds.open)
+      .filter(
+        ({ from, datagram }) => from === a.address && kindOf(datagram)! >= MESSAGE_TYPE.initiation,
+      )
       .map(({ datagram }) => Buffer.from(datagram.subarray(8, 16)).toString("hex"));
     expect(counters.length).toBeGreaterThan(500);
     expect(new Set(counters).size).toBe(counters.length);
@@ -223,7 +239,7 @@ describe("rule 6: a counter", () => {
     const { network, a, b } = metPair();
     for (let round = 0; round < 20; round++) sendTo(a, 2, round);
     network.run(10);
-    const copies = sentTo(network, b.address, kinds.data);
+    const copies = sentTo(network, b.address, MESSAGE_TYPE.data);
     const ahead = Uint8Array.from(copies.at(-1)!);
     ahead[15]! += 100;
     for (const datagram of [...copies, ahead]) network.inject(datagram, a.address, b.address);
@@ -257,7 +273,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
     network.filter = () => false;
     sendTo(a, 2, 1);
     a.endpoint.flush(network.nowMs);
-    const held = sentTo(network, b.address, kinds.data).at(-1)!;
+    const held = sentTo(network, b.address, MESSAGE_TYPE.data).at(-1)!;
     network.filter = () => true;
     network.move(a, { host: "10.0.0.77", port: before.port });
     const addressOfA = () => b.endpoint.nodeConnection(1)!.remote.address;
@@ -273,7 +289,7 @@ describe("rule 7: data goes back the way the latest data came", () => {
     const [first, held, latest] = [1, 2, 3].map(() => network.stranger(node.address, null));
     const say = (stranger: typeof first, times: number): void => {
       for (let i = 0; i < times; i++) {
-        const datagram = stranger!.sessions[0]!.seal(kinds.data, pack([0, null]));
+        const datagram = stranger!.sessions[0]!.encrypt(MESSAGE_TYPE.data, pack([0, null]));
         if (i === times - 1) node.endpoint.receive(datagram, ELSEWHERE, network.nowMs);
       }
     };
@@ -290,9 +306,9 @@ describe("rule 7: data goes back the way the latest data came", () => {
     const { network, a } = metPair({ delayMs: [10, 10] });
     let [moves, opens, last] = [0, 0, 0];
     network.filter = (datagram, from) => {
-      if (kindOf(datagram) === kinds.open) opens++;
+      if (kindOf(datagram) === MESSAGE_TYPE.initiation) opens++;
       const to = Buffer.from(datagram).readUInt32BE(4);
-      if (from !== a.address || kindOf(datagram) !== kinds.data || to === last) return true;
+      if (from !== a.address || kindOf(datagram) !== MESSAGE_TYPE.data || to === last) return true;
       moves++;
       last = to;
       return true;
@@ -390,10 +406,10 @@ describe("rule 9: silence", () => {
     const { network, node } = oneNode();
     const clients = Array.from({ length: 20 }, (_, at) => network.client({ boot: 100 + at }));
     for (const client of clients) network.meet(client, node);
-    const opened = () => sentTo(network, node.address, kinds.open).length;
+    const opened = () => sentTo(network, node.address, MESSAGE_TYPE.initiation).length;
     const isHeardSince = (ms: number) =>
-      clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastHeardMs > ms);
-    const asks = () => sentTo(network, node.address, kinds.ask);
+      clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastContactMs > ms);
+    const asks = () => sentTo(network, node.address, MESSAGE_TYPE.cookieRequest);
     const [before, askedBefore] = [opened(), asks().length];
     const request: Frame = { type: "request", requestId: 1, hops: 0, body: new Uint8Array(9) };
     network.filter = (_, from) => from === node.address;
@@ -409,16 +425,17 @@ describe("rule 9: silence", () => {
     expect([opened(), asks().length]).toEqual([before, asked.length]);
     // From elsewhere the same question gets a cookie: it moves nobody.
     node.endpoint.receive(asked.at(-1)!, ELSEWHERE, network.nowMs);
-    expect(sentTo(network, ELSEWHERE, kinds.cookie).length).toBe(1);
+    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieReply).length).toBe(1);
   });
 
   it("of a process that answers handshakes and nothing else is asked ever less often", () => {
     const { network, a, b } = metPair();
-    b.endpoint.drop(b.endpoint.nodeConnection(1)!);
-    network.filter = (datagram, from) => from !== b.address || kindOf(datagram) !== kinds.data;
-    const before = sentTo(network, b.address, kinds.open).length;
+    b.endpoint.disconnect(b.endpoint.nodeConnection(1)!);
+    network.filter = (datagram, from) =>
+      from !== b.address || kindOf(datagram) !== MESSAGE_TYPE.data;
+    const before = sentTo(network, b.address, MESSAGE_TYPE.initiation).length;
     network.repeat(50, 1_000, () => sendTo(a, 2));
-    const opened = sentTo(network, b.address, kinds.open).length - before;
+    const opened = sentTo(network, b.address, MESSAGE_TYPE.initiation).length - before;
     expect(opened).toBeGreaterThan(10);
     expect(opened).toBeLessThan(17);
   });
@@ -427,7 +444,7 @@ describe("rule 9: silence", () => {
     const { network, a } = metPair();
     const spans = new Map<number, { readonly fromMs: number; toMs: number }>();
     network.filter = (datagram, from) => {
-      if (from !== a.address || kindOf(datagram) !== kinds.data) return true;
+      if (from !== a.address || kindOf(datagram) !== MESSAGE_TYPE.data) return true;
       const connection = Buffer.from(datagram).readUInt32BE(4);
       const span = spans.get(connection) ?? { fromMs: network.nowMs, toMs: 0 };
       spans.set(connection, Object.assign(span, { toMs: network.nowMs }));
@@ -440,7 +457,7 @@ describe("rule 9: silence", () => {
 
   it("of questions ends a connection after three minutes, and whoever asks later is met anew", () => {
     const { network, a, b } = metPair();
-    network.filter = (datagram) => kindOf(datagram) !== kinds.ask;
+    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.cookieRequest;
     const metMs = network.nowMs;
     network.runUntil(
       "the end",
@@ -492,7 +509,7 @@ describe("rule 11: a later boot of a data directory", () => {
     const { network, a } = metPair();
     const identity = { id: 2, incarnation: hex16(2), bootId: hex16(22) };
     const hello = helloOf(identity, { bootCount: 9 });
-    const posed = network.stranger(a.address, hello, clientKey(openKey("test")));
+    const posed = network.stranger(a.address, hello, toClientKey(unauthenticatedKey("test")));
     expect(posed.sessions).toEqual([]);
     expect(a.endpoint.counters.dropped["a client that says it is a node"]).toBeGreaterThan(0);
     expect(a.hellos.length).toBe(1);
@@ -502,7 +519,7 @@ describe("rule 11: a later boot of a data directory", () => {
 
   it("nor does a client's key lead to what is said under the nodes' one", () => {
     const { network, node: a } = oneNode();
-    for (const key of [openKey("test"), clientKey(openKey("test"))])
+    for (const key of [unauthenticatedKey("test"), toClientKey(unauthenticatedKey("test"))])
       expect(network.stranger(a.address, null, key).sessions.length).toBe(1);
     const clients = a.endpoint.connections().map(({ remote }) => remote);
     expect(clients).toMatchObject([{ hasNodeKey: true }, { hasNodeKey: false }]);
@@ -547,22 +564,26 @@ describe("whoever recorded everything and gets the key later", () => {
     const { network, a, b, open } = recorded();
     sendTo(a, 2);
     network.run(10);
-    const key = openKey("test");
-    const [cookie] = sentTo(network, a.address, kinds.cookie).map(readCookie);
+    const key = unauthenticatedKey("test");
+    const [cookie] = sentTo(network, a.address, MESSAGE_TYPE.cookieReply).map(readCookieReply);
     const [offered, sealedWith] = cookie!;
-    const said = readOpening(open);
-    const mine = [said.subarray(4), offered].map((other) => sharedSecret(key.node!.pair, other)!);
+    const said = readInitiationCleartext(open);
+    const mine = [said.subarray(4), offered].map((other) =>
+      sharedSecret(key.node!.staticKeyPair, other)!,
+    );
     const opened = mine.flatMap((first) =>
       mine.flatMap((second) => {
         const transcript = [offered, sealedWith, said];
-        const [fromOpener] = connectionKeys(key.node!.key, [first, second], transcript);
-        return sentTo(network, b.address, kinds.data).filter((datagram) => {
+        const [fromOpener] = deriveSessionKeys(key.node!.key, [first, second], transcript);
+        return sentTo(network, b.address, MESSAGE_TYPE.data).filter((datagram) => {
           const header = readHeader(datagram);
-          return typeof header === "string" || openDatagram(fromOpener, datagram, header) !== null;
+          return (
+            typeof header === "string" || decryptDatagram(fromOpener, datagram, header) !== null
+          );
         });
       }),
     );
-    expect(sentTo(network, b.address, kinds.data).length).toBeGreaterThan(0);
+    expect(sentTo(network, b.address, MESSAGE_TYPE.data).length).toBeGreaterThan(0);
     expect(opened).toEqual([]);
   });
 });
@@ -572,10 +593,10 @@ describe("rule 13: an address that only a beacon names", () => {
     const { network, a, b } = twoNodes();
     a.endpoint.dial(ELSEWHERE, network.nowMs, 1);
     let lost = 0;
-    network.filter = (datagram) => kindOf(datagram) !== kinds.open || ++lost > 3;
+    network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation || ++lost > 3;
     a.endpoint.dial(b.address, network.nowMs, 1);
     network.runUntil("both met", () => a.hellos.length > 0 && b.hellos.length > 0);
     network.run(20_000);
-    expect(sentTo(network, ELSEWHERE, kinds.ask).length).toBe(1);
+    expect(sentTo(network, ELSEWHERE, MESSAGE_TYPE.cookieRequest).length).toBe(1);
   });
 });

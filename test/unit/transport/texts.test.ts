@@ -5,7 +5,7 @@ import { unpack } from "msgpackr/unpack";
 import { expect, it } from "vitest";
 import { decode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
 import { type Beacon, decodeDiscovery, encodeBeacon } from "../../../src/discovery/beacon.ts";
-import { introduction } from "../../../src/protocol/hello.ts";
+import { peerInfoSchema } from "../../../src/protocol/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -72,8 +72,8 @@ it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly strin
   ],
   [
     "a hello",
-    [introduction.write(introduced)],
-    (spoil) => decode(introduction, packed(spoil)),
+    [peerInfoSchema.write(introduced)],
+    (spoil) => decode(peerInfoSchema, packed(spoil)),
     ["userHost", "version"],
   ],
   [

@@ -8,7 +8,10 @@ import type { Member } from "../../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../../src/node/types.ts";
 import type { Role } from "../../../../src/raft/types.ts";
 import type { Core } from "../../../../src/raft/core.ts";
-import { CLIENTS_MAX, NODES_MAX } from "../../../../src/transport/connection-table.ts";
+import {
+  MAX_CLIENT_CONNECTIONS,
+  MAX_NODE_CONNECTIONS,
+} from "../../../../src/transport/connection-table.ts";
 import type { DurableDisk } from "../durable-state.ts";
 import type { Machine } from "../host.ts";
 import type { Invariant } from "../invariant-monitor.ts";
@@ -80,7 +83,7 @@ export const boundedMemory: Invariant = {
           ["records waiting", sizes.waiting, WAITERS_MAX],
           ["sessions", sizes.sessions, maxSessions],
           ["bytes of records", sizes.cacheBytes, maxCacheBytes + underWay * MAX_PAYLOADS_BYTES],
-          ["connections", sizes.connections, CLIENTS_MAX + NODES_MAX],
+          ["connections", sizes.connections, MAX_CLIENT_CONNECTIONS + MAX_NODE_CONNECTIONS],
           [
             "uncommitted entries",
             core.role === "leader" ? core.lastIndex - core.commitIndex : 0,

@@ -8,7 +8,7 @@ import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/bea
 import type { NodeLoop } from "../../../../src/node/event-loop.ts";
 import { randomId } from "../../../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
-import { HEADER_BYTES, kinds } from "../../../../src/transport/datagram.ts";
+import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
 import type { Said } from "../../transport/transport-fixture.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../host.ts";
@@ -89,7 +89,7 @@ class Attack {
       if (owed < datagram.length) this.#achieve(`${at} was sent more than was said in its name`);
       this.#owed.set(at, owed - datagram.length);
     } else if (way !== undefined) {
-      const what = datagram[3] === kinds.data ? "data" : "handshake";
+      const what = datagram[3] === MESSAGE_TYPE.data ? "data" : "handshake";
       this.#cluster.count(`${what} by way of a stranger`);
       if (datagram.length <= way.bytesMax) this.#cluster.network.inject(way.from, way.to, datagram);
     } else this.#keep(said);
@@ -160,7 +160,7 @@ class Attack {
    *  length. */
   #lure(whom: NodeLoop, other: NodeLoop, there: Address): number {
     const entropy = entropyOf(this.#random);
-    const mine = { bootId: randomId(entropy), port: there.port, bye: false };
+    const mine = { bootId: randomId(entropy), port: there.port, isShuttingDown: false };
     const beacon = encodeBeacon({ ...other.beacon(), ...mine }, entropy);
     this.#cluster.network.inject(there, whom.address, beacon);
     return beacon.length;

@@ -5,7 +5,7 @@ import { type Address, DISCOVERY_PORT } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { WIRE_VERSION } from "../../../../src/transport/datagram.ts";
-import { newKey, openKey } from "../../../../src/transport/key.ts";
+import { generateKey, unauthenticatedKey } from "../../../../src/transport/key.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../host.ts";
 import { budgetOf } from "./budget.ts";
@@ -19,7 +19,9 @@ export const foreignCluster: Nemesis = {
   strike(cluster, random) {
     if (cluster.strangers.some(({ running }) => running)) return;
     const secret = random() < 0.5;
-    const key = secret ? newKey(cluster.key.cluster, entropyOf(random)) : openKey("other");
+    const key = secret
+      ? generateKey(cluster.key.cluster, entropyOf(random))
+      : unauthenticatedKey("other");
     const net = `10.1.${cluster.strangers.length}`;
     const strangers = [1, 2, 3].map((id) => cluster.addStranger(id, `${net}.${id}`, key));
     cluster.count(secret ? "same name, other key" : "foreign cluster", "others share the network");
