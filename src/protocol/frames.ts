@@ -3,17 +3,17 @@
 import {
   bytes,
   choice,
-  configuration,
   uint,
   bool,
   id16,
   integer,
-  type Packed,
   text,
   u32,
   type ValueOf,
   variants,
 } from "../base/schema.ts";
+import { configuration } from "./schemas.ts";
+import { type Packed } from "../base/msgpack.ts";
 import type { RaftMessage } from "../raft/messages.ts";
 import { peerInfoSchema } from "./hello.ts";
 

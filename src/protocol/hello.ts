@@ -2,17 +2,13 @@
 
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
-  successorCluster,
-  MAX_SUCCESSOR_CLUSTERS,
   transform,
   uint,
   bool,
-  bootstrapRecord,
   id16,
   integer,
   list,
   nullable,
-  memberFields,
   nodeId,
   rawText,
   struct,
@@ -20,6 +16,12 @@ import {
   u32,
   type ValueOf,
 } from "../base/schema.ts";
+import {
+  successorCluster,
+  MAX_SUCCESSOR_CLUSTERS,
+  bootstrapRecord,
+  memberFields,
+} from "./schemas.ts";
 import { printable } from "../base/text.ts";
 import type { BootId } from "../base/types.ts";
 

@@ -17,7 +17,8 @@
 import { assert } from "../base/assert.ts";
 import { readId, writeId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
-import { decode, encode, integer, retentionPolicy, members, struct, u32 } from "../base/schema.ts";
+import { decode, encode, integer, struct, u32 } from "../base/schema.ts";
+import { retentionPolicy, members } from "./schemas.ts";
 import type { ClusterId, RetentionPolicy, LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";

@@ -10,44 +10,44 @@ import {
   MAX_NODE_ID,
 } from "../base/limits.ts";
 import {
-  address,
+  FALSE_BYTE,
+  NULL_BYTE,
+  numberBytes,
+  Packed,
+  packedBytes,
+  MsgpackReader,
+  TRUE_BYTE,
+  write,
+  writeNumber,
+} from "../base/msgpack.ts";
+import {
   bytes,
   choice,
-  configuration,
   transform,
   uint,
   decode,
   encode,
-  FALSE_BYTE,
   finiteNumber,
   bool,
   id16,
   integer,
   json,
-  retentionPolicy,
   list,
   nullable,
   nodeId,
-  NULL_BYTE,
-  numberBytes,
-  Packed,
-  packedBytes,
-  predecessor,
   rawText,
-  MsgpackReader,
   struct,
   withDefault,
   text as textUpTo,
-  TRUE_BYTE,
   u32,
   type ValueOf,
   variants,
-  write,
-  writeNumber,
+  jsonKey,
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import type { MembershipChange } from "../raft/types.ts";
 import { decodeLeases, encodeLeases, heldLock, leaseRequest } from "./leases.ts";
+import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 
 /** One answer to a read is at most 1 MiB and one record. */
 const RECORDS_BYTES_MAX = 4 << 20;
@@ -233,7 +233,7 @@ const peerReport = struct({
   rttMs: nullable(finiteNumber),
   /** Since the last datagram from it; null: never heard. */
   lastContactMs: nullable(finiteNumber),
-  lastHeardWallMs: nullable(finiteNumber),
+  lastHeardWallMs: jsonKey("lastHeardWallMs", nullable(finiteNumber)),
   /** It said goodbye and was not heard since. */
   stopped: bool,
   /** Where its data is; null: in the usual place, or nobody knows. */
@@ -282,16 +282,16 @@ export type NodeHealth = ValueOf<typeof health>;
 
 /** One node's own view of itself and of the others. It travels as JSON, whose unknown names are
  *  left out: a report from a newer node reads as far as this one understands it. */
-const report = struct({
+export const nodeReport = struct({
   cluster: text,
   auth: choice("open", "key"),
   clusterId: nullable(id16),
-  foundedMs: nullable(finiteNumber),
+  foundedMs: jsonKey("foundedMs", nullable(finiteNumber)),
   /** Tells where its log has no entries. */
-  parent: withDefault(nullable(predecessor), null),
+  parent: jsonKey("parent", withDefault(nullable(predecessor), null)),
   /** So many voters had the cluster on whose log this one was founded, as far as that is kept; 0:
    *  nobody knows. */
-  parentVoters: withDefault(uint, 0),
+  parentVoters: jsonKey("parentVoters", withDefault(uint, 0)),
   id: nodeId,
   incarnation: id16,
   bootId: id16,
@@ -310,9 +310,15 @@ const report = struct({
   lastTerm: withDefault(uint, 0),
   commitIndex: uint,
   /** What is to be kept, and the index of the record that says so; 0: none does. */
-  keep: withDefault(struct({ index: uint, rule: retentionPolicy }), NO_RETENTION_POLICY),
+  keep: jsonKey(
+    "keep",
+    withDefault(
+      struct({ index: uint, rule: jsonKey("rule", retentionPolicy) }),
+      NO_RETENTION_POLICY,
+    ),
+  ),
   configuration: nullable(configuration),
-  founders: list(nodeId, MAX_MEMBERS),
+  founders: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
   syncMs: nullable(finiteNumber),
   /** The longest time since its start in which nothing left it, though something was due. */
   longestPauseMs: finiteNumber,
@@ -321,7 +327,7 @@ const report = struct({
   uptimeMs: finiteNumber,
   executable: text,
   /** Why it does not vote (damage, divergence, lost data), or null. */
-  mute: nullable(text),
+  mute: jsonKey("mute", nullable(text)),
   /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
   lostData: bool,
   networkDisk: bool,
@@ -337,12 +343,12 @@ const report = struct({
   /** The successor cluster for which it withholds its vote, if any. */
   awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
   /** What stands in its way and only it can see, in sentences. */
-  troubles: withDefault(list(lines, MAX_WARNINGS), []),
+  troubles: jsonKey("troubles", withDefault(list(lines, MAX_WARNINGS), [])),
   peers: list(peerReport, PEERS_MAX),
   /** Undefined if the node is not a member or runs an older release. */
   health: withDefault<NodeHealth | undefined>(health, undefined),
 });
-export type NodeReport = ValueOf<typeof report>;
+export type NodeReport = ValueOf<typeof nodeReport>;
 
 const APPENDED_CODE = 0;
 
@@ -393,7 +399,7 @@ export const responses = variants({
     },
   ],
   readIndex: [2, { index: uint, term: uint }],
-  status: [3, { report: json(report, REPORT_BYTES_MAX) }],
+  status: [3, { report: json(nodeReport, REPORT_BYTES_MAX) }],
   leader: [
     4,
     { leader: nullable(leaderHint), commitIndex: uint, bootId: id16, configurationIndex: uint },

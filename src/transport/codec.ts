@@ -6,16 +6,8 @@
  *
  *  Codes and places are the wire format: never change one, only add. */
 
-import {
-  type Schema,
-  nullable,
-  NULL_BYTE,
-  MsgpackReader,
-  DecodeError,
-  u32,
-  unpack,
-  type MsgpackValue,
-} from "../base/schema.ts";
+import { type Schema, nullable, DecodeError, u32 } from "../base/schema.ts";
+import { NULL_BYTE, MsgpackReader, unpack, type MsgpackValue } from "../base/msgpack.ts";
 import {
   allFrames,
   APPEND_CODE,

@@ -2,7 +2,7 @@
 
 import { type Address, isSameAddress } from "../base/hosts.ts";
 import { RttEstimator } from "../base/rtt-estimator.ts";
-import { pack, packBody, packedBytes, type MsgpackValue } from "../base/schema.ts";
+import { pack, packBody, packedBytes, type MsgpackValue } from "../base/msgpack.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { MAX_FRAME_BYTES, type LinkFrame, type OutgoingFrame } from "../protocol/frames.ts";
 import type { PeerInfo, NodeHello } from "../protocol/hello.ts";

@@ -12,10 +12,12 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { DecodeError, toJsonValue } from "../../base/schema.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
+import { nodeReport } from "../../protocol/requests.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
@@ -126,7 +128,7 @@ export class GatewayProcess {
           this.#firstAttempt.resolve();
         } else if ((line === "snapshot" || line === "metrics") && this.#node !== null) {
           void takeSnapshot(this.#node, line).then((snapshot) =>
-            child.stdin.write(`${JSON.stringify(snapshot)}\n`),
+            child.stdin.write(`${encodeSnapshot(snapshot)}\n`),
           );
         }
       });
@@ -197,7 +199,8 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
   const parent = JSON.parse(info) as ParentInfo;
   const pending = new Map<SnapshotKind, PromiseWithResolvers<NodeSnapshot>>();
   const lines = createInterface({ input: process.stdin }).on("line", (line) => {
-    const snapshot = JSON.parse(line) as NodeSnapshot;
+    const snapshot = decodeSnapshot(line);
+    if (snapshot === null) return;
     const kind = snapshot.metrics === undefined ? "snapshot" : "metrics";
     pending.get(kind)?.resolve(snapshot);
     pending.delete(kind);
@@ -215,4 +218,17 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
       return pending.get(kind)!.promise;
     },
   };
+}
+
+/** Encodes a snapshot as one line of JSON. All keys in it are frozen, because the child process may
+ *  be of a later release than its parent. */
+function encodeSnapshot(snapshot: NodeSnapshot): string {
+  return JSON.stringify({ ...snapshot, report: toJsonValue(nodeReport, snapshot.report) });
+}
+
+/** Decodes a line from `encodeSnapshot`. Returns null if its status report is invalid. */
+function decodeSnapshot(line: string): NodeSnapshot | null {
+  const parsed = JSON.parse(line) as Omit<NodeSnapshot, "report"> & { readonly report: unknown };
+  const report = nodeReport.read(parsed.report);
+  return report instanceof DecodeError ? null : { ...parsed, report };
 }

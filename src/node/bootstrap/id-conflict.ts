@@ -1,7 +1,7 @@
 /** Decides which of two running processes keeps a node ID that both use. */
 
 import { assert } from "../../base/assert.ts";
-import type { successorCluster } from "../../base/schema.ts";
+import type { successorCluster } from "../../protocol/schemas.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { sameRecord, namedIncarnation } from "./bootstrap-record.ts";

@@ -13,7 +13,8 @@
  * started again; unless its leader dies in the very moment in which the child is first heard.
  */
 
-import { type successorCluster, MAX_SUCCESSOR_CLUSTERS, type ValueOf } from "../../base/schema.ts";
+import { type ValueOf } from "../../base/schema.ts";
+import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../protocol/schemas.ts";
 import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";

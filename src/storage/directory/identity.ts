@@ -9,13 +9,10 @@ import { createHash } from "node:crypto";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import {
-  successorCluster,
-  MAX_SUCCESSOR_CLUSTERS,
   clusterName,
   uint,
   finiteNumber,
   bool,
-  bootstrapRecord,
   fromJson,
   id16,
   type Schema,
@@ -27,12 +24,19 @@ import {
   DecodeError,
   withDefault,
   type ValueOf,
+  jsonKey,
+  toJsonValue,
 } from "../../base/schema.ts";
 import type { ClusterId, BootstrapRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
 import type { Disk, DiskError } from "../../os/disk.ts";
 import { openRealDisk } from "../../os/file-system.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
+import {
+  successorCluster,
+  MAX_SUCCESSOR_CLUSTERS,
+  bootstrapRecord,
+} from "../../protocol/schemas.ts";
 import type { Member } from "../../raft/types.ts";
 import { NO_LEASES } from "../../state/lease-table.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
@@ -79,17 +83,17 @@ const identityFields = struct({
   logIncarnation: id16,
   /** Rises at every start; the hello says it, so that copied directories are detected. */
   bootCount: uint,
-  founding: nullable(bootstrapRecord),
+  founding: jsonKey("founding", nullable(bootstrapRecord)),
   /** When this directory learned of the founding. */
-  foundedMs: nullable(finiteNumber),
+  foundedMs: jsonKey("foundedMs", nullable(finiteNumber)),
   /** True once this node has been a member (signed by all, or admitted): it never founds again. */
   member: bool,
   /** Clusters that were founded on this one's log (src/node/bootstrap/bootstrap-record.ts). */
-  children: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
+  children: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
   /** Used only for advice in `raft status`. Omitted if there are none. */
-  successors: withDefault<readonly SuccessorMember[] | undefined>(
-    list(successor, MAX_MEMBERS),
-    undefined,
+  successors: jsonKey(
+    "successors",
+    withDefault<readonly SuccessorMember[] | undefined>(list(successor, MAX_MEMBERS), undefined),
   ),
   /** Last good addresses of others: "host:port" by node id. Hints. */
   addresses: texts,
@@ -250,7 +254,11 @@ export function writeIdentityAsync(
 /** Of the new file, which is there already. */
 function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array {
   const file = disk.fileId(`${IDENTITY_FILE}.new`, birth);
-  const body = JSON.stringify({ format: FIRST_FORMAT, file, identity });
+  const body = JSON.stringify({
+    format: FIRST_FORMAT,
+    file,
+    identity: toJsonValue(identityFields, identity),
+  });
   return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 

@@ -13,6 +13,7 @@ import {
   nullable,
   struct,
   text,
+  toJsonValue,
   type ValueOf,
 } from "../../base/schema.ts";
 import { type Disk, DiskFailure, isDiskFull, orNull } from "../../os/disk.ts";
@@ -212,7 +213,7 @@ function hasCode(thrown: unknown, code: string): boolean {
 
 /** On a full disk the holder has no name: it may have come to make room. */
 function writeHolder(directory: string, holder: LockHolder): void {
-  const text = `${JSON.stringify(holder)}\n`;
+  const text = `${JSON.stringify(toJsonValue(holderFields, holder))}\n`;
   try {
     writeFileAtomically(join(directory, HOLDER_FILE), new TextEncoder().encode(text));
   } catch (thrown) {

@@ -2,7 +2,7 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../../base/assert.ts";
-import { MAX_EARLIER_INDEXES } from "../../base/schema.ts";
+import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
 import type {
   ClusterId,
   BootstrapRecord,

@@ -2,7 +2,7 @@
  *  loopback. */
 
 import { createCipheriv, createHash } from "node:crypto";
-import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import {

@@ -5,7 +5,7 @@
  *  looked at: nothing was thrown, every altered datagram was counted as dropped exactly once, the
  *  tables keep to their limits, the honest conversations go on. */
 
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
 import {

@@ -1,7 +1,7 @@
 /** MessagePack as an enemy writes it: every type there is, false lengths, deep nesting, numbers at
  *  every limit. */
 
-import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import { MAX_DATAGRAM_BYTES } from "../../../src/protocol/frames.ts";
 import type { Rolls } from "./bytes.ts";
 

@@ -5,7 +5,7 @@
 import * as fc from "fast-check";
 import { unpack } from "msgpackr/unpack";
 import { expect } from "vitest";
-import type { MsgpackValue } from "../../../src/base/schema.ts";
+import type { MsgpackValue } from "../../../src/base/msgpack.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/network.ts";
 import { RaftError } from "../../../src/client/types.ts";

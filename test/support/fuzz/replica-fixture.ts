@@ -1,7 +1,7 @@
 /** Three production members (loop, core, log, codec) in one process, whose frames the test hands
  *  on, late, in any order, or not at all. */
 
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import type { NodeIdentity } from "../../../src/base/types.ts";
 import type { Discovery } from "../../../src/discovery/discovery.ts";
 import { NodeLoop } from "../../../src/node/event-loop.ts";

@@ -19,7 +19,7 @@ const mayImport: Record<string, string[]> = {
   os: ["base"],
   protocol: ["raft", "base"],
   transport: ["raft", "protocol", "os", "base"],
-  discovery: ["raft", "os", "base"],
+  discovery: ["raft", "protocol", "os", "base"],
   state: ["raft", "protocol", "base"],
   storage: ["state", "raft", "protocol", "os", "base"],
   diagnostics: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],

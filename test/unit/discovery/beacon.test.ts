@@ -7,7 +7,7 @@ import {
   encodeQuery,
   isDiscoveryDatagram,
 } from "../../../src/discovery/beacon.ts";
-import type { MsgpackValue } from "../../../src/base/schema.ts";
+import type { MsgpackValue } from "../../../src/base/msgpack.ts";
 import { beaconOf, bootId, forged } from "../../support/discovery/discovery-fixture.ts";
 
 /** The fields of a good beacon, as packed. */

@@ -1,7 +1,7 @@
 /** How `raft simulate --trace` names the contents of a dropped datagram. */
 
 import { describe, expect, it } from "vitest";
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
 import { DatagramContents } from "../../../src/sim/datagram-contents.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";

@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import { decodeResponse, encodeResponse, type NodeReport } from "../../../src/protocol/requests.ts";
 import {
   CLUSTER_NAME_FILE,

@@ -3,7 +3,7 @@
  *  mistakes. */
 
 import { describe, expect, it } from "vitest";
-import { packedBytes } from "../../../src/base/schema.ts";
+import { packedBytes } from "../../../src/base/msgpack.ts";
 import { MAX_FRAME_BYTES } from "../../../src/protocol/frames.ts";
 import type { LeaseChange, LeaseKind } from "../../../src/protocol/leases.ts";
 import { type LeaseSnapshot, LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";

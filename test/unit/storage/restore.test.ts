@@ -187,7 +187,7 @@ describe("a log that is restored", () => {
   it("is not begun where damage hides how the parent's ended", () => {
     const damage = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new MemoryDisk();
-    const held = { damage } as unknown as OfflineLog;
+    const held = { corruption: damage } as unknown as OfflineLog;
     expect(() => runToCompletion(restore(held, disk, CHILD))).toThrow(damage);
     expect(disk.list()).toEqual([]);
   });

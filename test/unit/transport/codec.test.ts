@@ -1,7 +1,8 @@
 /** Frames as bytes: what was sent comes back, and nothing else passes. */
 
 import { describe, expect, it } from "vitest";
-import { decode, encode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
+import { decode, encode } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { peerInfoSchema, type NodeHello } from "../../../src/protocol/hello.ts";
 import {

@@ -7,7 +7,7 @@ import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { IDLE_TIMEOUT_MS } from "../../../src/transport/endpoint.ts";
 import { MAX_CLIENT_CONNECTIONS } from "../../../src/transport/connection-table.ts";
 import { toHex } from "../../../src/transport/bytes.ts";
-import { pack, type MsgpackValue } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { Network } from "../../support/transport/transport-fixture.ts";

@@ -5,7 +5,8 @@
 
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { encode, pack } from "../../../src/base/schema.ts";
+import { encode } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";

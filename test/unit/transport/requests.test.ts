@@ -1,16 +1,21 @@
 /** Requests and responses on the wire: hostile bytes, reports. */
 
 import { describe, expect, it } from "vitest";
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
+import { toJsonValue } from "../../../src/base/schema.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
   packedPage,
+  nodeReport,
 } from "../../../src/protocol/requests.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
 import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts";
+
+/** The sample report with the keys that it has on the wire. */
+const REPORT_JSON = toJsonValue(nodeReport, REPORT) as object;
 
 /** What is read of an answer to `status` with that in the place of its report. */
 function readReport(report: object): ReturnType<typeof decodeResponse> {
@@ -38,7 +43,7 @@ describe("requests and responses as bytes", () => {
   });
 
   it("a report with any field missing or of another type is refused", () => {
-    for (const name of Object.keys(REPORT)) {
+    for (const name of Object.keys(REPORT_JSON)) {
       // Older nodes have no word for it.
       const isLater =
         /^(troubles|keep|disk|parent|parentVoters|lastTerm|health|dataPath|awaitedSuccessor)$/.test(
@@ -46,7 +51,7 @@ describe("requests and responses as bytes", () => {
         );
       const missing = isLater ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
-        const read = readReport({ ...REPORT, [name]: wrong });
+        const read = readReport({ ...REPORT_JSON, [name]: wrong });
         expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
       }
     }
@@ -68,10 +73,10 @@ describe("requests and responses as bytes", () => {
 
   it("a report of an older node names no troubles", () => {
     const read = { type: "status", report: { ...REPORT, troubles: [] } };
-    expect(readReport({ ...REPORT, troubles: undefined })).toEqual(read);
+    expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });
 
   it("fields that this version does not know are left out of a report", () => {
-    expect(readReport({ ...REPORT, invented: 1 })).toEqual({ type: "status", report: REPORT });
+    expect(readReport({ ...REPORT_JSON, invented: 1 })).toEqual({ type: "status", report: REPORT });
   });
 });

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
-import { pack } from "../../../src/base/schema.ts";
+import { pack } from "../../../src/base/msgpack.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { toHex } from "../../../src/transport/bytes.ts";
 import { deriveSessionKeys, keyPairFrom, sharedSecret } from "../../../src/transport/crypto.ts";

@@ -3,7 +3,8 @@
 
 import { unpack } from "msgpackr/unpack";
 import { expect, it } from "vitest";
-import { decode, pack, type MsgpackValue } from "../../../src/base/schema.ts";
+import { decode } from "../../../src/base/schema.ts";
+import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
 import { type Beacon, decodeDiscovery, encodeBeacon } from "../../../src/discovery/beacon.ts";
 import { peerInfoSchema } from "../../../src/protocol/hello.ts";
 import {

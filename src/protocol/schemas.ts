@@ -1,0 +1,71 @@
+/**
+ * Schemas for the values that several messages and files contain.
+ *
+ * The strings in `jsonKey` calls are frozen. Identity files on disk contain them, and nodes and
+ * clients of other releases exchange them in status reports.
+ */
+
+import { MAX_MEMBERS } from "../base/limits.ts";
+import {
+  bool,
+  choice,
+  clusterName,
+  id16,
+  integer,
+  ipv4,
+  jsonKey,
+  list,
+  nodeId,
+  nullable,
+  struct,
+  u32,
+  uint,
+} from "../base/schema.ts";
+
+/** The maximum number of successor clusters that a node remembers and announces. */
+export const MAX_SUCCESSOR_CLUSTERS = 8;
+
+/** The maximum number of earlier restores and recoveries of a log that a bootstrap record lists. */
+export const MAX_EARLIER_INDEXES = 64;
+
+/** An IPv4 address and a port. */
+export const address = struct({ host: ipv4, port: integer(1, 65_535) });
+
+/** The fields that identify a member: its node ID and the random ID of its data directory. */
+export const memberFields = { id: nodeId, incarnation: id16 };
+
+/** The members of a cluster with their roles. */
+export const members = list(
+  struct({ ...memberFields, role: choice("voter", "learner", "joining") }),
+  MAX_MEMBERS,
+);
+
+/** The members of a cluster, and the index of the log entry that defines them (§6). */
+export const configuration = struct({ index: uint, members });
+
+/** The schema of `RetentionPolicy`, the size and age limits beyond which the log is trimmed. */
+export const retentionPolicy = struct({ bytes: nullable(uint), ageMs: nullable(uint) });
+
+/** A cluster that was restored or recovered from the log of this cluster. */
+export const successorCluster = struct({
+  clusterId: id16,
+  /** True if this cluster continues despite the successor, because it has had a leader since or
+   *  because the user has run `raft resume`. */
+  outlived: jsonKey("outlived", bool),
+});
+
+/** The schema of `Predecessor`, the log from which a cluster was restored or recovered. */
+export const predecessor = struct({
+  clusterId: id16,
+  index: uint,
+  term: uint,
+  chain: jsonKey("chain", u32),
+  earlier: jsonKey("earlier", list(uint, MAX_EARLIER_INDEXES)),
+});
+
+/** The schema of `BootstrapRecord`, which defines a new cluster and its initial members. */
+export const bootstrapRecord = struct({
+  cluster: clusterName,
+  founders: jsonKey("founders", list(struct(memberFields), MAX_MEMBERS)),
+  parent: jsonKey("parent", nullable(predecessor)),
+});
