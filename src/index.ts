@@ -36,6 +36,7 @@ export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.
 export type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "./base/types.ts";
 export type { Configuration, Member } from "./raft/types.ts";
 export type { NodeReport, PeerReport } from "./protocol/requests.ts";
+export { type LeaseAction, LeaseDeadlines } from "./supervisor/lease-deadlines.ts";
 export { DEFAULT_TIMINGS, StartError, type NodeOptions, type RunningNode } from "./node/types.ts";
 export type { Fact } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";

@@ -84,6 +84,3 @@ export interface JsonHelp {
   /** Field names, each with its meaning. Fields that explain themselves are omitted. */
   readonly fields: readonly (readonly [names: string, meaning: string])[];
 }
-
-/** Typed by nobody: what `lock`, `once` and `consume` start to look after a program. */
-export const GUARD = "_guard";

@@ -11,10 +11,11 @@ import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
 import { homeDirectoryOf } from "../os/host.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
+import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { SettingsReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
-import { asOwnerText, type CommandContext, GUARD, type RaftCommand } from "./command.ts";
+import { asOwnerText, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { renderCommandHelp, renderMainHelp } from "./help/usage.ts";
@@ -93,8 +94,7 @@ function exit(code: number): never {
 async function runTyped(typed: readonly string[]): Promise<number> {
   const [first, ...rest] = typed;
   try {
-    if (first === GUARD)
-      return await (await import("./supervisor/watchdog.ts")).runWatchdog(context);
+    if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
     if (first === "--version" || first === "-V") return await runTyped(["version", ...rest]);
     if (first === undefined || first === "--help" || first === "-h") return print(await mainHelp());
     if (first === "help") return print(await helpOn(rest[0]));
@@ -104,6 +104,19 @@ async function runTyped(typed: readonly string[]): Promise<number> {
   } catch (error) {
     return explain(error, context.executable, typed);
   }
+}
+
+/** Runs the watchdog process that `raft lock`, `raft once` and `raft consume` start. */
+async function runAsWatchdog(): Promise<ExitCode> {
+  const { runWatchdog } = await import("../supervisor/watchdog.ts");
+  if (process.send === undefined)
+    throw new UsageError(
+      `the watchdog is an internal process of "${context.executable} lock" and cannot be run directly`,
+      false,
+    );
+  context.takeSignals(() => {});
+  await runWatchdog(context.clock);
+  return 0;
 }
 
 async function runChecked(

@@ -5,31 +5,28 @@ import { parseDuration } from "../../base/text.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { publicLeaseKind } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, dayAndTime, labeled, momentOf, shellQuote } from "../../diagnostics/format.ts";
-import { userAtHost } from "../../os/host.ts";
+import { advice, dayAndTime, labeled, momentOf } from "../../diagnostics/format.ts";
 import {
   formatLease,
   hasUnknownOutcome,
-  isLeaseName,
-  LEASE_NAME_RULE,
   type LeaseKind,
   type Lease,
   DEFAULT_TTL_MS,
   MAX_TTL_MS,
 } from "../../protocol/leases.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
+import { moveConsumer, runConsumer } from "../../supervisor/consumer.ts";
+import { runWithLock } from "../../supervisor/lock.ts";
+import { runOnce } from "../../supervisor/once.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
-import { clusterVariables, inheritedLock } from "../cluster/inherited-cluster.ts";
+import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { silenceTeller } from "../output/availability.ts";
+import { unknownConsumerError } from "../output/supervisor-messages.ts";
 import { type Column, left, renderTable, right } from "../output/table.ts";
-import { Guard, type Program, type Run } from "../supervisor/command-runner.ts";
-import { Holder, moveReader, runEach, runLocked, runOnce } from "../supervisor/lease-runner.ts";
-import { sinceBootMs } from "../supervisor/posix.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
+import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
 const JSON_FIELDS: JsonHelp = {
   shape:
@@ -90,13 +87,16 @@ export const lockCommand: RaftCommand = {
   async run(args, context) {
     const [name, ...command] = args.words;
     if (name === undefined) return list(args, context, "lock");
-    const periodMs = readPeriod(args);
-    const waits = !args.on("no-wait");
-    const restarts = args.on("restart");
-    if (restarts && !waits)
+    const ttlMs = readPeriod(args);
+    const shouldWait = !args.on("no-wait");
+    const shouldRestart = args.on("restart");
+    if (shouldRestart && !shouldWait)
       throw new UsageError("--restart waits for the lock, so it cannot be combined with --no-wait");
-    return withHolder(args, context, { name, isBound: true, command }, (holder) =>
-      runLocked(holder, name, { periodMs, waits, restarts }),
+    return withSupervisor(
+      args,
+      context,
+      { name, isBoundToLease: true, argv: command },
+      (supervisor) => runWithLock(supervisor, name, { ttlMs, shouldWait, shouldRestart }),
     ).catch(throwWithOwnCode);
   },
 };
@@ -138,9 +138,10 @@ export const onceCommand: RaftCommand = {
     const [key, ...command] = args.words;
     if (key === undefined) return list(args, context, "once");
     if (args.on("delete")) return forget(args, context, key, "once");
-    const program = { name: key, isBound: false, command };
-    const run = (holder: Holder): Promise<number> => runOnce(holder, key);
-    return withHolder(args, context, program, run).catch(throwWithOwnCode);
+    const program = { name: key, isBoundToLease: false, argv: command };
+    return withSupervisor(args, context, program, (supervisor) => runOnce(supervisor, key)).catch(
+      throwWithOwnCode,
+    );
   },
 };
 
@@ -189,16 +190,20 @@ export const eachCommand: RaftCommand = {
   async run(args, context) {
     const [name, ...command] = args.words;
     if (name === undefined) return list(args, context, "reader");
-    const periodMs = readPeriod(args);
+    const ttlMs = readPeriod(args);
     const from = args.read("from", parseIndex, null);
     if (args.on("delete")) return forget(args, context, name, "reader");
     if (command.length > 0 || from === null)
-      return withHolder(args, context, { name, isBound: true, command }, (holder) =>
-        runEach(holder, name, { periodMs, from }),
+      return withSupervisor(
+        args,
+        context,
+        { name, isBoundToLease: true, argv: command },
+        (supervisor) => runConsumer(supervisor, name, { ttlMs, from }),
       );
     return withClient(args, context, async ({ client }) => {
-      const next = await moveReader(client, name, from);
-      context.terminal.say(`Consumer "${name}" will continue at index ${next}.`);
+      const result = await moveConsumer(client, name, from);
+      if (result.type === "not found") throw unknownConsumerError(name, result.consumers);
+      context.terminal.say(`Consumer "${name}" will continue at index ${result.nextIndex}.`);
       return 0;
     });
   },
@@ -238,71 +243,6 @@ function throwWithOwnCode(error: unknown): never {
   if (!isOurs || error.exitCode >= 124) throw error;
   throw new CommandError(error.message, 125, error.details);
 }
-
-async function withHolder(
-  args: SettingsReader,
-  context: CommandContext,
-  program: Program,
-  use: (holder: Holder) => Promise<number>,
-): Promise<number> {
-  const [file] = program.command;
-  const { executable, typed, machine, terminal, clock } = context;
-  args.check();
-  if (file === undefined)
-    throw new UsageError(
-      `missing the command to run\n${advice('Add it after "--":', `${executable} ${typed[0]} ${shellQuote(program.name)} -- COMMAND`)}`,
-    );
-  if (!isLeaseName(program.name)) throw new UsageError(LEASE_NAME_RULE);
-  if (machine.platform === "win32")
-    throw new CommandError(
-      `"${typed[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
-      8,
-    );
-  // Who finds out later has the lock by then, or the key.
-  const guard = new Guard(program, context);
-  // A stopped or unread terminal must not keep this process from renewing the lease.
-  terminal.neverBlock();
-  const peers = args.text("peers");
-  // cron mails all output, so `once` reports progress only to a person.
-  const isQuiet = !program.isBound && !terminal.talkIsTerminal && !args.on("verbose");
-  const hold = async (session: ClientSession): Promise<number> => {
-    const { client, cluster } = session;
-    const held = inheritedLock(cluster, machine.environment);
-    if (held === program.name)
-      throw new CommandError(
-        `cannot acquire "${held}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
-        8,
-      );
-    // With these a raft inside means the same cluster.
-    const environment = (): Run["environment"] => ({
-      ...clusterVariables(cluster, client.clusterId, machine.environment),
-      ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
-      ...(peers !== null && { RAFT_PEERS: peers }),
-    });
-    const holder = new Holder({
-      client,
-      clock,
-      sinceBootMs,
-      userHost: userAtHost(),
-      file,
-      start: (run) =>
-        guard.start({ ...run, environment: { ...environment(), ...run.environment } }),
-      takeSignals: (handle) => guard.takeSignals(handle),
-      say: isQuiet ? () => {} : (line) => terminal.say(line),
-      command: (words) => session.hints.command(words),
-      onSilence: isQuiet ? () => {} : silenceTeller(session, context),
-    });
-    return use(holder).catch((error: unknown) => holder.exitCodeAfterSignal(error));
-  };
-  try {
-    return await withClient(args, context, hold, { saysWait: false });
-  } finally {
-    await guard.close();
-  }
-}
-
-// ---------------------------------------------------------------------------------------------
-// The lists.
 
 /** A name, and what it is compared with. */
 interface Shown {

@@ -17,12 +17,12 @@ import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
+import { dieWithParent } from "../../os/posix/process-tree.ts";
 import { nodeReport } from "../../protocol/requests.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogRecord, parseChildLine } from "../output/logger.ts";
-import { dieWithParent } from "../supervisor/posix.ts";
 
 /** Holds the `ParentInfo` as JSON in the child's environment. */
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";

@@ -47,9 +47,10 @@ const mayImport: Record<string, string[]> = {
   ],
   sim: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
   bench: ["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
+  supervisor: ["client", "protocol", "os", "base"],
   http: ["node", "client", "diagnostics", "transport", "protocol", "os", "base"],
   cli: [
-    ...["http", "node", "client", "sim", "bench", "diagnostics", "docs"],
+    ...["http", "supervisor", "node", "client", "sim", "bench", "diagnostics", "docs"],
     ...["transport", "discovery", "storage", "state", "raft", "protocol", "os", "base"],
   ],
 };
@@ -78,14 +79,21 @@ const edges: { what: string; pattern: RegExp; files: string[] }[] = [
     what: "touches files",
     pattern: /from "(node:)?fs(\/promises)?"|\bBun\.(file|write)\b/,
     // The others ask the kernel: about network interfaces, and which processes there are.
-    files: ["src/os/file-system.ts", "src/os/host.ts", "src/cli/supervisor/posix.ts"],
+    files: [
+      "src/os/file-system.ts",
+      "src/os/host.ts",
+      ...["launch", "spawn", "process-tree"].map((name) => `src/os/posix/${name}.ts`),
+    ],
   },
   {
     what: "calls native code or SQLite",
     pattern: /from "bun:(ffi|sqlite)"/,
     files: [
       ...["src/storage/directory/lock.ts", "src/os/file-system.ts"],
-      ...["src/os/signals.ts", "src/cli/supervisor/posix.ts"],
+      ...[
+        "src/os/signals.ts",
+        ...["libc", "spawn", "process-tree"].map((name) => `src/os/posix/${name}.ts`),
+      ],
     ],
   },
   {
@@ -165,7 +173,7 @@ export const rules: Rule[] = [
   {
     sentence: "the code that the simulator runs on Node 20 avoids functions of later versions",
     check: (path, text) =>
-      /^src\/(?!cli\/|http\/|bench\/).*\.ts$/.test(path)
+      /^src\/(?!cli\/|supervisor\/|os\/posix\/|http\/|bench\/).*\.ts$/.test(path)
         ? matches(codeOf(text), /\b(Map|Object)\.groupBy|\.withResolvers|Array\.fromAsync/g)
         : [],
     planted: [["src/client/a.ts", "const groups = Map.groupBy(items, keyOf);"]],

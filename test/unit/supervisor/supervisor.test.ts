@@ -5,47 +5,49 @@
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
 import { renderNames } from "../../../src/cli/commands/lock.ts";
-import type { ReceivedSignal, Run } from "../../../src/cli/supervisor/command-runner.ts";
-import {
-  Holder,
-  type HolderEnvironment,
-  moveReader,
-  runEach,
-  runLocked,
-  runOnce,
-} from "../../../src/cli/supervisor/lease-runner.ts";
-import type { Ended } from "../../../src/cli/supervisor/watchdog.ts";
+import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { type LogEntry, RaftError } from "../../../src/client/types.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { LeaseKind, Lease } from "../../../src/protocol/leases.ts";
+import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
+import { runWithLock } from "../../../src/supervisor/lock.ts";
+import { runOnce } from "../../../src/supervisor/once.ts";
+import { type LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
+import type {
+  ReceivedSignal,
+  RunOptions,
+  RunResult,
+  SupervisorOutcome,
+} from "../../../src/supervisor/types.ts";
+import { at } from "../../support/cli/cli-fixture.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 import { pageOf } from "../../support/http/fake-log.ts";
-import { at } from "../../support/cli/cli-fixture.ts";
 
 const T = 5_000;
-const LOCK = { periodMs: T, waits: true, restarts: false };
-const DONE: Ended = { began: true, exit: 0, isLost: false, error: null };
-const NOT_BEGUN: Ended = { ...DONE, began: false };
+const LOCK = { ttlMs: T, shouldWait: true, shouldRestart: false };
+const DONE: RunResult = { wasStarted: true, exitCode: 0, isLost: false, startError: null };
+const NOT_BEGUN: RunResult = { ...DONE, wasStarted: false };
 
 /** A command that runs until a test ends it. */
 interface FakeRun {
-  readonly run: Run;
+  readonly run: RunOptions;
   /** What it was told: "confirmed 500", "lost", "signal 15". */
   readonly told: string[];
   readonly giveUp: () => void;
-  readonly end: (ended?: Partial<Ended>) => void;
+  readonly end: (ended?: Partial<RunResult>) => void;
 }
 
-type Client = HolderEnvironment["client"];
+const HINTS = new Hints("./raft", "");
 
 /** A holder whose client answers as a test says, else as if all were well. */
-function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = []) {
+function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] = []) {
   const time = new VirtualTime();
   const calls: string[] = [];
   const said: string[] = [];
   const runs: FakeRun[] = [];
   const claimants = new Set<string>();
   let take = (_signal: ReceivedSignal): void => {};
-  const usual: Client = {
+  const usual: LeaseClient = {
     claim: async (name, kind) => ({ isYours: true, row: row({ name, kind }) }),
     holds: async () => true,
     release: async () => {},
@@ -70,16 +72,15 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
         return (answer as (...given: unknown[]) => unknown)(...args);
       },
     ]),
-  ) as unknown as Client;
+  ) as unknown as LeaseClient;
   const clock = { ...time.clock, wallMs: () => at(14, 2) + time.nowMs };
-  const holder = new Holder({
+  const holder = new Supervisor({
     client,
     clock,
     sinceBootMs: () => time.nowMs,
     userHost: "ben@lab-08",
-    file: "./hold.sh",
-    start(run) {
-      const ended = Promise.withResolvers<Ended>();
+    startCommand(run) {
+      const ended = Promise.withResolvers<RunResult>();
       const givenUp = Promise.withResolvers<void>();
       const told: string[] = [];
       runs.push({
@@ -89,17 +90,16 @@ function stage(answers: Partial<Client> = {}, entries: readonly LogEntry[] = [])
         end: (changes) => ended.resolve({ ...DONE, ...changes }),
       });
       return {
-        confirmed: (askedMs) => void told.push(`confirmed ${Math.round(askedMs)}`),
-        lost: () => void told.push("lost"),
-        pass: (signal) => void told.push(`signal ${signal}`),
-        givenUp: givenUp.promise,
-        ended: ended.promise,
+        recordRenewal: (askedMs) => void told.push(`confirmed ${Math.round(askedMs)}`),
+        handleLeaseLost: () => void told.push("lost"),
+        forwardSignal: (signal) => void told.push(`signal ${signal}`),
+        leaseExpiring: givenUp.promise,
+        result: ended.promise,
       };
     },
-    takeSignals: (taker) => void (take = taker),
-    say: (line) => void said.push(line),
-    command: (words) => `./raft ${words}`,
-    onSilence: () => {},
+    catchSignals: (taker) => void (take = taker),
+    onEvent: (event) => void said.push(formatLeaseEvent(event, "./hold.sh", HINTS)),
+    onUnavailable: () => {},
   });
   const count = (call: string): number => calls.filter((one) => one.includes(` ${call}`)).length;
   const signal = (name: NodeJS.Signals = "SIGTERM"): void =>
@@ -135,8 +135,10 @@ function nameConflict(): RaftError {
 }
 
 /** The exit code that a command ends with. */
-async function codeOf(running: Promise<number>): Promise<number> {
-  return running.catch((error: { exitCode: number }) => error.exitCode);
+async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
+  return running
+    .then((outcome) => reportOutcome(outcome, "./hold.sh", HINTS, () => {}))
+    .catch((error: { exitCode: number }) => error.exitCode);
 }
 
 describe("raft lock", () => {
@@ -150,7 +152,7 @@ describe("raft lock", () => {
           : { isYours: true, row: row() };
       },
     });
-    const code = codeOf(runLocked(holder, "vip", LOCK));
+    const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(5_900);
     expect(calls).toEqual([0, 0, 1, 2, 3, 4, 5].map((second) => `${second * 1_000} claim`));
     await time.run(200);
@@ -159,7 +161,7 @@ describe("raft lock", () => {
       'Acquired lock "vip" (fencing token 4802). Running the command "./hold.sh".',
     ]);
     expect(runs[0]?.run.environment).toEqual({ RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "4802" });
-    runs[0]?.end({ exit: 3 });
+    runs[0]?.end({ exitCode: 3 });
     expect(await time.settled(code)).toBe(3);
     expect(calls.at(-1)).toMatch(/release/);
   });
@@ -168,7 +170,7 @@ describe("raft lock", () => {
     const { time, runs, count, holder } = stage({
       holds: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
-    void codeOf(runLocked(holder, "vip", LOCK));
+    void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(T - 1);
     expect(count("holds")).toBe(10);
     expect(runs[0]?.told.slice(0, 3)).toEqual(["confirmed 0", "confirmed 500", "confirmed 1000"]);
@@ -179,14 +181,14 @@ describe("raft lock", () => {
     const { time, runs, count, holder } = stage({
       claim: async () => ({ isYours: true, row: longer }),
     });
-    void codeOf(runLocked(holder, "vip", LOCK));
+    void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(4 * T - 1);
-    expect([runs[0]?.run.periodMs, count("holds")]).toEqual([4 * T, 10]);
+    expect([runs[0]?.run.ttlMs, count("holds")]).toEqual([4 * T, 10]);
   });
 
   it("asks on after a signal that it has passed on: the command may need its time (schedule 9)", async () => {
     const { time, runs, count, holder, signal } = stage();
-    const code = codeOf(runLocked(holder, "vip", LOCK));
+    const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(1_000);
     signal();
     const before = count("holds");
@@ -194,7 +196,7 @@ describe("raft lock", () => {
     expect(count("holds") - before).toBe(180);
     expect(count("release")).toBe(0);
     expect(runs[0]?.told).toContain("signal 15");
-    runs[0]?.end({ exit: 143 });
+    runs[0]?.end({ exitCode: 143 });
     expect(await time.settled(code)).toBe(143);
     expect(count("release")).toBe(1);
   });
@@ -202,7 +204,7 @@ describe("raft lock", () => {
   it("claims again when the lock was lost before the command began (schedule 16)", async () => {
     let isHeld = false;
     const { time, runs, count, holder } = stage({ holds: async () => isHeld });
-    const code = codeOf(runLocked(holder, "vip", LOCK));
+    const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(10);
     expect(runs[0]?.told).toEqual(["lost"]);
     isHeld = true;
@@ -215,14 +217,14 @@ describe("raft lock", () => {
 
   it("asks no more once the command got SIGTERM for it, and gives it back when nothing is left", async () => {
     const { time, runs, count, holder } = stage();
-    const code = codeOf(runLocked(holder, "vip", LOCK));
+    const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(1_000);
     runs[0]?.giveUp();
     await time.run(1);
     const before = count("holds");
     await time.run(1_500);
     expect([count("holds") - before, count("release")]).toEqual([0, 0]);
-    runs[0]?.end({ exit: 137, isLost: true });
+    runs[0]?.end({ exitCode: 137, isLost: true });
     expect(await time.settled(code)).toBe(125);
     expect(count("release")).toBe(1);
   });
@@ -233,12 +235,12 @@ describe("raft lock", () => {
     ["SIGTERM", 1, 125],
   ])("with --restart, after %s and a lost lock, has run %i times", async (name, count, exit) => {
     const { time, runs, claimants, holder, signal } = stage();
-    const code = codeOf(runLocked(holder, "vip", { ...LOCK, restarts: true }));
+    const code = codeOf(runWithLock(holder, "vip", { ...LOCK, shouldRestart: true }));
     await time.run(10);
     signal(name);
-    runs[0]?.end({ exit: 143, isLost: true });
+    runs[0]?.end({ exitCode: 143, isLost: true });
     await time.run(10);
-    runs[1]?.end({ exit: 3 });
+    runs[1]?.end({ exitCode: 3 });
     expect(await time.settled(code)).toBe(exit);
     expect([runs.length, claimants.size]).toEqual([count, count]);
   });
@@ -254,24 +256,26 @@ describe("raft lock", () => {
         return { isYours: true, row: row() };
       },
     });
-    const error = runLocked(holder, "vip", { ...LOCK, restarts: true }).catch((e: unknown) => e);
+    const error = runWithLock(holder, "vip", { ...LOCK, shouldRestart: true }).catch(
+      (e: unknown) => e,
+    );
     for (const run of [0, 1]) {
       await time.run(4_000);
-      runs[run]?.end({ exit: 143, isLost: true });
+      runs[run]?.end({ exitCode: 143, isLost: true });
     }
     expect(await time.settled(error)).toBe(replaced);
     expect(runs).toHaveLength(2);
   });
 
   it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
-    const wish = { ...LOCK, waits: false };
-    const answers: [Client["claim"], number][] = [
+    const wish = { ...LOCK, shouldWait: false };
+    const answers: [LeaseClient["claim"], number][] = [
       [async () => ({ isYours: false, row: anas }), 124],
       [() => Promise.reject(refused(5)), 5],
     ];
     for (const [claim, code] of answers) {
       const { time, count, holder } = stage({ claim });
-      expect(await time.settled(codeOf(runLocked(holder, "vip", wish)))).toBe(code);
+      expect(await time.settled(codeOf(runWithLock(holder, "vip", wish)))).toBe(code);
       expect(count("claim")).toBe(1);
     }
   });
@@ -297,7 +301,7 @@ describe("raft once", () => {
     const code = codeOf(runOnce(holder, "backup"));
     await time.run(12 * minutes);
     expect([runs.length, claimants.size]).toEqual([1, 1]);
-    runs[0]?.end({ exit: 7 });
+    runs[0]?.end({ exitCode: 7 });
     expect(await time.settled(code)).toBe(7);
   });
 
@@ -324,7 +328,7 @@ describe("raft once", () => {
       const code = codeOf(runOnce(holder, "backup"));
       await time.run(signalMs);
       signal();
-      expect(await time.settled(code)).toBe(130);
+      expect(await time.settled(code)).toBe(143);
       expect([runs.length, count("forget")]).toEqual([0, forgotten]);
       expect(time.nowMs).toBeLessThan(4_000);
     },
@@ -356,9 +360,10 @@ describe("raft consume", () => {
     bytes: new TextEncoder().encode(`entry ${index}`),
   }));
   const reader = row({ kind: "reader", name: "mailer", position: 4_800 });
-  const claim: Client["claim"] = async () => ({ isYours: true, row: reader });
-  const reading = (answers: Partial<Client> = {}) => stage({ claim, ...answers }, entries);
-  const each = (holder: Holder) => codeOf(runEach(holder, "mailer", { periodMs: T, from: null }));
+  const claim: LeaseClient["claim"] = async () => ({ isYours: true, row: reader });
+  const reading = (answers: Partial<LeaseClient> = {}) => stage({ claim, ...answers }, entries);
+  const each = (holder: Supervisor) =>
+    codeOf(runConsumer(holder, "mailer", { ttlMs: T, from: null }));
 
   it("acquires the consumer again after two clusters had the name", async () => {
     const { time, count, holder } = reading({
@@ -379,7 +384,7 @@ describe("raft consume", () => {
     await time.run(10);
     runs[0]?.end();
     await time.run(10);
-    runs[1]?.end({ exit: 1 });
+    runs[1]?.end({ exitCode: 1 });
     await time.run(900);
     expect(said).toEqual([
       'Acquired the lock of consumer "mailer" (fencing token 4802). Starting at index 4801.',
@@ -418,8 +423,8 @@ describe("raft consume", () => {
     runs[0]?.end();
     await time.run(10);
     signal();
-    runs[1]?.end({ exit: 0 });
-    expect(await time.settled(code)).toBe(130);
+    runs[1]?.end({ exitCode: 0 });
+    expect(await time.settled(code)).toBe(143);
     expect(calls.slice(-2).map((call) => call.replace(/^\d+ /, ""))).toEqual([
       "setPosition 4801",
       "release",
@@ -444,7 +449,7 @@ describe("raft consume", () => {
     // After six failures, the next attempt is 32 s away.
     for (let failures = 0; failures < 6; failures++) {
       await time.run(failures === 0 ? 10 : 500 * 2 ** failures + 10);
-      runs[failures]?.end({ exit: 1 });
+      runs[failures]?.end({ exitCode: 1 });
     }
     await time.run(10);
     position = 4_801;
@@ -458,7 +463,7 @@ describe("raft consume", () => {
       claim: async () => ({ isYours: false, row: { ...reader, token: 4_790 } }),
       names: async () => [reader],
     });
-    await time.settled(moveReader(holder.env.client, "mailer", 4_802));
+    await time.settled(moveConsumer(holder.dependencies.client, "mailer", 4_802));
     expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);
   });
 });

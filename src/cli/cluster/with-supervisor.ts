@@ -1,0 +1,122 @@
+/** Connects `raft lock`, `raft once` and `raft consume` to the supervisor and to a client. */
+
+import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { userAtHost } from "../../os/host.ts";
+import { sinceBootMs } from "../../os/posix/boot-clock.ts";
+import { ExecutableLookupError } from "../../os/posix/launch.ts";
+import { isLeaseName, LEASE_NAME_RULE } from "../../protocol/leases.ts";
+import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
+import { Supervisor } from "../../supervisor/supervisor.ts";
+import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
+import type { SettingsReader } from "../args/argument-reader.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, UsageError } from "../exit-codes.ts";
+import { silenceTeller } from "../output/availability.ts";
+import {
+  formatLeaseEvent,
+  formatProcessEvent,
+  lookupFailure,
+  reportOutcome,
+} from "../output/supervisor-messages.ts";
+import { type ClientSession, withClient } from "../with-client.ts";
+import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
+
+/** The user's program, and the name of the lock, run-once job or consumer under which it runs. */
+export interface SupervisedProgram extends Program {
+  readonly name: string;
+}
+
+/**
+ * Starts a watchdog for `program`, opens a client, and calls `task` with a supervisor that uses
+ * both. Prints the supervisor's events and returns the exit code for its outcome.
+ *
+ * @throws {CommandError} If the arguments are invalid, the program cannot be run, a request to the
+ *   cluster fails, or the outcome is a failure.
+ */
+export async function withSupervisor(
+  args: SettingsReader,
+  context: CommandContext,
+  program: SupervisedProgram,
+  task: (supervisor: Supervisor) => Promise<SupervisorOutcome>,
+): Promise<number> {
+  const { machine, terminal, clock } = context;
+  args.check();
+  const file = checkProgram(program, context);
+  // Look up the program first, so that a misspelled name fails before the lease is acquired.
+  const runner = createRunner(program, file, context);
+  // A stopped or unread terminal must not keep this process from renewing the lease.
+  terminal.neverBlock();
+  const peers = args.text("peers");
+  // cron mails all output, so `raft once` reports progress only to a terminal.
+  const isQuiet = !program.isBoundToLease && !terminal.talkIsTerminal && !args.on("verbose");
+  const printProgress = isQuiet ? () => {} : (line: string) => terminal.say(line);
+  const supervise = async (session: ClientSession): Promise<number> => {
+    const { client, cluster, hints } = session;
+    if (inheritedLock(cluster, machine.environment) === program.name)
+      throw new CommandError(
+        `cannot acquire "${program.name}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
+        8,
+      );
+    // These variables make raft commands inside the program use the same cluster and key.
+    const environment = (): RunOptions["environment"] => ({
+      ...clusterVariables(cluster, client.clusterId, machine.environment),
+      ...(session.keyPath !== null && { RAFT_KEY_FILE: session.keyPath }),
+      ...(peers !== null && { RAFT_PEERS: peers }),
+    });
+    const supervisor = new Supervisor({
+      client,
+      clock,
+      sinceBootMs,
+      userHost: userAtHost(),
+      startCommand: (options) =>
+        runner.start({ ...options, environment: { ...environment(), ...options.environment } }),
+      catchSignals(handler) {
+        context.takeSignals(() => {});
+        runner.catchSignals(handler);
+      },
+      onEvent: (event) => printProgress(formatLeaseEvent(event, file, hints)),
+      onUnavailable: isQuiet ? () => {} : silenceTeller(session, context),
+    });
+    return reportOutcome(await task(supervisor), file, hints, printProgress);
+  };
+  try {
+    return await withClient(args, context, supervise, { saysWait: false });
+  } finally {
+    await runner.close();
+  }
+}
+
+/** Checks that `program` can be supervised on this platform, and returns its file name. */
+function checkProgram(
+  { name, argv: [file] }: SupervisedProgram,
+  { executable, typed, machine }: CommandContext,
+): string {
+  if (file === undefined)
+    throw new UsageError(
+      `missing the command to run\n${advice('Add it after "--":', `${executable} ${typed[0]} ${shellQuote(name)} -- COMMAND`)}`,
+    );
+  if (!isLeaseName(name)) throw new UsageError(LEASE_NAME_RULE);
+  if (machine.platform === "win32")
+    throw new CommandError(
+      `"${typed[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
+      8,
+    );
+  return file;
+}
+
+function createRunner(
+  program: SupervisedProgram,
+  file: string,
+  { clock, selfCommand, machine, terminal }: CommandContext,
+): CommandRunner {
+  try {
+    return new CommandRunner(program, {
+      clock,
+      selfCommand,
+      environment: machine.environment,
+      onEvent: (event) => terminal.say(formatProcessEvent(event, file, program.name)),
+    });
+  } catch (error) {
+    throw error instanceof ExecutableLookupError ? lookupFailure(error) : error;
+  }
+}

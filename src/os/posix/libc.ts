@@ -1,0 +1,63 @@
+/** Binds the functions of the C library that the other files in this folder call. */
+
+import { dlopen, ptr } from "bun:ffi";
+import { LIBC } from "../signals.ts";
+
+/** True on Linux, the only system on which raft can adopt orphans and list descendants. */
+export const IS_LINUX = process.platform === "linux";
+
+/** A buffer size that is large enough for every opaque C structure that this folder uses. */
+export const STRUCT_BYTES = 512;
+
+function openLibc() {
+  const [int, pointer] = ["i32", "ptr"] as const;
+  return dlopen(LIBC, {
+    clock_gettime: { args: [int, pointer], returns: int },
+    close: { args: [int], returns: int },
+    dup: { args: [int], returns: int },
+    // fcntl and ioctl are variadic. Their third argument matters only on Linux, where it is passed
+    // like a fixed argument.
+    fcntl: { args: [int, int, "i64"], returns: int },
+    ioctl: { args: [int, "usize"], returns: int },
+    getpgid: { args: [int], returns: int },
+    kill: { args: [int, int], returns: int },
+    pipe: { args: [pointer], returns: int },
+    posix_spawn: { args: [pointer, pointer, pointer, pointer, pointer, pointer], returns: int },
+    posix_spawn_file_actions_addclose: { args: [pointer, int], returns: int },
+    posix_spawn_file_actions_adddup2: { args: [pointer, int, int], returns: int },
+    posix_spawn_file_actions_destroy: { args: [pointer], returns: int },
+    posix_spawn_file_actions_init: { args: [pointer], returns: int },
+    posix_spawnattr_destroy: { args: [pointer], returns: int },
+    posix_spawnattr_init: { args: [pointer], returns: int },
+    posix_spawnattr_setflags: { args: [pointer, "i16"], returns: int },
+    posix_spawnattr_setsigdefault: { args: [pointer, pointer], returns: int },
+    posix_spawnattr_setsigmask: { args: [pointer, pointer], returns: int },
+    pthread_sigmask: { args: [int, pointer, pointer], returns: int },
+    sigaction: { args: [int, pointer, pointer], returns: int },
+    signal: { args: [int, "usize"], returns: "usize" },
+    strerror: { args: [int], returns: "cstring" },
+    waitpid: { args: [int, pointer, int], returns: int },
+  }).symbols;
+}
+
+let symbols: ReturnType<typeof openLibc> | undefined;
+
+/**
+ * Returns the functions of the C library. The library is opened on first use, because Windows has
+ * none and must still be able to show the help.
+ */
+export function libc(): ReturnType<typeof openLibc> {
+  return (symbols ??= openLibc());
+}
+
+let linuxSymbols: ReturnType<typeof openLinuxLibc> | undefined;
+
+function openLinuxLibc() {
+  const args = ["i32", "usize", "usize", "usize", "usize"] as const;
+  return dlopen(LIBC, { prctl: { args, returns: "i32" } }).symbols;
+}
+
+/** Calls prctl(2) with one argument. Does nothing on systems other than Linux. */
+export function prctl(option: number, value: number): void {
+  if (IS_LINUX) (linuxSymbols ??= openLinuxLibc()).prctl(option, value, 0, 0, 0);
+}

@@ -1,0 +1,108 @@
+/** Renews a lease from its acquisition until it is lost or released, and runs commands under it. */
+
+import { RaftError } from "../client/types.ts";
+import { sleep } from "../os/clock.ts";
+import type { Lease } from "../protocol/leases.ts";
+import { ignoreRaftError } from "./client-errors.ts";
+import { KILL_FRACTION, RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";
+import type { Supervisor } from "./supervisor.ts";
+import type { RunningCommand, RunOptions, RunResult } from "./types.ts";
+
+/** A lease that this process has acquired. The constructor starts the renewals. */
+export class HeldLease {
+  readonly #supervisor: Supervisor;
+  readonly #lease: Lease;
+  readonly #renewalController = new AbortController();
+  /** The boot-clock time at which the last confirmed renewal was first sent, or null if none. */
+  #renewalSentMs: number | null = null;
+  #isLost = false;
+  #runningCommand: RunningCommand | null = null;
+
+  constructor(supervisor: Supervisor, lease: Lease) {
+    this.#supervisor = supervisor;
+    this.#lease = lease;
+    void this.#renewPeriodically();
+  }
+
+  /** An `AbortSignal` that is aborted when the lease is lost, is about to expire or is released. */
+  get ended(): AbortSignal {
+    return this.#renewalController.signal;
+  }
+
+  /**
+   * Runs the command for as long as renewals of the lease are confirmed. The command receives the
+   * lease in RAFT_LOCK and RAFT_LOCK_TOKEN, which `raft send` uses to fence its appends.
+   */
+  async runCommand({ input, environment }: Omit<RunOptions, "ttlMs">): Promise<RunResult> {
+    const { name, token, periodMs: ttlMs } = this.#lease;
+    const variables = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token), ...environment };
+    const options = { input, environment: variables, ttlMs };
+    const result = await this.#supervisor.runCommand(options, (command) => {
+      this.#runningCommand = command;
+      if (this.#isLost) command.handleLeaseLost();
+      else if (this.#renewalSentMs !== null) command.recordRenewal(this.#renewalSentMs);
+      void command.leaseExpiring.then(() => this.#handleExpiring());
+    });
+    this.#runningCommand = null;
+    return result;
+  }
+
+  /**
+   * Stops the renewals and releases the lease. Call this method only when no command is running.
+   *
+   * A failed release is ignored, because the lease then expires after its TTL. A run-once job is
+   * never released, because no other client may run it.
+   */
+  async release(): Promise<void> {
+    this.#renewalController.abort();
+    const { name, kind, token } = this.#lease;
+    if (this.#isLost || kind === "once") return;
+    await this.#supervisor.dependencies.client.release(name, token).catch(ignoreRaftError);
+  }
+
+  async #renewPeriodically(): Promise<void> {
+    const { client, clock, sinceBootMs, onEvent } = this.#supervisor.dependencies;
+    const { name, kind, token, periodMs: ttlMs } = this.#lease;
+    // A confirmation that arrives later than this timeout is too old to keep a command running.
+    const options = { periodMs: ttlMs, timeoutMs: ttlMs * TERMINATE_FRACTION, signal: this.ended };
+    while (!this.ended.aborted) {
+      const sentMs = sinceBootMs();
+      try {
+        if (await client.holds(name, token, options)) {
+          this.#renewalSentMs = sentMs;
+          this.#runningCommand?.recordRenewal(sentMs);
+        } else this.#handleLoss();
+      } catch (error) {
+        // A failed request does not mean that the lease is lost. The next renewal may succeed.
+        if (!(error instanceof RaftError) && !this.ended.aborted) throw error;
+        if (error instanceof RaftError && error.isClusterReplaced) {
+          // A consumer or a run-once job reports the replacement when its next request fails.
+          if (kind === "lock") onEvent({ type: "cluster replaced", error });
+          this.#handleLoss();
+        }
+      }
+      await sleep(clock, sentMs + ttlMs * RENEW_INTERVAL_FRACTION - sinceBootMs(), this.ended);
+    }
+  }
+
+  /**
+   * Stops the renewals after the watchdog has sent SIGTERM to the command. The command is stopped
+   * even if a later renewal succeeds, so renewing would only delay the next holder.
+   */
+  #handleExpiring(): void {
+    this.#renewalController.abort();
+    const { periodMs: ttlMs } = this.#lease;
+    this.#supervisor.dependencies.onEvent({
+      type: "lease expiring",
+      lease: this.#lease,
+      unrenewedMs: ttlMs * TERMINATE_FRACTION,
+      killInMs: ttlMs * (KILL_FRACTION - TERMINATE_FRACTION),
+    });
+  }
+
+  #handleLoss(): void {
+    this.#isLost = true;
+    this.#renewalController.abort();
+    this.#runningCommand?.handleLeaseLost();
+  }
+}
