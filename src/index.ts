@@ -12,22 +12,29 @@ export { RaftClient } from "./client/client.ts";
 export type { Claimed, ClaimOptions, HoldsOptions } from "./client/leases.ts";
 export type { Entry, Session } from "./client/session.ts";
 export {
-  RaftError,
-  type ClientOptions,
   type ClusterStatus,
-  type FollowOptions,
   type HeardCluster,
-  type JoinOptions,
   type KeptLog,
   type LeaderAnswer,
   type LogEntry,
-  type LogOptions,
   type LogPage,
   type NobodyAnswers,
   type Receipt,
-  type SendOptions,
   type StatusRow,
 } from "./client/types.ts";
+export {
+  isRaftError,
+  RaftError,
+  type RaftErrorCode,
+  type RaftErrorDetails,
+} from "./client/errors.ts";
+export {
+  type ClientOptions,
+  type FollowOptions,
+  type JoinOptions,
+  type LogOptions,
+  type SendOptions,
+} from "./client/options.ts";
 export { unauthenticatedKey } from "./transport/key.ts";
 export { parseKeyFile, formatKeyFile } from "./transport/key-file.ts";
 export type { ClusterKey } from "./transport/key.ts";

@@ -1,5 +1,7 @@
 /** What each exit code means, and how a command ends with one. */
 
+import type { RaftErrorCode } from "../client/errors.ts";
+
 /** The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
  *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
 export type ExitCode = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 124 | 125 | 126 | 127 | 130;
@@ -21,6 +23,66 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   127: "COMMAND was not found (lock, once, consume)",
   130: "Interrupted by Ctrl-C",
 };
+
+/** The exit codes by name. `EXIT_MEANINGS` describes each of them. */
+export const EXIT = {
+  success: 0,
+  internalError: 1,
+  usage: 2,
+  unreachable: 3,
+  notApplied: 4,
+  outcomeUnknown: 5,
+  degraded: 6,
+  corrupt: 7,
+  rejected: 8,
+  lockHeld: 124,
+  lockFailed: 125,
+  cannotExecute: 126,
+  commandNotFound: 127,
+  interrupted: 130,
+} as const satisfies Record<string, ExitCode>;
+
+/** The exit code for each error code of the library. */
+const EXIT_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, ExitCode>> = {
+  UNREACHABLE: EXIT.unreachable,
+  SOCKET_FAILED: EXIT.unreachable,
+  NO_LEADER: EXIT.notApplied,
+  NOT_BOOTSTRAPPED: EXIT.notApplied,
+  NO_RESPONSE: EXIT.notApplied,
+  BUSY: EXIT.notApplied,
+  DISK_FULL: EXIT.notApplied,
+  QUEUE_FULL: EXIT.notApplied,
+  OUT_OF_ORDER: EXIT.notApplied,
+  CONCURRENT_CHANGE: EXIT.notApplied,
+  TRANSFER_FAILED: EXIT.notApplied,
+  JOIN_INCOMPLETE: EXIT.notApplied,
+  CLOSED: EXIT.notApplied,
+  OUTCOME_UNKNOWN: EXIT.outcomeUnknown,
+  CORRUPT_LOG: EXIT.corrupt,
+  CORRUPT_RESPONSE: EXIT.corrupt,
+  INVALID_ARGUMENT: EXIT.rejected,
+  TRIMMED: EXIT.rejected,
+  LAST_INDEX_MISMATCH: EXIT.rejected,
+  REQUEST_ID_REUSED: EXIT.rejected,
+  REQUEST_ID_EXPIRED: EXIT.rejected,
+  LEASE_LOST: EXIT.rejected,
+  LEASE_NOT_FOUND: EXIT.rejected,
+  LEASE_KIND_MISMATCH: EXIT.rejected,
+  LEASE_IN_USE: EXIT.rejected,
+  JOB_FINISHED: EXIT.rejected,
+  NOT_A_MEMBER: EXIT.rejected,
+  MEMBER_EXISTS: EXIT.rejected,
+  AMBIGUOUS_CLUSTER: EXIT.rejected,
+  CLUSTER_REPLACED: EXIT.rejected,
+  BACKUP_MISMATCH: EXIT.rejected,
+  PERMISSION_DENIED: EXIT.rejected,
+  REJECTED: EXIT.rejected,
+};
+
+/** Returns the exit code of a command that fails with an error of the library. */
+export function exitCodeOf(error: { readonly code: RaftErrorCode }): ExitCode {
+  return EXIT_BY_ERROR_CODE[error.code];
+}
 
 /** Ends a command with a sentence for people. The exit code says which kind of failure it was. */
 export class CommandError extends Error {

@@ -4,10 +4,11 @@ import { formatList, formatNodes } from "../base/lists.ts";
 import { parseTimeout } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
-import { HASTY_MS } from "../client/errors.ts";
+import { RaftError, isClusterReplaced } from "../client/errors.ts";
+import { HASTY_MS } from "../client/failures.ts";
 import { failureJson } from "../client/json.ts";
 import { statusFacts } from "../client/status.ts";
-import { type HeardCluster, type NobodyAnswers, RaftError } from "../client/types.ts";
+import type { HeardCluster, NobodyAnswers } from "../client/types.ts";
 import type { Hints } from "../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../diagnostics/diagnostics.ts";
 import {
@@ -27,7 +28,7 @@ import { parsePeers } from "./args/values.ts";
 import { inheritedClusterId } from "./cluster/inherited-cluster.ts";
 import { readTarget, type Target } from "./cluster/target.ts";
 import type { CommandContext } from "./command.ts";
-import { CommandError, type ExitCode } from "./exit-codes.ts";
+import { CommandError, type ExitCode, exitCodeOf } from "./exit-codes.ts";
 import {
   dataOf,
   foundersIn,
@@ -37,6 +38,7 @@ import {
   rememberedAddresses,
   suspendedHere,
 } from "./host/local-nodes.ts";
+import { formatClientError, formatErrorSummary } from "./output/client-errors.ts";
 import { factLines, togetherHints } from "./output/status-table.ts";
 
 /** What may be amiss besides is told by `raft status`. */
@@ -128,7 +130,7 @@ export async function withClient<Code extends number = ExitCode>(
   const explain = (error: unknown, isAdvised = true): unknown =>
     explained(error, context, { ...target, hints }, wanted, isAdvised);
   const timeoutGiven = args.text("timeout") !== null;
-  const endWait = saysWait ? tellLongWait(client, wanted, context) : () => {};
+  const endWait = saysWait ? tellLongWait(client, wanted, hints, context) : () => {};
   try {
     const { auth } = key;
     return await use({ client, cluster, auth, keyPath, hints, timeoutMs, timeoutGiven, explain });
@@ -144,6 +146,7 @@ export async function withClient<Code extends number = ExitCode>(
 function tellLongWait(
   client: RaftClient,
   wanted: NodeId | null,
+  hints: Hints,
   { clock, terminal }: CommandContext,
 ): () => void {
   if (!terminal.talkIsTerminal) return () => {};
@@ -154,7 +157,8 @@ function tellLongWait(
     if (over.signal.aborted) return;
     const whom = await client.waitsFor(wanted, clock.monotonicMs() - startedMs);
     if (whom === null) return tell();
-    if (!over.signal.aborted) terminal.say(asParagraph(`still waiting: ${whom}`));
+    if (!over.signal.aborted)
+      terminal.say(asParagraph(`still waiting: ${formatErrorSummary(whom, hints)}`));
   };
   void tell();
   return () => over.abort();
@@ -169,40 +173,33 @@ function explained(
 ): unknown {
   if (!(error instanceof RaftError)) return error;
   const told = (text: string): CommandError =>
-    new CommandError(text, error.exitCode, failureJson(error));
-  const { nobody, fact } = error;
+    new CommandError(text, exitCodeOf(error), failureJson(error));
+
   const near = nodesNear(context.machine);
-  const text = isAdvised ? error.message : error.what;
-  if (nobody !== null) {
+  const text = isAdvised ? formatClientError(error, hints) : formatErrorSummary(error, hints);
+  if (error.code === "UNREACHABLE") {
+    const nobody = error.details;
     const here = localNodes(nodesMeant(near, nobody.cluster), hints);
     return told(`${text}\n${nobodyAnswersText(nobody, here, context.typed, hints)}`);
   }
-  const lines = [fact === null ? text : typedHere(text, fact, cluster, hints)];
-  if (error.isClusterReplaced && inheritedClusterId(cluster, context.machine.environment))
+  const lines = [text];
+  if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
     lines.push(
       "This command inherited the old cluster ID from an enclosing 'raft lock', 'raft once' or 'raft consume', through RAFT_CLUSTER_ID. Restart that outer command.",
     );
-  if (error.exitCode === 4) {
+  if (error.isRetryable) {
+    const isLeaderless = error.code === "NO_LEADER" || error.code === "NOT_BOOTSTRAPPED";
+    const status = isLeaderless ? error.details.status : null;
     const suspended = suspendedHere(near, cluster);
     const own = wanted === null ? undefined : suspended.get(wanted);
     if (own !== undefined) lines.push(asParagraph(`node ${wanted} is ${own}`));
-    else if (error.leaderless !== null) {
-      const facts = statusFacts(error.leaderless, suspended);
+    else if (status !== null) {
+      const facts = statusFacts(status, suspended);
       const reasons = facts.filter(({ type }) => WHY_LEADERLESS.has(type));
-      lines.push(...factLines(reasons, error.leaderless, hints));
+      lines.push(...factLines(reasons, status, hints));
     }
   }
   return told(lines.join("\n"));
-}
-
-/** Rewrites the diagnostic in a library error so that its commands have this user's executable name
- *  and flags. The diagnostic is either the start of the message or a paragraph in it. */
-function typedHere(message: string, fact: Fact, cluster: string, hints: Hints): string {
-  const generic = sentenceOf(fact, commandVoice(cluster));
-  const local = sentenceOf(fact, commandVoice(cluster, hints));
-  return message.includes(generic)
-    ? message.replace(generic, () => local)
-    : message.replace(asParagraph(generic), () => asParagraph(local));
 }
 
 /** Those of the cluster that was asked for. The nodes of `--local` are found without their name

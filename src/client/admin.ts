@@ -5,25 +5,26 @@
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
+import { formatMemberExists } from "../diagnostics/request-failures.ts";
 import { sleep } from "../os/clock.ts";
 import type { LeaderHint, NodeReport, RejectionCode } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../storage/directory/successor.ts";
-import { HASTY_MS, nobodyAnswers, notDone, progressUnknown, RefusedError } from "./errors.ts";
+import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
+import {
+  HASTY_MS,
+  nobodyAnswers,
+  notDone,
+  progressUnknown,
+  outcomeUnknown,
+  rejectionOf,
+} from "./failures.ts";
 import { LockClient } from "./leases.ts";
+import type { ClientOptions, JoinOptions, TimeOptions } from "./options.ts";
 import type { Calls } from "./rpc.ts";
 import { isComplete, joiningFact, mergeStatus } from "./status.ts";
-import {
-  type ClientOptions,
-  type ClusterStatus,
-  type JoinOptions,
-  type KeptLog,
-  type LeaderAnswer,
-  RaftError,
-  SAFE_TO_RETRY,
-  type TimeOptions,
-} from "./types.ts";
+import type { ClusterStatus, KeptLog, LeaderAnswer } from "./types.ts";
 
 /** Nothing has come of a joining for so long: nobody looks on any more. */
 export const STANDSTILL_MS = 60_000;
@@ -234,7 +235,7 @@ export class AdminClient extends LockClient {
           },
         );
         if (refusal !== null && orders === 0) throw refusal;
-        why = refusal?.refusal.text || why;
+        why = rejectionOf(refusal)?.text || why;
         inProgressUntilMs = refusal === null ? this.nowMs + electionMs : -Infinity;
         againMs = this.nowMs + ORDER_AGAIN_MS;
         orders++;
@@ -244,16 +245,18 @@ export class AdminClient extends LockClient {
         // The old leader was confirmed a moment ago, and this query only ran out of time.
         if (leftMs >= LOOK_EVERY_MS) throw transferUnconfirmed(error);
         if (this.nowMs < inProgressUntilMs)
-          throw transferUnconfirmed(new RaftError("it did not finish before the timeout", 5));
+          throw transferUnconfirmed(outcomeUnknown("it did not finish before the timeout"));
         const advice = `Node ${before.id} is still the leader. It is safe to retry.`;
-        throw new RaftError(`leadership was not transferred: ${why}`, 4, { advice });
+        throw new RaftError("TRANSFER_FAILED", `leadership was not transferred: ${why}`, {
+          advice,
+        });
       });
       if (now.term <= before.term) continue;
       if (to === null ? now.id !== before.id : now.id === to)
         return { ...now, wasAlreadyLeader: false };
       throw new RaftError(
+        "TRANSFER_FAILED",
         `leadership was not transferred as requested: node ${now.id} won the election for term ${now.term}`,
-        4,
         { advice: "It is safe to retry." },
       );
     }
@@ -264,12 +267,12 @@ export class AdminClient extends LockClient {
     term: Term,
     to: NodeId | null,
     endMs: MonotonicMs,
-  ): Promise<RefusedError | null> {
+  ): Promise<RaftError | null> {
     try {
       await this.calls.ask({ type: "transfer", term, to }, "leader", endMs);
     } catch (error) {
-      if (!(error instanceof RefusedError)) throw error;
-      if (error.refusal.code !== "outdated") return error;
+      if (!(error instanceof RaftError) || rejectionOf(error) === null) throw error;
+      if (codeOf(error) !== "outdated") return error;
     }
     return null;
   }
@@ -349,9 +352,9 @@ export class AdminClient extends LockClient {
       (error: unknown) => this.#refusedJoin(id, error),
     );
     if (memberOf(changed, id)?.role === "learner") return changed;
-    let failure = new RaftError(
+    let failure: RaftError = new RaftError(
+      "JOIN_INCOMPLETE",
       `node ${id} is still joining and will become a voter when it has caught up`,
-      4,
       { advice: JOIN_CONTINUES },
     );
     for (let entries = -1; this.nowMs < endMs;) {
@@ -373,14 +376,15 @@ export class AdminClient extends LockClient {
         const isDecided = report.commitIndex >= Math.max(changed.index, configuration.index);
         if (fact !== null) {
           onJoining?.(fact);
-          failure = new RaftError(sentenceOf(fact, this.#voice()), 4, { advice: JOIN_CONTINUES });
+          const progress = sentenceOf(fact, commandVoice(this.calls.finder.key.cluster));
+          failure = new RaftError("JOIN_INCOMPLETE", progress, { advice: JOIN_CONTINUES });
           if (timeoutMs === undefined && fact.entries > entries) endMs = this.nowMs + STANDSTILL_MS;
           entries = fact.entries;
         } else if (isDecided) {
           if (memberOf(configuration, id) !== undefined) return configuration;
           throw new RaftError(
+            "JOIN_INCOMPLETE",
             `node ${id} was removed from the cluster before it became a voter`,
-            4,
             { advice: "It is safe to add it again." },
           );
         }
@@ -396,15 +400,10 @@ export class AdminClient extends LockClient {
     const report = await this.#leaderReport(this.nowMs + LOOK_MS);
     const isOther = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!isOther || memberOf(configurationOf(report), id) === undefined) throw error;
-    const fact = { type: "fenced", id, foundedMs: null } as const;
-    throw new RaftError(sentenceOf(fact, this.#voice()), 8, {
-      fact,
+    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.calls.finder.key.cluster), {
+      details: { id },
       advice: "The membership was not changed.",
     });
-  }
-
-  #voice() {
-    return commandVoice(this.calls.finder.key.cluster);
   }
 
   /** One change, compared with the configuration that it was made for; repeated while others change
@@ -441,9 +440,8 @@ export class AdminClient extends LockClient {
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
-    throw new RaftError(
+    throw outcomeUnknown(
       "outcome unknown: a membership change is in the leader's log, but is not committed yet",
-      5,
       {
         advice:
           "The change may still be applied or rolled back. Check the list of members before you retry.",
@@ -457,7 +455,8 @@ export class AdminClient extends LockClient {
       const { report } = await this.calls.ask({ type: "status", of: null }, id, endMs);
       if (report.role === "leader") return report;
       if (this.nowMs >= endMs)
-        throw new RaftError("the leader changed too often to complete the request", 4, {
+        throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {
+          details: { status: null },
           advice: SAFE_TO_RETRY,
         });
       await sleep(this.calls.clock, LOOK_EVERY_MS);
@@ -474,18 +473,21 @@ function transferUnconfirmed(error: unknown): unknown {
 
 /** Nobody leads or answers for a moment. */
 function passing(error: unknown): RaftError {
-  if (error instanceof RaftError && error.exitCode !== 8) return error;
+  if (error instanceof RaftError && error.isRetryable) return error;
   throw error;
 }
 
 /** Of a refusal. */
 function codeOf(error: unknown): RejectionCode | null {
-  return error instanceof RefusedError ? error.refusal.code : null;
+  return rejectionOf(error)?.code ?? null;
 }
 
 function configurationOf({ configuration }: NodeReport): Configuration {
   if (configuration === null)
-    throw new RaftError("the cluster has not been bootstrapped yet", 4, { advice: SAFE_TO_RETRY });
+    throw new RaftError("NOT_BOOTSTRAPPED", "the cluster has not been bootstrapped yet", {
+      details: { status: null },
+      advice: SAFE_TO_RETRY,
+    });
   return configuration;
 }
 

@@ -9,13 +9,13 @@
  */
 
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
-import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
+import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../protocol/requests.ts";
 import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
+import { RaftError } from "./errors.ts";
 import type { ClientWire } from "./network.ts";
-import { RaftError } from "./types.ts";
 
 /** A node acknowledges a datagram within half of this time (WIRE.md, rule 9). */
 const ACK_TIMEOUT_MS = 100;
@@ -116,8 +116,9 @@ export class ClusterBinding {
     const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
     if (mayBeReplaced && nowMs - this.#contestedSinceMs < SUCCESSOR_GRACE_MS) return null;
     const advice = "Nothing was changed. Retry when only one of the clusters is running.";
-    const fact = { type: "two clusters", peers: [nameOf(one), nameOf(two)], newer } as const;
-    return new RaftError(sentenceOf(fact, commandVoice(this.#name)), 8, { fact, advice });
+    const details = { peers: [nameOf(one), nameOf(two)], newer } as const;
+    const summary = formatTwoClusters(details, this.#name);
+    return new RaftError("AMBIGUOUS_CLUSTER", summary, { details, advice });
   }
 
   /** Nodes that belong to a cluster which, as far as they know, has not been superseded. */
@@ -148,8 +149,8 @@ export class ClusterBinding {
       `The client can reach only the new cluster (ID ${theirs}), through ${peerText(nameOf(other))}. ` +
       "The new cluster was restored, recovered or bootstrapped again, so it may lack entries of the old one.";
     const advice =
-      "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then restart this command or program.";
-    return new RaftError(what, 8, { advice, isClusterReplaced: true });
+      "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then connect a new client.";
+    return new RaftError("CLUSTER_REPLACED", what, { advice });
   }
 }
 

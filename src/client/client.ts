@@ -7,25 +7,17 @@ import type { ReadRequest } from "../protocol/requests.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
-import { RefusedError, whomItMisses } from "./errors.ts";
+import { RaftError } from "./errors.ts";
+import { whomItMisses, rejectionOf } from "./failures.ts";
 import { heardClusters } from "./leader-tracker.ts";
 import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./network.ts";
+import type { ClientOptions, FollowOptions, LogOptions, SendOptions } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
 import { Calls } from "./rpc.ts";
 import { type Entry, Session, Sessions } from "./session.ts";
 import { Survey } from "./survey.ts";
-import {
-  type ClientOptions,
-  type FollowOptions,
-  type HeardCluster,
-  type LogEntry,
-  type LogOptions,
-  type LogPage,
-  RaftError,
-  type Receipt,
-  type SendOptions,
-} from "./types.ts";
+import type { HeardCluster, LogEntry, LogPage, Receipt } from "./types.ts";
 
 /** How long beacons are collected for `clusters`. */
 const LISTEN_MS = 1_500;
@@ -122,7 +114,7 @@ export class RaftClient extends AdminClient {
       return (await this.calls.ask(request, "leader", this.endMs())).payloads;
     } catch (error) {
       // A leader that runs an older version does not know the request.
-      if (!(error instanceof RefusedError) || error.refusal.code !== "bad request") throw error;
+      if (rejectionOf(error)?.code !== "bad request") throw error;
       for await (const { bytes } of this.log({ from: indexes[0], to: indexes[0] })) return [bytes];
       return [null];
     }
@@ -162,7 +154,9 @@ export class RaftClient extends AdminClient {
         } catch (error) {
           // An election passes, and once it ran, every silence does.
           const passes =
-            error instanceof RaftError && (error.exitCode === 4 || (error.exitCode === 3 && heard));
+            error instanceof RaftError &&
+            error.isRetryable &&
+            (heard || error.code !== "UNREACHABLE");
           const isOver = isLeft || this.#closed || options.signal?.aborted === true;
           if (!passes || isOver) throw error;
           options.onSilence?.(error);
@@ -196,8 +190,7 @@ export class RaftClient extends AdminClient {
       const { rows } = await this.calls.ask({ type: "sessions" }, "leader", this.endMs());
       return rows;
     } catch (error) {
-      if (error instanceof RefusedError && error.refusal.code === "bad request")
-        return new Uint8Array(0);
+      if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
       throw error;
     }
   }
@@ -232,7 +225,7 @@ export class RaftClient extends AdminClient {
 
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
-  async waitsFor(id: NodeId | null, waitedMs: number): Promise<string | null> {
+  async waitsFor(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
     const startedMs = this.nowMs - waitedMs;
     if (whomItMisses(id, this.calls.around(startedMs)) === null) return null;
     this.calls.askWhy();

@@ -1,401 +1,242 @@
-/** Sentences for calls that failed: what was tried, who answered, what may be done next.
- *  Indentation and the commands to type are the executable's. */
+/** Defines `RaftError`, the error that the client throws, with its codes and their details. */
 
-import { formatNodes } from "../base/lists.ts";
-import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import { commandVoice, type Fact, sentenceOf, silenceText } from "../diagnostics/diagnostics.ts";
-import { formatLatency } from "../diagnostics/durations.ts";
-import { networkFacts } from "../diagnostics/findings.ts";
-import { asParagraph, countText, MAY_HAVE_LEADER } from "../diagnostics/format.ts";
-import type { RejectionCode, Request } from "../protocol/requests.ts";
-import { majorityOf } from "../raft/membership.ts";
-import { isSilent } from "./binding.ts";
-import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { type Finder, heardClusters } from "./leader-tracker.ts";
-import { sinceText } from "./leases.ts";
-import type { Submission } from "./send-queue.ts";
-import { diskFacts, lacksRoom, mergeStatus, nameOf } from "./status.ts";
-import { type ClusterStatus, RaftError, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "./types.ts";
+import type { LogIndex, NodeId } from "../base/types.ts";
+import type { PeerName } from "../diagnostics/format.ts";
+import type { DiskFullFact } from "../diagnostics/request-failures.ts";
+import type { ClusterStatus, NobodyAnswers } from "./types.ts";
 
-const LATELY_MS = 1_000;
-/** The network is asked once a second: who waits less has hardly asked, and was hasty. */
-export const HASTY_MS = 950;
-const SAFE_WITH_SAME_ID =
-  "It is safe to retry with the same request ID. Do not change the ID, because an earlier attempt may have succeeded.";
-/** The advice for an append that was rejected because its lock was lost. */
-export const LOCK_LOST_ADVICE =
-  "Retrying with the same fencing token will not help. Acquire the lock again first.";
-const NO_LEADER_REACHABLE = "no leader is reachable from this machine";
-const AFTER_GAP = "an earlier append of the same session is not in the log";
-const RETRY_IN_ORDER = "Retry the appends of a session in their original order.";
-
-/** The reason for each rejection, for responses that carry no text of their own. */
-const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
-  "not leader": "the node is not the leader",
-  "no leader": NO_LEADER_REACHABLE,
-  "not founded": "the cluster has not been bootstrapped yet",
-  "not member": "the node is not a member of the cluster",
-  transferring: "a leadership transfer is in progress",
-  stopping: "the node is shutting down",
-  busy: "the leader is too busy to accept the request",
-  expected: AFTER_GAP,
-  "disk full": "the cluster does not have enough free disk space",
-  unknown: "the leader changed before the request was committed",
-  damaged: "the node's copy of the log is corrupt",
-  forgotten: "the client session has expired",
-  "if last": "the log does not end with the expected entry",
-  "too large": "the request is too large",
-  "configuration changed": "the membership changed while the request was in flight",
-  outdated: "the cluster changed while the request was in flight",
-  forbidden: "this client is not authorized to send the request",
-  trimmed: "the requested entries have been trimmed",
-  "bad request": "the request is invalid",
-  "lock lost": "this client no longer holds the lock",
-};
-
-/** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
-type Append = Pick<Submission, "payloads" | "name">;
-
-export interface Circumstances {
-  readonly finder: Finder;
-  readonly waitedMs: number;
-  readonly nowMs: MonotonicMs;
-}
-
-/** Exit code 3, with what was tried and heard in it. */
-export function nobodyAnswers(
-  { finder, waitedMs }: Circumstances,
-  name: string | null = null,
-  advice = SAFE_TO_RETRY,
-): RaftError {
-  const { key } = finder;
-  const report = finder.report();
-  const nobody = {
-    cluster: key.cluster,
-    hasNodeKey: key.node !== null,
-    interfaces: report.interfaces,
-    ways: report.methods,
-    seconds: waitedMs / 1_000,
-    heard: heardClusters(report.discovered, key),
-    facts: networkFacts(report, key),
+/** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
+ *  that code have no details. */
+export interface RaftErrorDetails {
+  /** No node of the cluster responded. The details report where the client searched. */
+  UNREACHABLE: NobodyAnswers;
+  /** The client could not open its UDP socket. */
+  SOCKET_FAILED: undefined;
+  /** Some nodes respond, but the client cannot reach a leader. */
+  NO_LEADER: LeaderlessDetails;
+  /** The cluster is still waiting for some of its initial members to start. */
+  NOT_BOOTSTRAPPED: LeaderlessDetails;
+  /** Some nodes respond, but the node that the call needs did not respond in time. */
+  NO_RESPONSE: undefined;
+  /** The leader could not accept the request before the timeout, for example due to overload. */
+  BUSY: undefined;
+  /** Too few voters have enough free disk space to commit new entries. */
+  DISK_FULL: {
+    /** The affected nodes and their disk usage. Null if those nodes have not reported it. */
+    readonly diskFull: DiskFullFact | null;
   };
-  const details = { nobody, requestId: name };
-  const what = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}`;
-  return new RaftError(what, 3, { ...details, advice: name === null ? advice : SAFE_WITH_SAME_ID });
+  /** The client already holds the maximum amount of unacknowledged entries. */
+  QUEUE_FULL: undefined;
+  /** A retried append is blocked because an earlier append of its session is not in the log. */
+  OUT_OF_ORDER: undefined;
+  /** The membership or a setting changed while the request was in flight. */
+  CONCURRENT_CHANGE: undefined;
+  /** The leader did not change, or a node other than the requested one became the leader. */
+  TRANSFER_FAILED: undefined;
+  /** A node was added to the cluster, but it had not become a voter when the call ended. */
+  JOIN_INCOMPLETE: undefined;
+  /** The client or session has been closed. A retry can succeed only with a new one. */
+  CLOSED: undefined;
+
+  /** The request may or may not have been applied. To retry an append without creating a
+   *  duplicate, pass `RaftError.requestId` as the `requestId` option. */
+  OUTCOME_UNKNOWN: {
+    /** Whether the cluster has since been replaced, as described for `CLUSTER_REPLACED`. */
+    readonly isClusterReplaced: boolean;
+    /** The nodes whose full disks keep the request from committing. Null if none are known. */
+    readonly diskFull: DiskFullFact | null;
+  };
+  /** A node's copy of the requested entries is corrupt. */
+  CORRUPT_LOG: undefined;
+  /** The entries in a response failed their checksums or contradict entries read earlier. */
+  CORRUPT_RESPONSE: undefined;
+
+  /** An argument has the wrong type or is out of range. The client sent no request. */
+  INVALID_ARGUMENT: undefined;
+  /** The requested entries have been deleted by a trim or by the retention policy. */
+  TRIMMED: {
+    /** The index of the entry that could not be read. */
+    readonly requestedIndex: LogIndex;
+    /** The index of the oldest entry that is still available. */
+    readonly firstIndex: LogIndex;
+  };
+  /** An append was rejected because its `ifLast` condition does not hold. */
+  LAST_INDEX_MISMATCH: {
+    /** The index of the last entry that a client appended, or 0 if there is none. */
+    readonly lastIndex: LogIndex;
+  };
+  /** The request ID has already been used for different entries. */
+  REQUEST_ID_REUSED: undefined;
+  /** The request ID is too old for the cluster to return the result of an earlier attempt. */
+  REQUEST_ID_EXPIRED: {
+    /** True if an earlier attempt certainly appended the entries. False if that is not known. */
+    readonly wasAppended: boolean;
+  };
+  /** The fencing token of the request no longer holds its lock, consumer or job. */
+  LEASE_LOST: undefined;
+  /** No consumer or job has the specified name. */
+  LEASE_NOT_FOUND: undefined;
+  /** The name belongs to a different kind of lease, for example to a lock instead of a job. */
+  LEASE_KIND_MISMATCH: undefined;
+  /** A consumer or job cannot be deleted because another client is using it. */
+  LEASE_IN_USE: undefined;
+  /** A run-once job cannot be deleted because it has finished. */
+  JOB_FINISHED: undefined;
+  /** The node that the call addresses is not a member of the cluster. */
+  NOT_A_MEMBER: undefined;
+  /** A node cannot be added because a member with other data has its ID. Use `replaceMember`. */
+  MEMBER_EXISTS: {
+    /** The node ID that the member and the new node share. */
+    readonly id: NodeId;
+  };
+  /** Two running clusters have the same name, so the client sends requests to neither. */
+  AMBIGUOUS_CLUSTER: {
+    /** One node of each cluster. */
+    readonly peers: readonly [PeerName, PeerName];
+    /** The position in `peers` of the cluster that was restored or recovered from the other
+     *  cluster's log. Null if neither was. */
+    readonly newer: 0 | 1 | null;
+  };
+  /** Only another cluster with the same name responds, for example a restored or recovered one. A
+   *  client never switches clusters, so connect a new client to use the new cluster. */
+  CLUSTER_REPLACED: undefined;
+  /** A backup cannot be continued because it extends beyond the end of the cluster's log. */
+  BACKUP_MISMATCH: undefined;
+  /** The client's key or machine is not authorized to make the request. */
+  PERMISSION_DENIED: undefined;
+  /** The cluster rejected the request for another reason, which the message states. */
+  REJECTED: undefined;
 }
 
-/** Returns the error (exit code 4) for entries that this call certainly did not append. An earlier
- *  call with the same request ID may have appended them. */
-export function notAdded(why: string, append: Append, details: Reason["details"] = {}): RaftError {
-  const requestId = append.name;
-  const advice = requestId === null ? "It is safe to retry." : SAFE_WITH_SAME_ID;
-  return new RaftError(`${notAppended(append)}: ${why}`, 4, { advice, requestId, ...details });
+/** The details of an error that occurred because the cluster has no leader. */
+export interface LeaderlessDetails {
+  /** The state of the cluster, if the reachable nodes confirm that it has no leader; else null. */
+  readonly status: ClusterStatus | null;
 }
 
-function notAppended(append: Append): string {
-  return `${entriesWere(append)} not appended${append.name === null ? "" : " by this attempt"}`;
+/** Identifies why a call failed. `RaftErrorDetails` describes each code. */
+export type RaftErrorCode = keyof RaftErrorDetails;
+
+const RETRYABLE_CODES: ReadonlySet<RaftErrorCode> = new Set([
+  "UNREACHABLE",
+  "SOCKET_FAILED",
+  "NO_LEADER",
+  "NOT_BOOTSTRAPPED",
+  "NO_RESPONSE",
+  "BUSY",
+  "DISK_FULL",
+  "QUEUE_FULL",
+  "OUT_OF_ORDER",
+  "CONCURRENT_CHANGE",
+  "TRANSFER_FAILED",
+  "JOIN_INCOMPLETE",
+  "CLOSED",
+]);
+
+/** The advice of an error whose request was not applied and may succeed later. */
+export const SAFE_TO_RETRY = "Nothing was changed. It is safe to retry.";
+/** The advice of an error whose request was rejected for a reason that a retry does not remove. */
+export const RETRY_WILL_FAIL =
+  "Nothing was changed. Retrying will not help until this is resolved.";
+
+/** The optional parts of a `RaftError`. Each becomes the field of the same name. */
+export interface RaftErrorOptions extends ErrorOptions {
+  readonly advice?: string | null;
+  readonly requestId?: string | null;
 }
 
-function entriesWere({ payloads }: Append): string {
-  return payloads.length === 1 ? "the entry was" : "the entries were";
+/** The constructor's last argument, which is required only if the code has details. */
+type OptionsArgument<Code extends RaftErrorCode> = RaftErrorDetails[Code] extends undefined
+  ? [options?: RaftErrorOptions]
+  : [options: RaftErrorOptions & { readonly details: RaftErrorDetails[Code] }];
+
+class CodedError<Code extends RaftErrorCode> extends Error {
+  static override readonly name = "RaftError";
+  override readonly name = "RaftError";
+  /** The reason for the failure. Programs should check the code, because messages may change. */
+  readonly code: Code;
+  /** Further information about the failure. Checking `code` narrows the type of this field. */
+  readonly details: RaftErrorDetails[Code];
+  /** Whether it is safe to repeat the call unchanged, and the cause of the failure is temporary.
+   *  False if the outcome is unknown, data is corrupt, or the request would be rejected again. */
+  readonly isRetryable: boolean;
+  /** The request ID to use for a retry of a failed append, or null if none is needed. The client
+   *  generates an ID if the outcome is unknown and the caller did not specify one. */
+  readonly requestId: string | null;
+  /** The first part of `message`, which says what failed and why. It may have several lines. */
+  readonly summary: string;
+  /** The last part of `message`, which says what the caller can do. Null if there is no advice. */
+  readonly advice: string | null;
+
+  constructor(code: Code, summary: string, options: RaftErrorOptions & { details?: unknown } = {}) {
+    const { advice = null, requestId = null } = options;
+    super(advice === null ? summary : `${summary}\n${advice}`, options);
+    this.code = code;
+    this.details = options.details as RaftErrorDetails[Code];
+    this.isRetryable = RETRYABLE_CODES.has(code);
+    this.requestId = requestId;
+    this.summary = summary;
+    this.advice = advice;
+  }
 }
 
 /**
- * Returns the error for entries that were not acknowledged.
+ * The error of a failed call. The type is a union with one member for each code, so a check of
+ * `code` gives `details` its exact type.
  *
- * @param call - The request that carried them, or null if they never left the queue.
- * @param requestId - The ID with which they can be retried.
+ * @example
+ * try {
+ *   await client.send("next", { ifLast: 41 });
+ * } catch (error) {
+ *   if (!(error instanceof RaftError)) throw error;
+ *   if (error.code === "LAST_INDEX_MISMATCH") console.log(error.details.lastIndex);
+ *   else if (error.isRetryable) console.log("try again later");
+ *   else throw error;
+ * }
  */
-export function sendFailure(
-  call: Call | null,
-  append: Append,
-  requestId: string | null,
-  around: Circumstances,
-): RaftError {
-  const { name } = append;
-  const refusal = call?.endedBy ?? null;
-  if (refusal?.code === "forgotten") return expiredRequestId(append, refusal.number !== null);
-  if (call?.verdict === "unknown") {
-    const advice = `The append may or may not have been committed. To avoid a duplicate, retry only with request ID ${requestId}.`;
-    return unknown(entriesWere(append), call, { requestId, advice }, around);
-  }
-  if (refusal !== null) return refusedSend(refusal, append);
-  const silence = noAnswer(around, name);
-  if (silence !== null) return silence;
-  if (name !== null && call?.lastRefusal?.code === "expected")
-    return notAdded(`${AFTER_GAP}\n${RETRY_IN_ORDER}`, append);
-  const { why, details } = reasonOf(call?.lastRefusal ?? null, around);
-  return notAdded(why, append, details);
+export type RaftError<Code extends RaftErrorCode = RaftErrorCode> = {
+  [Each in Code]: CodedError<Each>;
+}[Code];
+
+/** The class of the errors that the client throws. A class cannot have a union as its instance
+ *  type, so this declaration makes `instanceof RaftError` narrow to the union explicitly. */
+export const RaftError = CodedError as unknown as {
+  new <Code extends RaftErrorCode>(
+    code: Code,
+    summary: string,
+    ...options: OptionsArgument<Code>
+  ): RaftError<Code>;
+  readonly prototype: RaftError;
+  [Symbol.hasInstance](value: unknown): value is RaftError;
+};
+
+/**
+ * Reports whether a thrown value is a `RaftError` with the specified code.
+ *
+ * @example
+ * if (isRaftError(error, "TRIMMED")) from = error.details.firstIndex;
+ */
+export function isRaftError<Code extends RaftErrorCode>(
+  error: unknown,
+  code: Code,
+): error is RaftError<Code> {
+  return error instanceof RaftError && error.code === code;
 }
 
-function expiredRequestId(append: Append, wasAdded: boolean): RaftError {
-  const what = wasAdded
-    ? `${entriesWere(append)} already appended with this request ID, but the cluster no longer knows at which index\nDo not retry with a new request ID, because that would create a duplicate.`
-    : `cannot retry the append: the request ID is too old for the cluster to detect a duplicate\nThis attempt appended nothing, but an earlier one may have succeeded. Check the log before you retry with a new request ID.`;
-  return new RaftError(what, 8, { wasAdded });
+/** Reports whether a call failed because only another cluster with the same name responds. The
+ *  code is then `OUTCOME_UNKNOWN` if the old cluster may have applied the request. */
+export function isClusterReplaced(error: unknown): boolean {
+  if (isRaftError(error, "OUTCOME_UNKNOWN")) return error.details.isClusterReplaced;
+  return isRaftError(error, "CLUSTER_REPLACED");
 }
 
-function refusedSend(refusal: Refusal, append: Append): RaftError {
-  const { code, text, number } = refusal;
-  const heading = `${entriesWere(append)} not appended`;
-  if (code === "if last") {
-    const lastIndex = number ?? 0;
-    const actual =
-      lastIndex === 0 ? "the log has no user entries" : `the last entry is at index ${lastIndex}`;
-    const advice = "Read the latest entries, then retry with the current last index.";
-    return new RaftError(`${heading}: the if-last condition failed because ${actual}`, 8, {
-      lastIndex,
-      advice,
-    });
-  }
-  if (code === "lock lost") {
-    const what = `${heading}: the append requires a lock that has been lost\nCurrently, ${sinceText(text, number)}.`;
-    return new RaftError(what, 8, { isLockLost: true, advice: LOCK_LOST_ADVICE });
-  }
-  const details = { requestId: append.name, advice: "Retrying the same request will not help." };
-  return new RaftError(`${notAppended(append)}: ${rejectionReason(refusal)}`, 8, details);
+/** Returns the full disks that an error reports as its cause, or null if it reports none. */
+export function diskFullOf(error: RaftError): DiskFullFact | null {
+  const mayReportDisks = error.code === "DISK_FULL" || error.code === "OUTCOME_UNKNOWN";
+  return mayReportDisks ? error.details.diskFull : null;
 }
 
-function rejectionReason({ code, text }: Refusal): string {
-  return text || REJECTION_REASONS[code];
-}
-
-/** A node refused what was asked of it; `refusal` says why. */
-export class RefusedError extends RaftError {
-  readonly refusal: Refusal;
-  constructor(refusal: Refusal, message: string, exitCode: 4 | 8) {
-    super(message, exitCode, { advice: exitCode === 4 ? SAFE_TO_RETRY : RETRY_WILL_FAIL });
-    this.refusal = refusal;
-  }
-}
-
-/** Why a request that is not an append failed. */
-export function callFailure(call: Call, around: Circumstances): RaftError {
-  const { request, target, endedBy: refusal, node } = call;
-  if (refusal !== null) {
-    const { code } = refusal;
-    if (code === "trimmed" && request.type === "read")
-      return letGo(request.from, refusal.number ?? 1, around);
-    if (code === "trimmed" && request.type === "readEntries")
-      return letGo(request.indexes[0]!, refusal.number ?? 1, around);
-    const reason = rejectionReason(refusal);
-    const rejected = `node ${node} rejected the request: ${reason}`;
-    if (call.hasEarlierOpenCopy && mayFollowSuccess(request, code)) {
-      const advice =
-        "An earlier attempt may have been applied, because its response did not arrive. Check the state of the cluster before you retry.";
-      return new RaftError(rejected, 5, { advice });
-    }
-    const isPassing = code === "outdated" || code === "configuration changed";
-    if (isPassing) return new RefusedError(refusal, reason, 4);
-    // The leader decides for the whole cluster, so it does not matter which node responded.
-    return new RefusedError(refusal, target === "leader" ? reason : rejected, 8);
-  }
-  if (call.verdict === "unknown" && changes(request)) {
-    const advice =
-      "The request may or may not have been applied. Check the state of the cluster before you retry.";
-    return unknown("the request was", call, { requestId: null, advice }, around);
-  }
-  return notDone(call.lastRefusal, target, around);
-}
-
-/** Reports whether the retransmission of a request that succeeded can get this rejection. In a
- *  cluster without a key, removing a member also removes the permission of its machine. */
-function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
-  if (request.type === "members") return request.change.type === "remove" && code === "forbidden";
-  return request.type === "keep" && code === "outdated";
-}
-
-/** Why nothing came of a request in time, `refusal` being the last one. */
-export function notDone(refusal: Refusal | null, target: Target, around: Circumstances): RaftError {
-  const silence = noAnswer(around);
-  if (silence !== null) return silence;
-  if (refusal?.code === "damaged") {
-    const advice = "Nothing was changed. Retry later, or read from another node.";
-    return new RaftError(rejectionReason(refusal), 7, { advice });
-  }
-  if (typeof target === "number" && refusal === null) {
-    const why = whySilent(target, around);
-    return membersWithout(target, around) === null
-      ? new RaftError(why, 4, { advice: SAFE_TO_RETRY })
-      : new RaftError(why, 8, { advice: RETRY_WILL_FAIL });
-  }
-  const { why, details } = reasonOf(refusal, around);
-  return new RaftError(why, 4, { ...details, advice: SAFE_TO_RETRY });
-}
-
-/** Returns the error for an operation that has started, but whose progress could not be checked
- *  because of `cause`. The advice of `cause` is replaced, because something may have changed. */
-export function progressUnknown(heading: string, cause: RaftError, advice: string): RaftError {
-  const { what, exitCode, nobody, leaderless, isClusterReplaced } = cause;
-  const details = { advice, nobody, leaderless, isClusterReplaced, fact: cause.fact };
-  return new RaftError(`${heading}: ${what}`, exitCode, details);
-}
-
-/** Null: somebody answers, and one cluster only. */
-function noAnswer(around: Circumstances, name: string | null = null): RaftError | null {
-  const conflict = around.finder.binding.conflict(around.nowMs);
-  return conflict ?? (answering(around).length === 0 ? nobodyAnswers(around, name) : null);
-}
-
-/** Reports whether a request other than an append changes the state of a node or the cluster. */
-export function changes(request: Request): boolean {
-  if (request.type === "keep") return request.after !== null;
-  if (request.type === "names") return !["look", "wait"].includes(request.ask.type);
-  return ["stop", "transfer", "members", "trim"].includes(request.type);
-}
-
-/** Exit code 8: a reader never skips what is gone. */
-function letGo(from: LogIndex, first: LogIndex, { finder }: Circumstances): RaftError {
-  const fact = { type: "let go", from, first } as const;
-  return new RaftError(sentenceOf(fact, commandVoice(finder.key.cluster)), 8, { fact });
-}
-
-/** For whom a call waits; null: whoever it needs is heard. `id`: the node that it is about, null:
- *  the leader. */
-export function whomItMisses(id: NodeId | null, around: Circumstances): string | null {
-  const heard = answering(around);
-  if (heard.length === 0)
-    return `no node of cluster "${around.finder.key.cluster}" has responded yet`;
-  const wanted = id ?? around.finder.leader?.id ?? null;
-  if (wanted !== null && heard.includes(wanted)) return null;
-  return id === null ? reasonOf(null, around).why : whySilent(id, around);
-}
-
-/** Why a certain node did not answer: it does not belong, or it is silent, and since when. */
-function whySilent(id: NodeId, around: Circumstances): string {
-  const { finder } = around;
-  const node = finder.connection(id);
-  if (node !== undefined && finder.binding.isForeign(node))
-    return `node ${id} belongs to a different cluster that is also named "${finder.key.cluster}"`;
-  if (answering(around).includes(id))
-    return `node ${id} is reachable, but did not respond to the request in time`;
-  const members = membersWithout(id, around);
-  if (members !== null)
-    return `node ${id} is not a member of the cluster (member IDs: ${members.join(", ")})`;
-  const row = statusOf(around).rows.find((each) => each.id === id);
-  if ((row?.lastHeardWallMs ?? null) === null || row === undefined)
-    return `node ${id} did not respond within ${formatLatency(around.waitedMs)}`;
-  const { lastHeardWallMs: sinceMs, lastContactMs, stopped } = row;
-  const text = silenceText({ peer: nameOf(row), sinceMs, silentMs: lastContactMs ?? 0, stopped });
-  return stopped ? `${text}, so it cannot respond` : text;
-}
-
-/** The members, when node `id` is none of them and is not heard either; else null. */
-function membersWithout(id: NodeId, around: Circumstances): readonly NodeId[] | null {
-  const { founded, rows } = statusOf(around);
-  const ids = rows.filter(({ member }) => member !== "none").map((row) => row.id);
-  return founded && !ids.includes(id) && !answering(around).includes(id) ? ids : null;
-}
-
-/** The cluster as the nodes that answer have shown it while the call waited. */
-function statusOf(around: Circumstances): ClusterStatus {
-  const { finder } = around;
-  const ids = answering(around);
-  const heard = finder.heardSince(-Infinity).filter(({ report }) => ids.includes(report.id));
-  return mergeStatus(heard, finder.key);
-}
-
-/** Exit code 5. Whoever has it may be silent, or wait for others himself. */
-function unknown(
-  subject: string,
-  call: Call,
-  details: { readonly requestId: string | null; readonly advice: string },
-  around: Circumstances,
-): RaftError {
-  const { finder, nowMs, waitedMs } = around;
-  const conflict = finder.binding.conflict(nowMs);
-  const sent = `outcome unknown: ${subject} sent to node ${call.node}, which`;
-  if (conflict?.isClusterReplaced === true) {
-    const advice =
-      "The old cluster may have applied the request. Check the log of the new cluster before you retry there.";
-    const text = `${sent} did not respond\n${asParagraph(conflict.what)}`;
-    return new RaftError(text, 5, { ...details, advice, isClusterReplaced: true });
-  }
-  const told = (how: string): RaftError => new RaftError(`${sent} ${how}`, 5, details);
-  const time = formatLatency(Math.max(1, waitedMs));
-  if (waitedMs < HASTY_MS) return told(`did not respond within ${time}`);
-  const holder = finder.connection(call.node ?? 0);
-  if (holder === undefined || isSilent(holder, nowMs))
-    return told(`stopped responding (waited ${time})`);
-  if (call.lastRefusal?.code === "expected")
-    return told(`cannot continue because ${AFTER_GAP}\n${RETRY_IN_ORDER}`);
-  // What was refused on the way to a leader says nothing of that one.
-  const isExplained = finder.leader === null || lacksRoom(statusOf(around));
-  const cause = isExplained ? `\n${asParagraph(reasonOf(call.lastRefusal, around).why)}` : "";
-  return told(`did not complete the request within ${time}${cause}`);
-}
-
-/** Nodes that were heard while the call waited, or shortly before, and have not been silent for
- *  long since; sorted. */
-function answering({ finder, nowMs, waitedMs }: Circumstances): readonly NodeId[] {
-  const sinceMs = nowMs - Math.max(waitedMs, LATELY_MS);
-  const heard = finder.nodes().filter(({ lastContactMs: lastHeardMs }) => lastHeardMs >= sinceMs);
-  const still = heard.filter(
-    ({ unansweredSinceMs: unansweredMs }) => nowMs - unansweredMs < HASTY_MS,
-  );
-  return still.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
-}
-
-/** Why nothing was done, as the nodes that answer see it: no leader, not founded, busy. */
-interface Reason {
-  readonly why: string;
-  /** What they say of a cluster that has no leader; the fact that is told. */
-  readonly details: { readonly leaderless?: ClusterStatus; readonly fact?: Fact };
-}
-
-function reasonOf(refusal: Refusal | null, around: Circumstances): Reason {
-  const { finder } = around;
-  const { cluster } = finder.key;
-  const status = statusOf(around);
-  if (refusal?.code === "disk full" || lacksRoom(status)) return fullReason(around);
-  if (refusal !== null && saysWhy(refusal)) return { why: rejectionReason(refusal), details: {} };
-  const heard = answering(around);
-  const reachable = `${formatNodes(heard)} ${heard.length === 1 ? "is" : "are"} reachable`;
-  const answers = (why: string, details: Reason["details"] = {}): Reason => ({
-    why: `${why} (${reachable})`,
-    details,
-  });
-  const waited = formatLatency(around.waitedMs);
-  const members = status.reports.filter(({ state }) => state === "member");
-  const isDenied = members.some(({ leader }) => leader === null);
-  const leader = members[0]?.leader ?? finder.leader?.id ?? null;
-  if (refusal === null && !isDenied && leader !== null)
-    return answers(`the leader, node ${leader}, did not respond within ${waited}`);
-  if (status.reports.length === 0)
-    return answers(
-      refusal === null
-        ? `the timeout of ${waited} was too short to find the leader`
-        : NO_LEADER_REACHABLE,
-    );
-  if (!status.founded)
-    return answers(`cluster "${cluster}" has not been bootstrapped yet`, { leaderless: status });
-  const ids = status.rows
-    .filter(({ id, member }) => member === "voter" && !heard.includes(id))
-    .map(({ id }) => id);
-  const { voters } = status;
-  const missing =
-    ids.length === 0 ? "" : `, but ${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} not`;
-  const needed = majorityOf(voters);
-  const heading = voters - ids.length < needed ? NO_LEADER_REACHABLE : "the cluster has no leader";
-  const caveat = ids.length >= needed ? ` ${MAY_HAVE_LEADER}` : "";
-  const quorum = `Electing a leader requires a quorum of ${needed} out of ${countText(voters, "voter")}.`;
-  const electing =
-    voters - ids.length < needed ? "" : " That is a quorum, but no leader has been elected yet.";
-  return {
-    why: `${heading}\n${quorum} ${asParagraph(`${reachable}${missing}`)}${electing}${caveat}`,
-    details: isDenied && status.leader === null ? { leaderless: status } : {},
-  };
-}
-
-/** Else the nodes that answer know more of it. */
-function saysWhy({ code }: Refusal): boolean {
-  return REFUSALS[code] !== "elsewhere" && code !== "unknown" && code !== "expected";
-}
-
-function fullReason(around: Circumstances): Reason {
-  const [fact] = diskFacts(statusOf(around));
-  const why = REJECTION_REASONS["disk full"];
-  if (fact?.type !== "disk full") return { why, details: {} };
-  const diagnostic = asParagraph(sentenceOf(fact, commandVoice(around.finder.key.cluster)));
-  return { why: `${why}\n${diagnostic}`, details: { fact } };
+/** Returns an error with the code and details of `error`, but with another message. */
+export function reworded(error: RaftError, summary: string, options: RaftErrorOptions): RaftError {
+  return new CodedError(error.code, summary, { ...options, details: error.details }) as RaftError;
 }

@@ -3,14 +3,8 @@
 
 import { formatAddress } from "../base/hosts.ts";
 import type { LeaseChange, LeaseKind } from "../protocol/leases.ts";
-import type {
-  ClusterStatus,
-  LeaderAnswer,
-  LogEntry,
-  NobodyAnswers,
-  RaftError,
-  StatusRow,
-} from "./types.ts";
+import { type RaftError, isClusterReplaced } from "./errors.ts";
+import type { ClusterStatus, LeaderAnswer, LogEntry, NobodyAnswers, StatusRow } from "./types.ts";
 
 /** The JSON name of each kind of entry. */
 const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
@@ -141,10 +135,10 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
 
 /** What a failure has beside its sentence. */
 export function failureJson(error: RaftError): Record<string, unknown> {
-  const { nobody, lastIndex, first, isClusterReplaced } = error;
-  if (isClusterReplaced) return { clusterReplaced: true };
-  if (nobody !== null) return nobodyAnswersJson(nobody);
-  return { ...(lastIndex !== null && { lastIndex }), ...(first !== null && { first }) };
+  if (isClusterReplaced(error)) return { clusterReplaced: true };
+  if (error.code === "UNREACHABLE") return nobodyAnswersJson(error.details);
+  if (error.code === "LAST_INDEX_MISMATCH") return { lastIndex: error.details.lastIndex };
+  return error.code === "TRIMMED" ? { first: error.details.firstIndex } : {};
 }
 
 export function nobodyAnswersJson(nobody: NobodyAnswers): Record<string, unknown> {

@@ -10,7 +10,7 @@ import type { MonotonicMs } from "../base/types.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import { formatKeyFile } from "../transport/key-file.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
-import type { ClientOptions } from "./types.ts";
+import type { ClientOptions } from "./options.ts";
 
 /** The minimum time between two reloads, which bounds the cost of a flood of beacons. */
 const RELOAD_INTERVAL_MS = 200;

@@ -1,8 +1,8 @@
 /** The part of a client that claims locks, readers and jobs. What is claimed is judged by who has
  *  it, not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
 
-import type { LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import { formatHourAndMinute, sleep } from "../os/clock.ts";
+import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import { sleep } from "../os/clock.ts";
 import {
   formatLease,
   formatHolder,
@@ -17,8 +17,10 @@ import {
   truncateUserHost,
   UNKNOWN_OUTCOME,
 } from "../protocol/leases.ts";
+import { RaftError } from "./errors.ts";
+import { sinceText } from "./failures.ts";
+import type { TimeOptions } from "./options.ts";
 import type { AskOptions, Calls } from "./rpc.ts";
-import { RaftError, type TimeOptions } from "./types.ts";
 
 const CALL_TIMEOUT_MS = 2_000;
 
@@ -80,7 +82,7 @@ export class LockClient {
   /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
    *  the claim may count or come to count: ask again until somebody has the name. */
   async claim(name: string, kind: LeaseKind, options: ClaimOptions): Promise<Claimed> {
-    if (!isLeaseName(name)) throw new RaftError(LEASE_NAME_RULE, 8);
+    if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
     const { process, periodMs, position = null, waitFor, signal } = options;
     const waitMs = waitFor === undefined ? 0 : WAIT_MS;
     const endMs = this.endMs(options) + waitMs;
@@ -146,7 +148,7 @@ export class LockClient {
    * const position = (await client.lookup("mailer"))?.position;
    */
   async lookup(name: string, options: TimeOptions = {}): Promise<Lease | undefined> {
-    if (!isLeaseName(name)) throw new RaftError(LEASE_NAME_RULE, 8);
+    if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
     const { rows } = await this.#ask({ type: "look", name, token: 0 }, this.endMs(options));
     return rows[0];
   }
@@ -163,12 +165,12 @@ export class LockClient {
     const endMs = this.endMs();
     const [row] = (await this.#ask({ type: "look", name, token: 0 }, endMs)).rows;
     if (row === undefined)
-      throw new RaftError(`there is no ${KIND_NOUNS[kind]} named "${name}"`, 8);
+      throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
     checkKind(row, kind);
     const { token } = row;
     const [left] = (await this.#ask({ type: "release", name, token, forgets: true }, endMs)).rows;
     if (left?.token !== token) return;
-    throw new RaftError(`cannot delete ${formatLease(left)}: ${whyNotDeleted(left)}`, 8);
+    throw notDeleted(left);
   }
 
   /** Again until it is done, as long as the token counts. */
@@ -183,8 +185,8 @@ export class LockClient {
       if (isHeldBy(row, token)) continue;
       const what = change.type === "done" ? "the result of job" : "the offset of consumer";
       throw new RaftError(
+        "LEASE_LOST",
         `cannot save ${what} "${name}": token ${token} is no longer valid\nCurrently, ${belongsText(name, row)}.`,
-        8,
       );
     }
   }
@@ -197,23 +199,25 @@ export class LockClient {
 function checkKind(row: Lease | undefined, kind: LeaseKind): void {
   if (row !== undefined && row.kind !== kind)
     throw new RaftError(
+      "LEASE_KIND_MISMATCH",
       `"${row.name}" is the name of a ${KIND_NOUNS[row.kind]}, not of a ${KIND_NOUNS[kind]}\nLocks, run-once jobs and consumers cannot share a name.`,
-      8,
     );
 }
 
-function whyNotDeleted({ done, holder, sinceMs }: Lease): string {
+function notDeleted(row: Lease): RaftError {
+  const { done, holder, sinceMs } = row;
+  const heading = `cannot delete ${formatLease(row)}`;
   if (done !== null)
-    return "it has already finished\nTo run the command again, give the job a different name (KEY).";
-  if (holder === null) return "another client changed it at the same time\nIt is safe to retry.";
-  return `${sinceText(`it is in use by ${holder.userHost}`, sinceMs)}\nStop that process first.`;
+    return new RaftError("JOB_FINISHED", `${heading}: it has already finished`, {
+      advice: "To run the job again, give it a different name.",
+    });
+  const [reason, advice] =
+    holder === null
+      ? ["another client changed it at the same time", "It is safe to retry."]
+      : [sinceText(`it is in use by ${holder.userHost}`, sinceMs), "Stop that process first."];
+  return new RaftError("LEASE_IN_USE", `${heading}: ${reason}`, { advice });
 }
 
 function belongsText(name: string, row: Lease | undefined): string {
   return sinceText(formatHolder(name, row), row?.sinceMs ?? null);
-}
-
-/** Appends the time, if it is known: `lock "vip" is held by ben@lab-08 (since 14:07)`. */
-export function sinceText(text: string, sinceMs: WallMs | null): string {
-  return sinceMs === null ? text : `${text} (since ${formatHourAndMinute(sinceMs)})`;
 }

@@ -22,8 +22,9 @@ import {
   openUdpSocket,
   type UdpSocketOptions,
 } from "../transport/udp-socket.ts";
+import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { KeyReloader } from "./key-reloader.ts";
-import { type ClientOptions, RaftError, SAFE_TO_RETRY } from "./types.ts";
+import type { ClientOptions } from "./options.ts";
 
 // ---------------------------------------------------------------------------------------------
 // What a client needs of its environment: time, entropy, and a wire with discovery behind it. The
@@ -111,7 +112,7 @@ async function openWire(
     port: 0,
     onDatagram: (datagram, from) => receive(datagram, from),
   });
-  if (!opened.ok) throw new RaftError(opened.reason, 3, { advice: SAFE_TO_RETRY });
+  if (!opened.ok) throw new RaftError("SOCKET_FAILED", opened.reason, { advice: SAFE_TO_RETRY });
   const { socket } = opened;
   const endpoint = new Endpoint({
     key: options.key,

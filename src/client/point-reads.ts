@@ -3,7 +3,7 @@
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { MAX_POINT_READS_PER_REQUEST } from "../protocol/requests.ts";
-import { RaftError } from "./types.ts";
+import { isRaftError } from "./errors.ts";
 
 /** An entry's bytes, or null if there is no user entry at the index. */
 type Payload = Uint8Array | null;
@@ -57,7 +57,9 @@ export class PointReads {
           for (const { resolve } of reads.shift()?.callers ?? []) resolve(payload);
       } catch (error) {
         const isTrimmedOrCorrupt =
-          error instanceof RaftError && (error.first !== null || error.exitCode === 7);
+          isRaftError(error, "TRIMMED") ||
+          isRaftError(error, "CORRUPT_LOG") ||
+          isRaftError(error, "CORRUPT_RESPONSE");
         for (const { callers } of reads.splice(0, isTrimmedOrCorrupt ? 1 : reads.length))
           for (const { reject } of callers) reject(error);
       }

@@ -13,7 +13,9 @@ import {
 } from "../protocol/record.ts";
 import type { ReadRequest, Response } from "../protocol/requests.ts";
 import { releaseBuffer } from "../transport/buffer-pool.ts";
-import { RaftError, type LogEntry, type LogOptions, type LogPage } from "./types.ts";
+import { RaftError, isRaftError } from "./errors.ts";
+import type { LogOptions } from "./options.ts";
+import type { LogEntry, LogPage } from "./types.ts";
 
 /** One page; a longer range is asked for page by page. */
 const PAGE_BYTES_MAX = 256 << 10;
@@ -136,8 +138,8 @@ function contradiction(index: LogIndex): RaftError {
 
 function corruptRead(reason: string): RaftError {
   const advice =
-    "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and check its data with 'raft verify'.";
-  return new RaftError(`cannot read the log: ${reason}`, 7, { advice });
+    "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and verify its data.";
+  return new RaftError("CORRUPT_RESPONSE", `cannot read the log: ${reason}`, { advice });
 }
 
 /** By the number of the record's kind. */
@@ -231,8 +233,8 @@ export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerato
   for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity)) {
     if (page.commitIndex < cursor.next - 1)
       throw new RaftError(
+        "BACKUP_MISMATCH",
         `the backup has entries that the cluster does not have: the backup ends at index ${cursor.next - 1}, but the cluster's log ends at index ${page.commitIndex}`,
-        8,
         {
           advice:
             "Nothing was changed, and retrying will not help. The backup probably belongs to another cluster. Keep it, and start a new backup in an empty directory.",
@@ -294,7 +296,7 @@ async function askFirstPage(reading: Reading, cursor: Cursor): Promise<Records> 
       cursor.isFixed = true;
       return page;
     } catch (error) {
-      const first = error instanceof RaftError ? error.first : null;
+      const first = isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
       if (first === null || cursor.isFixed || first > (reading.to ?? Infinity)) throw error;
       cursor.next = first;
     }

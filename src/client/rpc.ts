@@ -28,10 +28,11 @@ import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
-import { callFailure, changes, type Circumstances } from "./errors.ts";
+import { RaftError } from "./errors.ts";
+import { callFailure, changes, type Circumstances } from "./failures.ts";
 import { Finder, type NodeFilter } from "./leader-tracker.ts";
 import type { ClientWire, ClientEnvironment } from "./network.ts";
-import { type ClientOptions, RaftError } from "./types.ts";
+import type { ClientOptions } from "./options.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
 const LAST_COPY_MS = 50;
@@ -153,7 +154,7 @@ export class Calls {
    *  the client's cluster has been replaced. */
   check(): void {
     if (this.#closed)
-      throw new RaftError("this client is closed", 4, {
+      throw new RaftError("CLOSED", "this client is closed", {
         advice: "Nothing was changed. It is safe to retry with a new client.",
       });
     if (!this.#binding.isContested) return;
@@ -308,7 +309,7 @@ export class Calls {
     const { finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
     const conflict = this.#binding.conflict(nowMs);
-    if (conflict?.isClusterReplaced === true) {
+    if (conflict?.code === "CLUSTER_REPLACED") {
       // Waiting cannot help, so the call fails now, however long its timeout is.
       call.expire(nowMs);
       this.#wakeBy(nowMs);

@@ -6,7 +6,8 @@ import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import { payloadBytes } from "../protocol/record.ts";
-import { RaftError, type Receipt } from "./types.ts";
+import { RaftError } from "./errors.ts";
+import type { Receipt } from "./types.ts";
 
 /** What one merged request holds at most; a larger call goes alone. */
 const MERGED_ENTRIES_MAX = 1_000;
@@ -156,19 +157,19 @@ export function checkEntries(payloads: readonly Uint8Array[]): number {
     bytes += payloadBytes(length);
   }
   if (payloads.length === 0)
-    throw new RaftError("nothing was appended: the list of entries is empty", 8, {
+    throw new RaftError("INVALID_ARGUMENT", "nothing was appended: the list of entries is empty", {
       advice: "Retry with at least one entry.",
     });
   if (largest > MAX_ENTRY_BYTES)
     throw new RaftError(
+      "INVALID_ARGUMENT",
       `nothing was appended: an entry has ${largest} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`,
-      8,
       { advice: "Retrying will not help. Split the entry into smaller entries." },
     );
   if (payloads.length > MAX_ENTRIES_PER_RECORD || bytes > MAX_PAYLOADS_BYTES) {
     throw new RaftError(
+      "INVALID_ARGUMENT",
       `nothing was appended: the request has ${payloads.length} entries and ${bytes} bytes, but the limits are ${MAX_ENTRIES_PER_RECORD} entries and ${MAX_PAYLOADS_BYTES} bytes`,
-      8,
       { advice: "Retrying will not help. Send the entries in several smaller requests." },
     );
   }

@@ -16,10 +16,12 @@ import { type AppendRequest, encodeRequest } from "../protocol/requests.ts";
 import { freeMemory } from "../transport/buffer-pool.ts";
 import { toHex } from "../transport/bytes.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS } from "./call.ts";
-import { notAdded, sendFailure } from "./errors.ts";
+import { RaftError } from "./errors.ts";
+import { notAdded, sendFailure } from "./failures.ts";
+import type { SendOptions } from "./options.ts";
 import type { Calls } from "./rpc.ts";
 import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.ts";
-import { RaftError, type Receipt, type SendOptions } from "./types.ts";
+import type { Receipt } from "./types.ts";
 import { appendRequest, UnknownCalls } from "./unknown-calls.ts";
 
 /** The default timeout of an append, in the library, the command line and the HTTP gateway. */
@@ -66,7 +68,7 @@ export class Session {
       const { calls, timeoutMs } = this.#shared;
       calls.check();
       if (this.#closed)
-        throw new RaftError("this session is closed", 4, {
+        throw new RaftError("CLOSED", "this session is closed", {
           advice: "Nothing was appended. It is safe to retry in another session.",
         });
       const payloads = payloadsOf(entries);
@@ -473,7 +475,10 @@ export class Sessions {
     const entries = this.#entries + payloads.length;
     if (entries > HELD_ENTRIES_MAX || this.#bytes + bytes > HELD_BYTES_MAX)
       throw notAdded(
-        `this client's send queue is full (${entriesText(this.#entries)} not acknowledged yet)`,
+        new RaftError(
+          "QUEUE_FULL",
+          `this client's send queue is full (${entriesText(this.#entries)} not acknowledged yet)`,
+        ),
         submission,
       );
     this.#entries = entries;

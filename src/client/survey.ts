@@ -20,7 +20,7 @@ import {
 } from "../protocol/requests.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { ClientEnvironment, ClientWire } from "./network.ts";
-import type { ClientOptions } from "./types.ts";
+import type { ClientOptions } from "./options.ts";
 
 const DISCOVERY_ROUNDS = 3;
 const DISCOVERY_ROUND_MS = 400;

@@ -2,43 +2,12 @@
  *  library. */
 
 import type { Address } from "../base/hosts.ts";
-import type { ClusterId, RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
-import type { Fact, FoundersSaid, JoiningFact } from "../diagnostics/diagnostics.ts";
+import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
+import type { Fact, FoundersSaid } from "../diagnostics/diagnostics.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
-import type { HeldLock, LeaseChange } from "../protocol/leases.ts";
+import type { LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
 import type { Configuration, Member } from "../raft/types.ts";
-import type { ClusterKey } from "../transport/key.ts";
-
-export interface ClientOptions {
-  readonly key: ClusterKey;
-  /** The ID of the only cluster that this client may use: an earlier client's `clusterId`. Store it
-   *  with any index that you keep. Default: the first cluster that responds. */
-  readonly clusterId?: ClusterId;
-  /**
-   * Returns the current key, typically by reading the key file again, or null if there is none.
-   * A long-running client needs this to follow a key rotation. The client switches to the returned
-   * key once a node of its cluster announces that key. The function is called at most five times a
-   * second, and must not throw.
-   */
-  readonly reloadKey?: () => ClusterKey | null;
-  /** HOST, HOST:PORT or ID=HOST:PORT; [] = discovery only. */
-  readonly peers?: readonly string[];
-  /** Last good addresses, when known (from a data directory on this machine). */
-  readonly remembered?: readonly Address[];
-  /** How long one call may take, ms; default 5,000 for send and 2,000 for the others. */
-  readonly timeoutMs?: number;
-  readonly loopbackOnly?: boolean;
-  /** 7400 unless tests choose another. */
-  readonly multicastPort?: number;
-  /** "ana@lab-07", shown where this client stops a node. */
-  readonly userHost?: string;
-}
-
-export interface TimeOptions {
-  /** How long the call may take, ms. */
-  readonly timeoutMs?: number;
-}
 
 export interface Receipt {
   /** Index of the first entry. */
@@ -52,16 +21,6 @@ export interface Receipt {
   readonly holders: readonly NodeId[];
   /** From the call to the answer, ms. */
   readonly tookMs: number;
-}
-
-export interface SendOptions {
-  readonly ifLast?: LogIndex;
-  /** Added only while that token has that lock (or reader, or job); else refused (8). */
-  readonly lock?: HeldLock;
-  /** A text of the user's own, or one printed by an earlier unknown outcome. */
-  readonly requestId?: string;
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
 }
 
 export interface LogEntry {
@@ -94,30 +53,6 @@ export interface LogPage {
   entries(): readonly LogEntry[];
   /** Their bytes, a newline behind each. They lie where the page was, which is gone then. */
   lines(): Uint8Array;
-}
-
-export interface LogOptions {
-  /** The first index to read. If that entry has been trimmed, the read fails with `RaftError.first`
-   *  set; "oldest" starts at the oldest retained entry instead. Default: 1, or "oldest" with
-   *  `last`. */
-  readonly from?: LogIndex | "oldest";
-  /** Last index, inclusive. */
-  readonly to?: LogIndex;
-  /** Only the last N of these entries. */
-  readonly last?: number;
-  /** Entries of the cluster itself, too. */
-  readonly all?: boolean;
-  /** Read at that node (still linearizable unless stale). */
-  readonly node?: NodeId;
-  readonly stale?: boolean;
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
-}
-
-export interface FollowOptions extends LogOptions {
-  /** Called each time that a question for what is new fails, with the reason, and with null when
-   *  one is answered again. */
-  readonly onSilence?: (reason: RaftError | null) => void;
 }
 
 /** What a cluster keeps of its log. */
@@ -216,16 +151,6 @@ export interface ClusterStatus {
   readonly reports: readonly NodeReport[];
 }
 
-/** How a call goes on after which a member is joining. */
-export interface JoinOptions {
-  /** How long to look on, ms; else until nothing has come of it for a minute. */
-  readonly timeoutMs?: number;
-  /** Told again and again how far the member is. */
-  readonly onJoining?: (fact: JoiningFact) => void;
-  /** Ends the looking on: the member becomes a voter all the same. */
-  readonly signal?: AbortSignal;
-}
-
 export interface LeaderAnswer {
   readonly id: NodeId;
   readonly address: Address | null;
@@ -250,62 +175,6 @@ export interface HeardCluster {
     readonly address: Address;
   }[];
 }
-
-/** The advice of an error whose request was not applied (exit code 3 or 4). */
-export const SAFE_TO_RETRY = "Nothing was changed. It is safe to retry.";
-/** The advice of an error whose request was rejected (exit code 8). */
-export const RETRY_WILL_FAIL =
-  "Nothing was changed. Retrying will not help until this is resolved.";
-
-/** How a call failed. The executable's exit code is in `exitCode` (3, 4, 5, 7 or 8). */
-export class RaftError extends Error {
-  override readonly name = "RaftError";
-  /** The message without its advice, which is about this call alone. */
-  readonly what: string;
-  readonly exitCode: 3 | 4 | 5 | 7 | 8;
-  /** 5: repeat with this request id to finish it without adding it twice. 3, 4 and 8: the id that
-   *  the caller gave, if it is told; an earlier call may have added it. */
-  readonly requestId: string | null;
-  /** What was tried and heard: see NobodyAnswers. */
-  readonly nobody: NobodyAnswers | null;
-  /** 4, because nobody leads: what the nodes that answer say of the cluster. */
-  readonly leaderless: ClusterStatus | null;
-  /** 8, because of `ifLast`: the last users' entry while the call waited, 0: there was none. */
-  readonly lastIndex: LogIndex | null;
-  /** 8, because of `lock`: that token has it no more. */
-  readonly isLockLost: boolean;
-  /** Whether only another cluster of this name responds, for example a restored or recovered one.
-   *  The client never uses that cluster; connect a new client to do so. The exit code is 5 if the
-   *  old cluster may have applied the request, and otherwise 8. */
-  readonly isClusterReplaced: boolean;
-  /** 8, because entries were added under that request id before, and nobody knows where any
-   *  more. */
-  readonly wasAdded: boolean;
-  /** 8, because entries that were asked for are not kept any more: the first one that is. */
-  readonly first: LogIndex | null;
-  /** What `what` says, for whoever can name the command that helps as it is typed there. */
-  readonly fact: Fact | null;
-  constructor(what: string, exitCode: RaftError["exitCode"], details: ErrorDetails = {}) {
-    super(details.advice === undefined ? what : `${what}\n${details.advice}`);
-    this.what = what;
-    this.exitCode = exitCode;
-    this.requestId = details.requestId ?? null;
-    this.nobody = details.nobody ?? null;
-    this.leaderless = details.leaderless ?? null;
-    this.lastIndex = details.lastIndex ?? null;
-    this.isLockLost = details.isLockLost ?? false;
-    this.isClusterReplaced = details.isClusterReplaced ?? false;
-    this.wasAdded = details.wasAdded ?? false;
-    this.fact = details.fact ?? null;
-    this.first = this.fact?.type === "let go" ? this.fact.first : null;
-  }
-}
-
-type Told = Exclude<keyof RaftError, keyof Error | "what" | "exitCode" | "first">;
-
-/** `advice` follows `what` on a new line. It says whether the request was applied and whether a
- *  retry is safe. */
-type ErrorDetails = Partial<Pick<RaftError, Told>> & { readonly advice?: string };
 
 export interface NobodyAnswers {
   readonly cluster: string;

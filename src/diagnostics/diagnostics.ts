@@ -13,10 +13,8 @@ import {
   asParagraph,
   capitalized,
   countText,
-  dayAndTime,
   dayOf,
   entriesText,
-  hostText,
   lines,
   momentOf,
   numberWord,
@@ -38,13 +36,22 @@ import {
   retentionAdvice,
   type Site,
   siteOf,
-  spaceNeededText,
   START_LOCAL,
   stopCommands,
   stopText,
   wipeAdvice,
   withoutDamageText,
 } from "./remedies.ts";
+import {
+  type DiskFullFact,
+  formatDiskFull,
+  formatMemberExists,
+  formatTrimmedRead,
+  formatTwoClusters,
+  memberExistsAdvice,
+  trimmedReadAdvice,
+  twoClustersAdvice,
+} from "./request-failures.ts";
 
 /** Each row says when the fact holds. */
 export type Fact = Readonly<
@@ -102,16 +109,7 @@ export type Fact = Readonly<
   | { type: "rot"; repaired: number; left: number; keepFrom: LogIndex | null }
   /** An entry was asked for that is not kept any more. */
   | { type: "let go"; from: LogIndex; first: LogIndex }
-  /** They answer and vote, and have no room for further entries. `leftBytes`: free, at most;
-   *  `keepBytes`: so much of the log would fit, null: that would not help. */
-  | {
-      type: "disk full";
-      peers: readonly PeerName[];
-      leftBytes: number;
-      logBytes: number;
-      diskBytes: number;
-      keepBytes: number | null;
-    }
+  | DiskFullFact
   /** It will be, if the log goes on growing as it does. */
   | {
       type: "disk fills";
@@ -462,27 +460,10 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
   },
 
   "let go": ({ from, first }, { hints }) =>
-    lines(
-      `cannot read from index ${from}: entries before index ${first} have been trimmed`,
-      advice("To read from the oldest available entry:", hints.command(`log --from ${first}`)),
-    ),
+    lines(formatTrimmedRead(from, first), trimmedReadAdvice(first, hints)),
 
-  "disk full": ({ peers, leftBytes, logBytes, diskBytes, keepBytes }, { hints }) => {
-    const nodes = formatNodes(peers.map(({ id }) => id));
-    const [has, it] =
-      peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
-    const share = `${sizeText(logBytes)} of the ${sizeText(diskBytes)} disk`;
-    const usage =
-      keepBytes === null
-        ? `The log uses only ${share}, so trimming it would not free enough space.`
-        : `The log uses ${share}, and at most ${sizeText(leftBytes)} is free.`;
-    return lines(
-      `${nodes} ${has} too little free disk space to store new entries`,
-      diskBytes > 0 && lines(spaceNeededText(diskBytes), usage),
-      `Free some disk space on ${formatList([...new Set(peers.map((peer) => hostText(peer)))])}. ${it} automatically.`,
-      keepBytes !== null && retentionAdvice(keepBytes, hints),
-    );
-  },
+  "disk full": (fact, { hints }) =>
+    lines(formatDiskFull(fact), fact.keepBytes !== null && retentionAdvice(fact.keepBytes, hints)),
 
   "disk fills": ({ peer, logBytes, leftMs, keepBytes }, { hints }) =>
     lines(
@@ -637,19 +618,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     );
   },
 
-  fenced: ({ id, foundedMs }, { cluster, hints, self }) => {
-    const created = foundedMs === null ? "" : ` (created ${dayAndTime(foundedMs)})`;
-    return lines(
-      `node ${id} cannot rejoin cluster "${cluster}"${created}`,
-      `The cluster already has a member with ID ${id}, and that member used a different data directory. Its data was wiped or moved, or it ran on another machine.`,
-      `${id === self ? "This" : "The new"} node will keep running, but it cannot vote until it replaces that old member.`,
-      advice(
-        "To replace the old member, run this on the machine of any other member:",
-        hints.command(`members replace ${id}`),
-      ),
-      advice("If you meant to join a different cluster:", hints.upInCluster(id, "NAME")),
-    );
-  },
+  fenced: ({ id, foundedMs }, { cluster, hints, self }) =>
+    lines(formatMemberExists(id, cluster, foundedMs, id === self), memberExistsAdvice(id, hints)),
 
   copied: ({ id, lost }, { hints }) =>
     lines(
@@ -759,16 +729,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   // Both clusters have entries, so the message does not suggest wiping either.
-  "two clusters": ({ peers, newer }, { cluster, hints }) =>
-    lines(
-      `two clusters are named "${cluster}"`,
-      `One includes ${peerText(peers[0], true)}, and the other includes ${peerText(peers[1], true)}.` +
-        (newer === null
-          ? ""
-          : ` The cluster of node ${peers[newer].id} is the newer one; it was recovered or restored from the other's log.`),
-      "Their logs are separate, and a write could go to either cluster. Stop all nodes of one of them.",
-      advice("To compare the clusters and see how to remove one:", hints.command("clusters")),
-    ),
+  "two clusters": (fact, { cluster, hints }) =>
+    lines(formatTwoClusters(fact, cluster), twoClustersAdvice(hints)),
 
   "two foundings": ({ peers, members, selfIsMember }, voice) => {
     const others = formatList([...members, ...peers].map((peer) => peerText(peer)));

@@ -1,6 +1,6 @@
 /** Limits on the memory that HTTP clients can occupy and on the work that they can cause. */
 
-import { RaftError } from "../client/types.ts";
+import { RaftError } from "../client/errors.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { Problem } from "./problem.ts";
 
@@ -100,7 +100,7 @@ export class Semaphore {
     try {
       return await call();
     } catch (error) {
-      if (error instanceof RaftError && (error.exitCode === 3 || error.exitCode === 4))
+      if (error instanceof RaftError && error.isRetryable)
         for (const slot of this.#waiting.splice(0)) slot.reject(error);
       throw error;
     } finally {

@@ -7,8 +7,10 @@
 import { printableJson } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
+import { RaftError, isRaftError } from "../client/errors.ts";
 import { entryJson } from "../client/json.ts";
-import { type LogEntry, type LogOptions, RaftError } from "../client/types.ts";
+import type { LogOptions } from "../client/options.ts";
+import type { LogEntry } from "../client/types.ts";
 import type { Semaphore } from "./limits.ts";
 
 /** How large a part is; one that holds a single entry may be larger. */
@@ -189,7 +191,7 @@ export class Following {
       }
     } catch (error) {
       // If a trim overtook this reader, each follower's own read shows whether it is affected.
-      const isTrimmed = error instanceof RaftError && error.first !== null;
+      const isTrimmed = isRaftError(error, "TRIMMED");
       if (!signal.aborted) this.#reset(isTrimmed ? null : error);
     }
   }

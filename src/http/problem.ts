@@ -1,13 +1,50 @@
 /** Answers that are no success. They are `application/problem+json` (RFC 9457), so that nobody
  *  takes a proxy's 503 for one of these. */
 
+import { RaftError, diskFullOf, isClusterReplaced, type RaftErrorCode } from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
 import { parseRequestId } from "../client/session.ts";
-import { RaftError } from "../client/types.ts";
-import { asParagraph } from "../diagnostics/format.ts";
+import { asParagraph, sizeText } from "../diagnostics/format.ts";
 
 /** Whoever was told to come back later does so after this, seconds. */
 const RETRY_AFTER_S = "1";
+
+/** The HTTP status for each error code of the library. */
+const STATUS_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, number>> = {
+  UNREACHABLE: 503,
+  SOCKET_FAILED: 503,
+  NO_LEADER: 503,
+  NOT_BOOTSTRAPPED: 503,
+  NO_RESPONSE: 503,
+  BUSY: 503,
+  DISK_FULL: 503,
+  QUEUE_FULL: 503,
+  OUT_OF_ORDER: 503,
+  CONCURRENT_CHANGE: 503,
+  TRANSFER_FAILED: 503,
+  JOIN_INCOMPLETE: 503,
+  CLOSED: 503,
+  OUTCOME_UNKNOWN: 504,
+  CORRUPT_LOG: 500,
+  CORRUPT_RESPONSE: 500,
+  INVALID_ARGUMENT: 400,
+  TRIMMED: 410,
+  LAST_INDEX_MISMATCH: 412,
+  REQUEST_ID_REUSED: 422,
+  REQUEST_ID_EXPIRED: 409,
+  LEASE_LOST: 412,
+  LEASE_NOT_FOUND: 409,
+  LEASE_KIND_MISMATCH: 409,
+  LEASE_IN_USE: 409,
+  JOB_FINISHED: 409,
+  NOT_A_MEMBER: 409,
+  MEMBER_EXISTS: 409,
+  AMBIGUOUS_CLUSTER: 409,
+  CLUSTER_REPLACED: 409,
+  BACKUP_MISMATCH: 409,
+  PERMISSION_DENIED: 409,
+  REJECTED: 409,
+};
 
 /** Thrown where a request cannot be met, and given as its answer. */
 export class Problem extends Error {
@@ -59,8 +96,7 @@ export function problemOf(error: unknown): Problem {
     ...failureJson(error),
     ...(requestId !== null && !isGeneratedId(requestId) && { requestId }),
   };
-  const status = statusOf(error);
-  return new Problem(status, detailOf(error, status), fields);
+  return new Problem(STATUS_BY_ERROR_CODE[error.code], detailOf(error), fields);
 }
 
 /**
@@ -72,56 +108,38 @@ export function isGeneratedId(requestId: string): boolean {
   return parseRequestId(requestId).bornAt !== 0;
 }
 
-/** Describes the failure with advice for an HTTP client in place of that for the command line. */
-function detailOf(error: RaftError, status: number): string {
-  const { what, first, lastIndex, requestId, isClusterReplaced } = error;
-  if (first !== null)
+/** Describes the failure with advice for an HTTP client in place of the library's advice. */
+function detailOf(error: RaftError): string {
+  if (error.code === "TRIMMED") {
+    const first = error.details.firstIndex;
     return `The requested entries are no longer available, because entries before index ${first} have been trimmed. To read from the oldest available entry, use 'GET /log?from=${first}'.`;
-  if (lastIndex !== null) {
+  }
+  if (error.code === "LAST_INDEX_MISMATCH") {
+    const { lastIndex } = error.details;
     const actual =
       lastIndex === 0
         ? "No client has appended an entry yet"
         : `The last entry from a client is at index ${lastIndex}`;
     return `Nothing was appended, because the if-last condition does not hold. ${actual}.`;
   }
-  const cause = withoutCommands(what);
+  const cause = formatCause(error);
+  const { requestId } = error;
   const hasKey = requestId !== null && !isGeneratedId(requestId);
-  if (isClusterReplaced)
+  if (isClusterReplaced(error))
     return `${cause} A running HTTP gateway never switches to another cluster. To use the new cluster, check what its log contains, and then restart 'raft http' or use the gateway of one of the new cluster's nodes.`;
-  if (status === 422) return `${cause} Over HTTP, the request ID is the Idempotency-Key header.`;
-  if (status !== 503 && status !== 504) return cause;
+  if (error.code === "REQUEST_ID_REUSED")
+    return `${cause} Over HTTP, the request ID is the Idempotency-Key header.`;
+  if (!error.isRetryable && error.code !== "OUTCOME_UNKNOWN") return cause;
   if (hasKey) return `${cause} It is safe to retry with the same Idempotency-Key.`;
-  return status === 503
+  return error.isRetryable
     ? `${cause} It is safe to retry.`
     : `${cause} The request had no Idempotency-Key header, so a retry may append the entry twice. Check the log before you retry.`;
 }
 
-/** Joins the lines of a message, and omits each command with the sentence that introduces it. */
-function withoutCommands(message: string): string {
-  const text = asParagraph(message.replace(/\n.*:(\n {4}.*)+/g, omitLastSentence));
-  return text.replace(/\s*\n\s*/g, " ");
-}
-
-/** Returns the sentences of the first line of `advice` that come before its last sentence. */
-function omitLastSentence(advice: string): string {
-  return /^\n.*\.(?= [A-Z])/.exec(advice)?.[0] ?? "";
-}
-
-/** The exit codes of the commands, as HTTP has them. */
-function statusOf(error: RaftError): number {
-  const { exitCode, first, lastIndex, isLockLost, isClusterReplaced, requestId } = error;
-  switch (exitCode) {
-    case 3:
-    case 4:
-      return 503;
-    case 5:
-      return 504;
-    case 7:
-      return 500;
-    case 8:
-      if (first !== null) return 410;
-      if (lastIndex !== null || isLockLost) return 412;
-      // The key was used for other bytes.
-      return requestId === null || isClusterReplaced ? 409 : 422;
-  }
+/** Formats what failed and why as a single line. */
+function formatCause(error: RaftError): string {
+  const cause = asParagraph(error.summary).replace(/\s*\n\s*/g, " ");
+  const limitBytes = diskFullOf(error)?.keepBytes ?? null;
+  if (limitBytes === null) return cause;
+  return `${cause} Alternatively, limit the log to ${sizeText(limitBytes)}.`;
 }

@@ -6,7 +6,7 @@ import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
 import { environmentOn } from "../client/network.ts";
-import type { ClientOptions } from "../client/types.ts";
+import type { ClientOptions } from "../client/options.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";

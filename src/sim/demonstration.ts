@@ -3,7 +3,7 @@
 
 import { formatNodes } from "../base/lists.ts";
 import type { Random } from "../base/random.ts";
-import { RaftError } from "../client/types.ts";
+import { RaftError } from "../client/errors.ts";
 import type { NodeEvent } from "../node/events.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import { payloadsOf } from "../protocol/record.ts";
@@ -204,7 +204,7 @@ function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
       );
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
-      if (error.exitCode === 5) sending.unknown += 1;
+      if (error.code === "OUTCOME_UNKNOWN") sending.unknown += 1;
       say(`client stops waiting for "${text}": ${error.message.split("\n")[0] ?? ""}`, false);
     }
     settled += 1;

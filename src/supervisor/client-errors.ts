@@ -1,22 +1,22 @@
 /** Classifies the errors of the client library for the supervisor's retry loops. */
 
 import type { LogIndex } from "../base/types.ts";
-import { RaftError } from "../client/types.ts";
+import { RaftError, isClusterReplaced, isRaftError } from "../client/errors.ts";
 
 /** Reports whether a request failed only because the cluster is unreachable or has no leader. */
 export function isTransient(error: unknown): error is RaftError {
-  if (!(error instanceof RaftError) || error.isClusterReplaced) return false;
-  return [3, 4, 5].includes(error.exitCode);
+  if (!(error instanceof RaftError) || isClusterReplaced(error)) return false;
+  return error.isRetryable || error.code === "OUTCOME_UNKNOWN";
 }
 
 /** Reports whether a request failed because two running clusters have the same name. */
 export function isNameConflict(error: unknown): error is RaftError {
-  return error instanceof RaftError && error.fact?.type === "two clusters";
+  return isRaftError(error, "AMBIGUOUS_CLUSTER");
 }
 
 /** Returns the first index of the log if `error` reports a read of trimmed entries, or else null. */
 export function firstIndexAfterTrim(error: unknown): LogIndex | null {
-  return error instanceof RaftError ? error.first : null;
+  return isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
 }
 
 /** Ignores a failed request, but rethrows any other error, which is a bug. Pass it to `catch`. */

@@ -1,6 +1,6 @@
 /** Renews a lease from its acquisition until it is lost or released, and runs commands under it. */
 
-import { RaftError } from "../client/types.ts";
+import { RaftError, isClusterReplaced } from "../client/errors.ts";
 import { sleep } from "../os/clock.ts";
 import type { Lease } from "../protocol/leases.ts";
 import { ignoreRaftError } from "./client-errors.ts";
@@ -75,7 +75,7 @@ export class HeldLease {
       } catch (error) {
         // A failed request does not mean that the lease is lost. The next renewal may succeed.
         if (!(error instanceof RaftError) && !this.ended.aborted) throw error;
-        if (error instanceof RaftError && error.isClusterReplaced) {
+        if (error instanceof RaftError && isClusterReplaced(error)) {
           // A consumer or a run-once job reports the replacement when its next request fails.
           if (kind === "lock") onEvent({ type: "cluster replaced", error });
           this.#handleLoss();

@@ -6,8 +6,8 @@
 import { constants } from "node:os";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
+import { RaftError, isClusterReplaced } from "../client/errors.ts";
 import type { Claimed, ClaimOptions } from "../client/leases.ts";
-import { RaftError } from "../client/types.ts";
 import { type Clock, randomId, sleep, systemEntropy } from "../os/clock.ts";
 import type { LeaseKind } from "../protocol/leases.ts";
 import { ignoreRaftError, isNameConflict, isTransient } from "./client-errors.ts";
@@ -179,7 +179,7 @@ export class Supervisor {
         return response;
       } catch (error) {
         const isRetryable = isTransient(error) || this.#isRetryableConflict(error);
-        mayBeApplied ||= isRetryable && error.exitCode === 5 && undo !== null;
+        mayBeApplied ||= isRetryable && error.code === "OUTCOME_UNKNOWN" && undo !== null;
         if (!this.stopping.aborted) {
           if (!isRetryable || (!mayBeApplied && clock.monotonicMs() >= deadlineMs)) throw error;
           onUnavailable(error);
@@ -248,7 +248,7 @@ export class Supervisor {
     if (!this.#hasReachedCluster || !(error instanceof RaftError)) return false;
     const nowMs = this.dependencies.clock.monotonicMs();
     // If only the second cluster responds for a moment, the client reports its own as replaced.
-    if (error.isClusterReplaced) return nowMs - this.#lastConflictMs < CONFLICT_GRACE_MS;
+    if (isClusterReplaced(error)) return nowMs - this.#lastConflictMs < CONFLICT_GRACE_MS;
     if (!isNameConflict(error)) return false;
     this.#lastConflictMs = nowMs;
     return true;

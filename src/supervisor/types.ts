@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex } from "../base/types.ts";
-import type { RaftError } from "../client/types.ts";
+import type { RaftError } from "../client/errors.ts";
 import type { Lease } from "../protocol/leases.ts";
 
 /** The final result of running a command under a lock, as a run-once job or as a consumer. */

@@ -1,5 +1,6 @@
 /** Writes down what clients do and are told, in the format of test/support/simulator/history.ts. */
 import { writeFileSync } from "node:fs";
+import { isRaftError } from "../../src/client/errors.ts";
 import { type LogEntry, type RaftClient, RaftError, type SendOptions } from "../../src/index.ts";
 import { payloadHash } from "../support/simulator/durable-state.ts";
 import {
@@ -56,7 +57,7 @@ export class Recorder {
     } catch (error) {
       const outcome = this.#outcomeOf(error, name);
       const isTold = error instanceof RaftError;
-      const lastUser = isTold ? error.lastIndex : null;
+      const lastUser = isRaftError(error, "LAST_INDEX_MISMATCH") ? error.details.lastIndex : null;
       const requestId = given ?? (isTold ? error.requestId : null);
       told = { outcome, requestId, index: null, term: null, lastUser };
     }
@@ -151,14 +152,15 @@ export class Recorder {
     this.#lines.push(encodeLine(operation));
   }
 
-  /** What a client may say of a call that failed: see RaftError.exitCode. */
+  /** What a client may say of a call that failed: see `RaftErrorDetails`. */
   #outcomeOf(error: unknown, name: string): "refused" | "unknown" {
     if (!(error instanceof RaftError)) {
       this.surprises.push(`${name}: ${String(error)}`);
       return "unknown";
     }
-    if (error.exitCode === 7) this.surprises.push(`${name}: ${error.message}`);
-    return error.exitCode === 5 || error.exitCode === 7 ? "unknown" : "refused";
+    const isCorrupt = error.code === "CORRUPT_LOG" || error.code === "CORRUPT_RESPONSE";
+    if (isCorrupt) this.surprises.push(`${name}: ${error.message}`);
+    return error.code === "OUTCOME_UNKNOWN" || isCorrupt ? "unknown" : "refused";
   }
 }
 

@@ -7,8 +7,8 @@ import {
   MAX_PAYLOADS_BYTES,
 } from "../../src/base/limits.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
-import { SIMILAR_NAMES } from "../support/similar-names.ts";
 import { cluster, refused, until } from "../support/e2e/cluster-fixture.ts";
+import { SIMILAR_NAMES } from "../support/similar-names.ts";
 
 const timeoutMs = 30_000;
 
@@ -29,7 +29,7 @@ it("replicates calls that are exactly at each size limit, and rejects one unit m
     [...most, empty],
   ];
   for (const entries of tooLarge)
-    await expect(client.send(entries)).rejects.toMatchObject({ exitCode: 8 });
+    await expect(client.send(entries)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   const accepted = [[largest], fullest, most];
   for (const entries of accepted) await client.send(entries);
   for (const node of made.ids) {
@@ -54,7 +54,7 @@ it("keeps similar lock names and request IDs apart, also after a restart", async
     ...claimant,
     process: "b".repeat(32),
   });
-  await expect(tooLong).rejects.toMatchObject({ exitCode: 8 });
+  await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
   await made.node(1).kill();
   await made.again(1).ready();
@@ -72,7 +72,10 @@ it("tells readers that need the whole log that its start has been trimmed", asyn
   await client.keepFrom(index);
   await until("the log is trimmed", async () => (await client.kept()).firstIndex === index);
 
-  await expect(client.follow().next()).rejects.toMatchObject({ exitCode: 8, first: index });
+  await expect(client.follow().next()).rejects.toMatchObject({
+    code: "TRIMMED",
+    details: { firstIndex: index },
+  });
   expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
   expect(await made.must(["log", "--raw"])).toBe("kept\n");
   await refused(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);

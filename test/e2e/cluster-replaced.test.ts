@@ -113,8 +113,8 @@ it("binds a client that connected before bootstrap, and keeps it out of a recove
   await made.node(1).exited;
   await made.again(1).ready();
   const stray = client.send("stray", { timeoutMs: 3_000 });
-  await expect(stray).rejects.toMatchObject({ isClusterReplaced: true });
-  await expect(client.log().next()).rejects.toMatchObject({ exitCode: 8, isClusterReplaced: true });
+  await expect(stray).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
+  await expect(client.log().next()).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
   expect(client.clusterId).toBe(clusterId);
   expect(await made.must(["log", "--raw"])).toBe("before\n");
 });

@@ -41,8 +41,8 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
   expect(kept).toMatchObject({ rule });
   const read = client.log({ from: kept.firstIndex - 1 }).next();
   await expect(stage.settled("it is refused", read)).rejects.toMatchObject({
-    exitCode: 8,
-    first: kept.firstIndex,
+    code: "TRIMMED",
+    details: { firstIndex: kept.firstIndex },
   });
   expect(stage.ends).toEqual([]);
 });

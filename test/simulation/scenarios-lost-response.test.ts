@@ -17,7 +17,7 @@ it("does not deny a removal that took away the client's own permission", async (
   await stage.pass(0.1);
   network.mendAll();
   expect(await stage.settled("the removal", removal)).toMatchObject({
-    exitCode: 5,
+    code: "OUTCOME_UNKNOWN",
     message: expect.stringMatching(/rejected the request: .*\nAn earlier attempt may have been/),
   });
 });

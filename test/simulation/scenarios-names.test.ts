@@ -60,7 +60,7 @@ describe("a lock", () => {
     const claimed = ana.claim("vip", "lock", { ...ANA, timeoutMs: 300 });
     await stage.until("it is in the log", () => names.get("vip") !== undefined);
     stage.cluster.part([{ host }], [...stage.cluster.machines.values()]);
-    expect(await failure("no answer", claimed)).toMatchObject({ exitCode: 5 });
+    expect(await failure("no answer", claimed)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     const { token } = names.get("vip")!;
     stage.cluster.network.mendAll();
     expect(await claim(ana, ANA)).toMatchObject({ isYours: true, row: { token } });
@@ -76,9 +76,8 @@ describe("a lock", () => {
     expect(receipts.map(({ index }) => index - token)).toEqual([1, 2, 3]);
     await settled("a release", client.release("vip", token));
     expect(await failure("an entry", client.send("four", { lock }))).toMatchObject({
-      what: `the entry was not appended: the append requires a lock that has been lost\nCurrently, lock "vip" has no holder.`,
-      exitCode: 8,
-      isLockLost: true,
+      summary: `the entry was not appended: the append requires a lock that has been lost\nCurrently, lock "vip" has no holder.`,
+      code: "LEASE_LOST",
     });
     await claim(client, BEN);
     const error = await failure("an entry", client.send("five", { lock }));

@@ -3,11 +3,12 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
-import { RaftError, type Receipt } from "../../client/types.ts";
+import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
+import type { Receipt } from "../../client/types.ts";
 import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/format.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { placelessReceipt, receiptText, summaryLine } from "../output/receipts.ts";
 import type { ClientSession } from "../with-client.ts";
 
@@ -189,7 +190,8 @@ export class InputSending {
   ): Promise<void> {
     this.#underWay -= 1;
     if ("error" in outcome) {
-      const wasAdded = outcome.error instanceof RaftError && outcome.error.wasAdded;
+      const wasAdded =
+        isRaftError(outcome.error, "REQUEST_ID_EXPIRED") && outcome.error.details.wasAppended;
       if (wasAdded && this.#requestId !== undefined) return this.#passOver(lines);
       if (mayBeThere(outcome.error, this.#failure !== null)) this.#isUnknown = true;
       this.#failure ??= { error: outcome.error };
@@ -225,16 +227,20 @@ export class InputSending {
     const failure = this.#session.explain(error, false);
     if (!(failure instanceof CommandError)) return failure;
     const { exitCode, message, details } = failure;
+    const isRejected = exitCode === EXIT.rejected;
     // A refusal says itself what may be there of an earlier copy.
-    const account =
-      error instanceof RaftError && error.isClusterReplaced
-        ? this.#accountAfterReplacement()
-        : this.#account(this.#isUnknown || exitCode === 8, exitCode === 8);
+    const account = isClusterReplaced(error)
+      ? this.#accountAfterReplacement()
+      : this.#account(this.#isUnknown || isRejected, isRejected);
     const entries = this.#linesDone;
-    return new CommandError(`${message}\n${account}`, this.#isUnknown ? 5 : exitCode, {
-      ...details,
-      entries,
-    });
+    return new CommandError(
+      `${message}\n${account}`,
+      this.#isUnknown ? EXIT.outcomeUnknown : exitCode,
+      {
+        ...details,
+        entries,
+      },
+    );
   }
 
   /** The new cluster may lack even the lines that the old one acknowledged. */
@@ -284,5 +290,8 @@ function isTooLong(line: Uint8Array): boolean {
 /** What was refused for good may be there as well, when the cluster has forgotten it. Its message
  *  says so, but is not shown for what stood `behind` a failure. */
 function mayBeThere(error: unknown, behind: boolean): boolean {
-  return error instanceof RaftError && (error.exitCode === 5 || (behind && error.exitCode === 8));
+  return (
+    error instanceof RaftError &&
+    (error.code === "OUTCOME_UNKNOWN" || (behind && !error.isRetryable))
+  );
 }

@@ -1,7 +1,8 @@
 /** Stops one node, for `raft stop` and `raft recover`. */
 
 import type { NodeId } from "../../base/types.ts";
-import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import { isRaftError } from "../../client/errors.ts";
+import type { ClusterStatus } from "../../client/types.ts";
 import { suspendedText } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
@@ -42,7 +43,7 @@ export async function stopNode(
   } else if (target !== "leader") {
     await client.stop(target, { kill }).catch((error: unknown) => {
       // A second cluster of the same name may be discovered only after `before` was fetched.
-      const isConflict = error instanceof RaftError && error.fact?.type === "two clusters";
+      const isConflict = isRaftError(error, "AMBIGUOUS_CLUSTER");
       const local = here.find((node) => node.id === target);
       if (!isConflict || local === undefined) throw error;
       signalNode(local, kill);

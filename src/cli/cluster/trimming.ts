@@ -2,10 +2,13 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
-import { type KeptLog, type LogOptions, RaftError } from "../../client/types.ts";
+import { RaftError, isRaftError } from "../../client/errors.ts";
+import type { LogOptions } from "../../client/options.ts";
+import type { KeptLog } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { agrees } from "../confirmation.ts";
+import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import {
   type Retained,
   type Dated,
@@ -56,7 +59,7 @@ async function consumerWarnings(
     // Trimming is the remedy for a full disk and for corruption, so it must remain possible.
     if (!(error instanceof RaftError)) throw error;
     return [
-      `cannot check whether all consumers have processed the entries to be deleted: ${error.message}`,
+      `cannot check whether all consumers have processed the entries to be deleted: ${formatClientError(error)}`,
     ];
   }
 }
@@ -78,7 +81,7 @@ async function firstEntryOf(
     const next = await client.log(range).next();
     return next.done === true ? null : next.value;
   } catch (error) {
-    if (error instanceof RaftError && error.exitCode === 7)
+    if (isRaftError(error, "CORRUPT_LOG") || isRaftError(error, "CORRUPT_RESPONSE"))
       return { index: fallbackIndex, timeMs: null };
     throw error;
   }
@@ -94,6 +97,6 @@ export async function formatAfterChange(
     return formatRetained(log, await entryFrom(client, log.firstIndex));
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${error.what}`;
+    return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${formatErrorSummary(error)}`;
   }
 }

@@ -2,8 +2,9 @@
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
+import { RaftError, isRaftError } from "../../client/errors.ts";
 import type { Records } from "../../client/reader.ts";
-import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
@@ -310,9 +311,9 @@ function explained(thrown: unknown, directory: string): unknown {
       `the backup is incomplete: ${thrown.message}\nThen run this command again. The backup will continue where it stopped.`,
       4,
     );
-  if (thrown instanceof RaftError && thrown.first !== null)
+  if (isRaftError(thrown, "TRIMMED"))
     return new CommandError(
-      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${thrown.first}, so the backup would have a gap. ${ANOTHER}`,
+      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${thrown.details.firstIndex}, so the backup would have a gap. ${ANOTHER}`,
       8,
     );
   return thrown;

@@ -8,7 +8,7 @@ import type { LeaderAnswer } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, flagFor, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 /** After so long another cluster may be meant. */
@@ -70,7 +70,9 @@ export const leaderCommand: RaftCommand = {
         // Each time anew: another cluster may be meant when its nodes have been started here.
         return await withClient(args, context, show, { saysWait });
       } catch (error) {
-        const isTooEarly = error instanceof CommandError && [3, 4].includes(error.exitCode);
+        const isTooEarly =
+          error instanceof CommandError &&
+          (error.exitCode === EXIT.unreachable || error.exitCode === EXIT.notApplied);
         if (!isTooEarly || isLast || signal.aborted) throw error;
       }
     }

@@ -23,7 +23,7 @@ import { flagFor, FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
 import { unknownConsumerError } from "../output/supervisor-messages.ts";
 import { type Column, left, renderTable, right } from "../output/table.ts";
 import { CLIENT_FLAGS, withClient } from "../with-client.ts";
@@ -240,8 +240,8 @@ function readPeriod(args: SettingsReader): number {
 /** Codes below 124 are the command's own. */
 function throwWithOwnCode(error: unknown): never {
   const isOurs = error instanceof CommandError && !(error instanceof UsageError);
-  if (!isOurs || error.exitCode >= 124) throw error;
-  throw new CommandError(error.message, 125, error.details);
+  if (!isOurs || error.exitCode >= EXIT.lockHeld) throw error;
+  throw new CommandError(error.message, EXIT.lockFailed, error.details);
 }
 
 /** A name, and what it is compared with. */

@@ -2,7 +2,8 @@
 
 import { printableJson } from "../../base/text.ts";
 import { entryJson } from "../../client/json.ts";
-import type { FollowOptions, LogEntry, LogPage } from "../../client/types.ts";
+import type { FollowOptions } from "../../client/options.ts";
+import type { LogEntry, LogPage } from "../../client/types.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { flagFor, flagsOf } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";

@@ -4,8 +4,9 @@
 import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
+import { RaftError } from "../../client/errors.ts";
 import { statusFacts } from "../../client/status.ts";
-import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, isElsewhere } from "../../diagnostics/directory-errors.ts";
 import {
   advice,

@@ -32,7 +32,7 @@ import type { SettingsReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
 import { installedClusters } from "../host/key-file.ts";
 import { dataOf, defaultDirectory, identityOf, lockOn } from "../host/local-nodes.ts";
@@ -123,7 +123,7 @@ async function restoreHere(
       throw notEmptyError(directory, disk, cluster, node, hints);
     identity = await copyHere(from, disk, { cluster, id }, context);
   } catch (error) {
-    if (!(error instanceof CommandError) || error.exitCode !== 7) throw error;
+    if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
     const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
     const next = isBackup
       ? corruptBackupAdvice(absolutePath(machine, from), context)

@@ -3,8 +3,8 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { ClusterId } from "../../base/types.ts";
+import { RaftError } from "../../client/errors.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
-import { RaftError } from "../../client/types.ts";
 import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { connectedInterfaces } from "../../os/host.ts";

@@ -2,18 +2,20 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { parseInteger } from "../../base/text.ts";
-import { LOCK_LOST_ADVICE } from "../../client/errors.ts";
+import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
+import type { SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
-import { RaftError, type Receipt, type SendOptions } from "../../client/types.ts";
+import type { Receipt } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { SettingsReader } from "../args/argument-reader.ts";
 import { flagFor, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
 import { type InputSession, InputSending } from "../cluster/stdin-sender.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
+import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
 import { readNamedFile } from "../host/key-file.ts";
 import { absolutePath, type Machine } from "../host/paths.ts";
+import { formatErrorSummary } from "../output/client-errors.ts";
 import { receiptText } from "../output/receipts.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
@@ -109,10 +111,9 @@ function boundToLock(session: ClientSession, { environment }: Machine): InputSes
   const lock = { name, token: token.value };
   const send: InputSession["client"]["send"] = (entries, options) =>
     session.client.send(entries, { ...options, lock }).catch((error: unknown) => {
-      if (!(error instanceof RaftError) || !error.isLockLost) throw error;
+      if (!isRaftError(error, "LEASE_LOST")) throw error;
       const why = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
-      const details = { isLockLost: true, advice: LOCK_LOST_ADVICE };
-      throw new RaftError(`${error.what}\n${why}`, error.exitCode, details);
+      throw new RaftError(error.code, `${error.summary}\n${why}`, { advice: error.advice });
     });
   return { ...session, client: { send } };
 }
@@ -161,14 +162,14 @@ async function sendEntries(
     receipt = await client.send(entries, { ...options, timeoutMs, signal });
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    const isUndone = error.exitCode === 3 || error.exitCode === 4;
-    if (isUndone && signal.aborted)
-      throw new CommandError("interrupted: this command appended nothing", error.exitCode);
+    if (error.isRetryable && signal.aborted)
+      throw new CommandError("interrupted: this command appended nothing", exitCodeOf(error));
     const { requestId } = error;
-    if (error.exitCode !== 5 || requestId === null) throw error;
-    if (error.isClusterReplaced) {
+    if (error.code !== "OUTCOME_UNKNOWN" || requestId === null) throw error;
+    const summary = formatErrorSummary(error, hints);
+    if (error.details.isClusterReplaced) {
       const message = advice(
-        `${error.what}\nThe old cluster may have committed the append. Check whether the new cluster has it before you send it again:`,
+        `${summary}\nThe old cluster may have committed the append. Check whether the new cluster has it before you send it again:`,
         hints.command("log -n 20"),
       );
       throw new CommandError(message, 5, { requestId, clusterReplaced: true });
@@ -177,7 +178,7 @@ async function sendEntries(
     const again = file === null ? ["--", ...args.words] : ["--file", file];
     const typed = ["--request-id", requestId, ...again].map(shellQuote).join(" ");
     const message = advice(
-      `${error.what}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
+      `${summary}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
       `${hints.command("send")} ${typed}`,
     );
     throw new CommandError(message, 5, { requestId });

@@ -1,6 +1,7 @@
 /** `raft status`: the cluster in a table, with a verdict and what to do. */
 
-import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import { isRaftError } from "../../client/errors.ts";
+import type { ClusterStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { flagFor, FLAGS } from "../args/options.ts";
@@ -80,7 +81,7 @@ async function fetchStatus({ client, cluster, hints }: ClientSession): Promise<C
   try {
     return await client.status();
   } catch (error) {
-    if (!(error instanceof RaftError) || error.fact?.type !== "two clusters") throw error;
+    if (!isRaftError(error, "AMBIGUOUS_CLUSTER")) throw error;
     const clusters = summarizeClusters(await client.survey((survey) => survey.nodes()));
     if (clusters.length < 2) throw error;
     throw new CommandError(formatNameConflict(cluster, clusters, hints), 8);

@@ -3,8 +3,9 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
+import { RaftError, isRaftError } from "../../client/errors.ts";
 import { nameOf, statusFacts } from "../../client/status.ts";
-import { type ClusterStatus, RaftError } from "../../client/types.ts";
+import type { ClusterStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
@@ -148,7 +149,7 @@ function withOtherClusters(
     .filter((node) => (id ?? node.id) === node.id);
   if (running.length === 0 || running.some((node) => node.cluster === cluster)) return error;
   // Omit "It is safe to retry", because a retry would fail again, unless the outcome is unknown.
-  const failure = explain(error, error instanceof RaftError && error.exitCode === 5);
+  const failure = explain(error, isRaftError(error, "OUTCOME_UNKNOWN"));
   if (!(failure instanceof CommandError)) return failure;
   const others = running.map((node) =>
     advice(
@@ -174,10 +175,10 @@ async function statusBefore(
 }
 
 /** Nodes of this machine are heard that have another key: they may run where nobody looks. */
-function hidesNodes({ nobody }: RaftError): boolean {
-  return (nobody?.facts ?? []).some(
-    (fact) => fact.type === "other key" && nobody?.interfaces.includes(fact.host),
-  );
+function hidesNodes(error: RaftError): boolean {
+  if (error.code !== "UNREACHABLE") return false;
+  const { facts, interfaces } = error.details;
+  return facts.some((fact) => fact.type === "other key" && interfaces.includes(fact.host));
 }
 
 /** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or

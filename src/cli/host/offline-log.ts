@@ -1,8 +1,9 @@
 /** The log of a directory without a cluster: for `raft log --offline` and `raft restore`. */
 
 import type { LogIndex } from "../../base/types.ts";
+import type { LogOptions } from "../../client/options.ts";
 import { readLog, type Records } from "../../client/reader.ts";
-import type { LogOptions, LogPage } from "../../client/types.ts";
+import type { LogPage } from "../../client/types.ts";
 import { corruptionText } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { CorruptionError } from "../../os/disk.ts";

@@ -1,6 +1,6 @@
 /** Reports when the cluster becomes unavailable and when it is available again. */
 
-import type { RaftError } from "../../client/types.ts";
+import type { RaftError } from "../../client/errors.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";

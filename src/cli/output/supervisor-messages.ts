@@ -13,6 +13,7 @@ import type { ExecutableLookupError } from "../../os/posix/launch.ts";
 import { formatLease, type Lease } from "../../protocol/leases.ts";
 import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../supervisor/types.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { formatClientError } from "./client-errors.ts";
 
 /** Returns the message for a progress report about a lease. */
 export function formatLeaseEvent(event: LeaseEvent, file: string, hints: Hints): string {
@@ -31,7 +32,7 @@ export function formatLeaseEvent(event: LeaseEvent, file: string, hints: Hints):
         `stopping the command "${file}", because ${formatLock(event.lease)} could not be renewed for ${formatLatency(event.unrenewedMs)} and may expire\nThe command has been sent SIGTERM, and will be sent SIGKILL if it is still running in ${formatLatency(event.killInMs)}.`,
       );
     case "cluster replaced":
-      return labeled("warning", event.error.message);
+      return labeled("warning", formatClientError(event.error));
     case "lock lost":
       return labeled(
         event.isRestartEnabled ? "warning" : "error",

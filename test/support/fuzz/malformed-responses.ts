@@ -7,14 +7,14 @@ import { unpack } from "msgpackr/unpack";
 import { expect } from "vitest";
 import type { MsgpackValue } from "../../../src/base/msgpack.ts";
 import { RaftClient } from "../../../src/client/client.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import type { ClientEnvironment } from "../../../src/client/network.ts";
-import { RaftError } from "../../../src/client/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { encodeResponse } from "../../../src/protocol/requests.ts";
 import { FakeCluster, KEY } from "../client/fake-cluster.ts";
 import { mutate, Rolls } from "./bytes.ts";
-import { answers } from "./sample-frames.ts";
 import { EDGES, disfigure, packHostile } from "./malformed-msgpack.ts";
+import { answers } from "./sample-frames.ts";
 
 const timeoutMs = 400;
 /** Virtual time that a call may take beyond its timeout: the last words of others. */

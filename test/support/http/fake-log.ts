@@ -1,7 +1,8 @@
 /** A log in memory behind the calls that the gateway makes of a client. */
 
+import type { FollowOptions, SendOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
-import type { FollowOptions, LogEntry, LogPage, SendOptions } from "../../../src/client/types.ts";
+import type { LogEntry, LogPage } from "../../../src/client/types.ts";
 import type { GatewayOptions } from "../../../src/http/gateway.ts";
 
 /** One page of the real client holds about as much. */

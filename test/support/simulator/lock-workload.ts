@@ -8,8 +8,8 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import type { Claimed, ClaimOptions } from "../../../src/client/leases.ts";
-import { RaftError } from "../../../src/client/types.ts";
 import { PERIOD_ELECTIONS } from "../../../src/node/replica/leases.ts";
 import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
@@ -17,8 +17,8 @@ import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { type DurableRecord, payloadHash } from "./durable-state.ts";
 import type { Operation } from "./history.ts";
-import { clockRate } from "./nemesis/processes.ts";
 import type { Evidence } from "./invariant-monitor.ts";
+import { clockRate } from "./nemesis/processes.ts";
 import { noted } from "./workload.ts";
 
 /** Two different locks, although their names differ only in case. */

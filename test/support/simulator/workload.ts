@@ -4,7 +4,8 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
-import { type LogEntry, RaftError, type Receipt } from "../../../src/client/types.ts";
+import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
+import type { LogEntry, Receipt } from "../../../src/client/types.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { payloadHash } from "./durable-state.ts";
@@ -218,7 +219,8 @@ export class Workload {
       return receipt;
     });
     if (error === null) return { outcome: "ok", requestId: null };
-    if (name !== null && SAFE_ANEW.test(error.message))
+    // An earlier call with the same request ID may have succeeded, so a retry must use that ID.
+    if (name !== null && error.code !== "CLOSED" && error.isRetryable && error.requestId !== name)
       this.contradictions.push(`of a call under an id: ${error.message}`);
     return { outcome: outcomeOf(error), requestId: error.requestId };
   }
@@ -276,7 +278,7 @@ export class Workload {
       }
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
-      if (CONTRADICTION.test(error.message)) this.contradictions.push(error.message);
+      if (error.code === "CORRUPT_RESPONSE") this.contradictions.push(error.message);
       return;
     }
     if (isGone && count > 0 && asked?.disk === disk)
@@ -303,13 +305,6 @@ export class Workload {
   }
 }
 
-/** What a reader must never be told. */
-const CONTRADICTION = /^cannot read the log: /;
-
-/** Advice that a call with a request ID must never get. An earlier call with that ID may have
- *  succeeded, so a retry is safe only with the same ID. */
-const SAFE_ANEW = /It is safe to retry\./;
-
 /** Sends by `call`, and notes that: as unknown until there is an answer. Null: it was added. */
 export async function noted(
   cluster: Cluster,
@@ -328,19 +323,24 @@ export async function noted(
     return null;
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    const told = { outcome: outcomeOf(error), lastUser: error.lastIndex };
+    const lastUser = error.code === "LAST_INDEX_MISMATCH" ? error.details.lastIndex : null;
+    const told = { outcome: outcomeOf(error), lastUser };
     operations[at] = { ...asked, ...told, returnNs: nowNs() };
     return error;
   }
 }
 
+/** The codes with which an append is rejected permanently and has certainly not been applied. */
+const REJECTED_APPEND_CODES: ReadonlySet<RaftErrorCode> = new Set([
+  "INVALID_ARGUMENT",
+  "LAST_INDEX_MISMATCH",
+  "LEASE_LOST",
+  "REQUEST_ID_REUSED",
+  "PERMISSION_DENIED",
+  "REJECTED",
+]);
+
 /** Of this call alone. A request that was forgotten may have been added before. */
 function outcomeOf(error: RaftError): Outcome {
-  if (error.exitCode === 5 || error.exitCode === 7) return "unknown";
-  if (
-    error.exitCode === 8 &&
-    !/^(the entr(y was|ies were) not|nothing was) appended/.test(error.message)
-  )
-    return "unknown";
-  return "refused";
+  return error.isRetryable || REJECTED_APPEND_CODES.has(error.code) ? "refused" : "unknown";
 }

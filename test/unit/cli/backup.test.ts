@@ -32,7 +32,7 @@ describe("what a backup reads", () => {
     const first = await cluster.time.settled(pagesOf(client, [2], undefined, signal).next());
     expect(first.value).toMatchObject({ firstIndex: 20 });
     const gone = pagesOf(client, [2, undefined], 5, signal).next();
-    await expect(cluster.time.settled(gone)).rejects.toMatchObject({ exitCode: 8 });
+    await expect(cluster.time.settled(gone)).rejects.toMatchObject({ code: "TRIMMED" });
   });
 
   it("is refused where the copy has more than the log, which is another history then", async () => {
@@ -40,7 +40,7 @@ describe("what a backup reads", () => {
     const after = (last: number) =>
       cluster.time.settled(pagesOf(client, [2], last + 1, signal).next());
     expect(await after(31)).toMatchObject({ done: true });
-    await expect(after(32)).rejects.toMatchObject({ exitCode: 8 });
+    await expect(after(32)).rejects.toMatchObject({ code: "BACKUP_MISMATCH" });
   });
 
   it("comes from a single node, too, that has failed once", async () => {
@@ -56,6 +56,6 @@ describe("what a backup reads", () => {
     const { cluster, client } = await filled();
     cluster.noLeader();
     const none = pagesOf(client, [2, 3, undefined], 1, signal).next();
-    await expect(cluster.time.settled(none)).rejects.toMatchObject({ exitCode: 4 });
+    await expect(cluster.time.settled(none)).rejects.toMatchObject({ code: "NO_LEADER" });
   });
 });

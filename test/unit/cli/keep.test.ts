@@ -4,7 +4,8 @@ import { expect, it } from "vitest";
 import { formatAfterChange } from "../../../src/cli/cluster/trimming.ts";
 import { formatPolicy, parseKept } from "../../../src/cli/commands/retention.ts";
 import { formatRetained } from "../../../src/cli/output/retained-log.ts";
-import { type LogEntry, RaftError, SAFE_TO_RETRY } from "../../../src/client/types.ts";
+import { RaftError, SAFE_TO_RETRY } from "../../../src/client/errors.ts";
+import type { LogEntry } from "../../../src/client/types.ts";
 import { at } from "../../support/cli/cli-fixture.ts";
 
 const DAY_MS = 86_400_000;
@@ -59,7 +60,7 @@ it("describes the retained entries, and says whether any have been trimmed", () 
 
 it("reports a trim as done even if the cluster is unavailable directly after it", async () => {
   const log = (): never => {
-    throw new RaftError("the cluster has no leader", 4, { advice: SAFE_TO_RETRY });
+    throw new RaftError("NO_RESPONSE", "the cluster has no leader", { advice: SAFE_TO_RETRY });
   };
   const after = { rule: ALL, firstIndex: 5, lastIndex: 9, gaps: [], bytes: null };
   expect(await formatAfterChange({ log }, after)).toBe(

@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { recoverHere } from "../../../src/cli/commands/recover.ts";
 import { lockOn } from "../../../src/cli/host/local-nodes.ts";
 import type { ClientSession } from "../../../src/cli/with-client.ts";
-import { RaftError } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { openRealDisk } from "../../../src/os/file-system.ts";
 import type { NodeReport } from "../../../src/protocol/requests.ts";
@@ -15,7 +15,13 @@ import {
   type Identity,
 } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
+import {
+  commandContext,
+  endOf,
+  hints,
+  linuxMachine,
+  makeNode,
+} from "../../support/cli/cli-fixture.ts";
 import { REPORT } from "../../support/fuzz/sample-frames.ts";
 import {
   appendText,
@@ -25,13 +31,7 @@ import {
   open,
   written,
 } from "../../support/storage/log-fixture.ts";
-import {
-  commandContext,
-  endOf,
-  hints,
-  linuxMachine,
-  makeNode,
-} from "../../support/cli/cli-fixture.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 interface Around {
   readonly isSure?: boolean;
@@ -82,7 +82,7 @@ async function recover(
     },
     status: async () => {
       const reachableVoters = voting.shift();
-      if (reachableVoters === undefined) throw new RaftError("nobody answers", 3);
+      if (reachableVoters === undefined) throw new RaftError("NO_RESPONSE", "no node responds");
       return { voters: 3, reachableVoters, rows: [], reports: heard };
     },
   };

@@ -5,8 +5,9 @@ import { describe, expect, it } from "vitest";
 import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
 import { InputSending, type InputSession } from "../../../src/cli/cluster/stdin-sender.ts";
 import type { CommandContext } from "../../../src/cli/command.ts";
-import { CommandError } from "../../../src/cli/exit-codes.ts";
-import { RaftError } from "../../../src/client/types.ts";
+import { CommandError, exitCodeOf } from "../../../src/cli/exit-codes.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknown } from "../../../src/client/failures.ts";
 import { commandContext, hints, linuxMachine, receipt } from "../../support/cli/cli-fixture.ts";
 
 const sendInput = (...given: ConstructorParameters<typeof InputSending>): Promise<number> =>
@@ -31,7 +32,7 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
     timeoutMs: 5_000,
     explain: (error, isAdvised = true) =>
       error instanceof RaftError
-        ? new CommandError(isAdvised ? error.message : error.what, error.exitCode)
+        ? new CommandError(isAdvised ? error.message : error.summary, exitCodeOf(error))
         : error,
     client: {
       async send(entries, options = {}) {
@@ -166,20 +167,19 @@ describe("an input that fails in the middle", () => {
     throw new Error("it did not fail as a command does", { cause: ended });
   }
 
-  const silent = new RaftError(
-    "unknown: the entry was sent to node 2, which fell silent (5.0 s)",
-    5,
-  );
-  const forgotten = new RaftError("not added now: the cluster has forgotten this request id", 8);
+  const silent = outcomeUnknown("unknown: the entry was sent to node 2, which fell silent (5.0 s)");
+  const forgotten = new RaftError("REQUEST_ID_EXPIRED", "the request ID is too old", {
+    details: { wasAppended: false },
+  });
 
   it("is finished by the same input under the same request id", async () => {
     const again =
       "No input line was acknowledged, but some may be in the log. " +
       `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b"`;
-    const busy = new RaftError("not added by this call: busy", 4, { requestId: "a b/1" });
+    const busy = new RaftError("BUSY", "not added by this call: busy", { requestId: "a b/1" });
     for (const error of [silent, busy]) {
       expect(await failureOf(fakeLog(1, error).session, "a b")).toMatchObject({
-        exitCode: error.exitCode,
+        exitCode: exitCodeOf(error),
         message: `${error.message}\n${again}`,
       });
     }
@@ -190,7 +190,10 @@ describe("an input that fails in the middle", () => {
   });
 
   it("passes over lines that were added under its id before, wherever they are now", async () => {
-    const { session } = fakeLog(1, new RaftError("already added", 8, { wasAdded: true }));
+    const { session } = fakeLog(
+      1,
+      new RaftError("REQUEST_ID_EXPIRED", "already added", { details: { wasAppended: true } }),
+    );
     const { context, said, out } = contextOf(["a\n".repeat(2_050)]);
     expect(await sendInput(session, new SettingsReader({}, {}), context, "a")).toBe(0);
     expect(said.join("\n")).toMatch(
@@ -209,7 +212,7 @@ describe("an input that fails in the middle", () => {
   });
 
   describe("without an answer, while more is under way", () => {
-    const busy = new RaftError("not added: busy.", 4, { advice: "Safe to send again." });
+    const busy = new RaftError("BUSY", "not added: busy.", { advice: "Safe to send again." });
 
     /** The first line was not added; of those behind it `behind` is said when they are given up,
      *  null: they are acknowledged before that. */

@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/client.ts";
+import { isClusterReplaced } from "../../../src/client/errors.ts";
 import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
 import {
   connect,
@@ -15,7 +16,7 @@ import {
 
 const OLD = "5f".repeat(16);
 const NEW = "77".repeat(16);
-const REPLACED = { exitCode: 8, isClusterReplaced: true };
+const REPLACED = { code: "CLUSTER_REPLACED" };
 const CLAIM = { process: "ab".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
 
 /** Stops all nodes and starts those with the given IDs as another cluster. */
@@ -67,7 +68,10 @@ describe.each([
     const { cluster, client } = await connectedWith("before");
     replace(cluster, ids);
     const inFlight = await failure(cluster, client.send("in flight"));
-    expect(inFlight).toMatchObject({ exitCode: 5, isClusterReplaced: true });
+    expect(inFlight).toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      details: { isClusterReplaced: true },
+    });
     for (const requestId of [undefined, inFlight.requestId!, "order 67"]) {
       const later = await failure(cluster, client.send("later", { requestId }));
       expect(later).toMatchObject(REPLACED);
@@ -103,7 +107,7 @@ describe("a client that connects before bootstrap", () => {
     await cluster.time.settled<unknown>(call(client));
     expect(client.clusterId).toBe(OLD);
     replace(cluster, [1, 2, 3]);
-    expect(await failure(cluster, client.send("after"))).toMatchObject({ isClusterReplaced: true });
+    expect(isClusterReplaced(await failure(cluster, client.send("after")))).toBe(true);
     expect(logRequests(cluster)).toEqual([]);
   });
 });
@@ -119,7 +123,8 @@ describe("a bound client", () => {
       client.log(patient).next(),
     ];
     const outcomes = await cluster.time.settled(Promise.allSettled(calls), 5_000);
-    expect(outcomes).toMatchObject(calls.map(() => ({ reason: { isClusterReplaced: true } })));
+    const reasons = outcomes.map((outcome) => outcome.status === "rejected" && outcome.reason);
+    expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
   it("does not mistake its dead nodes for a second cluster just after it meets the new one", async () => {
@@ -203,7 +208,7 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
     const { cluster, client } = await recover();
     cluster.announce(3);
     const error = await failure(cluster, client.follow({ from: 50 }).next());
-    expect(error.fact?.type).toBe("two clusters");
+    expect(error.code).toBe("AMBIGUOUS_CLUSTER");
   });
 });
 

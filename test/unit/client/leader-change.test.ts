@@ -186,7 +186,7 @@ describe("a client that meets a second cluster of the same name", () => {
       hear(cluster.hintOf(4));
       await cluster.time.run(3_000);
       await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({
-        exitCode: 8,
+        code: "AMBIGUOUS_CLUSTER",
         message: expect.stringContaining("(ana@lab-01, 10.0.0.1), and the other includes node 4"),
       });
       expect(appends).toBe(0);

@@ -5,7 +5,9 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
-import { RaftError, type Receipt } from "../../../src/client/types.ts";
+import { RaftError, isRaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknown } from "../../../src/client/failures.ts";
+import type { Receipt } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
   connect,
@@ -59,7 +61,7 @@ describe("a call after one of unknown outcome that is never retried", () => {
     await cluster.time.run(1);
     const later = client.send("later", { timeoutMs });
     later.catch(() => {});
-    expect((await failure(cluster, earlier)).exitCode).toBe(5);
+    expect((await failure(cluster, earlier)).code).toBe("OUTCOME_UNKNOWN");
     // The caller may reuse its buffer once the call has failed.
     bytes.fill(0);
     return { cluster, client, later };
@@ -160,8 +162,9 @@ async function checkScenario(scenario: Scenario): Promise<void> {
     }
     // Only a short timeout may fail a call, and a retry always finishes it.
     expect(timeoutMs, outcome.message).toBeLessThan(LONG_TIMEOUT_MS);
-    expect(retryMs === null ? [3, 4, 5] : [3, 4], outcome.message).toContain(outcome.exitCode);
-    const mayBeThere = outcome.exitCode === 5 && indexes.length > 0;
+    const isUnknown = outcome.code === "OUTCOME_UNKNOWN";
+    expect(outcome.isRetryable || (isUnknown && retryMs === null), outcome.message).toBe(true);
+    const mayBeThere = isUnknown && indexes.length > 0;
     expect(indexes).toEqual(mayBeThere ? from(indexes[0]!) : []);
   }
 }
@@ -173,11 +176,11 @@ async function sendAndRetry(
   { timeoutMs, retryMs }: Scenario["calls"][number],
 ): Promise<Receipt | RaftError> {
   const outcome = await client.send(entries, { timeoutMs }).catch((error: RaftError) => error);
-  if (!(outcome instanceof RaftError) || outcome.exitCode !== 5 || retryMs === null) return outcome;
+  if (!isRaftError(outcome, "OUTCOME_UNKNOWN") || retryMs === null) return outcome;
   await new Promise<void>((resolve) => time.after(retryMs, resolve));
   const options = { requestId: outcome.requestId!, timeoutMs: LONG_TIMEOUT_MS };
   // A failed retry leaves the outcome unknown.
-  return client.send(entries, options).catch(({ message }: Error) => new RaftError(message, 5));
+  return client.send(entries, options).catch(({ message }: Error) => outcomeUnknown(message));
 }
 
 /** Maps each committed entry to all indexes at which it occurs. */

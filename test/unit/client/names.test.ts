@@ -28,7 +28,7 @@ describe("a name of the user's own", () => {
     const { cluster, client } = await connected();
     cluster.commitMs = 60_000;
     const error = await failure(cluster, client.send("x", { ...NAME, timeoutMs: 300 }));
-    expect(error.exitCode).toBe(5);
+    expect(error.code).toBe("OUTCOME_UNKNOWN");
     expect(error.requestId).toBe(NAME.requestId);
     cluster.commitMs = 2;
     const other = await connect(cluster);
@@ -51,13 +51,13 @@ describe("a name of the user's own", () => {
       cluster.noLeader();
       const other = await connect(cluster);
       const error = await failure(cluster, other.send("x", options));
-      expect([error.exitCode, error.requestId]).toEqual([4, requestId]);
+      expect([error.code, error.requestId]).toEqual(["NO_LEADER", requestId]);
       expect(error.message).toMatch(
         /^the entry was not appended by this attempt: .*no leader[^]*\nIt is safe to retry with the same request ID\. .* an earlier attempt may have succeeded\.$/,
       );
       for (const node of cluster.nodes.values()) node.alive = false;
       const alone = await failure(cluster, other.send("x", { ...options, timeoutMs: 3_000 }));
-      expect([alone.exitCode, alone.requestId]).toEqual([3, requestId]);
+      expect([alone.code, alone.requestId]).toEqual(["UNREACHABLE", requestId]);
       for (const node of cluster.nodes.values()) node.alive = true;
       cluster.elect(2);
       await cluster.time.run(5_000);
@@ -77,7 +77,7 @@ describe("a name of the user's own", () => {
     cluster.host.evictedUpTo = at;
     cluster.host.commitIndex = at;
     const error = await failure(cluster, sent);
-    expect(error.exitCode).toBe(8);
+    expect(error.code).toBe("REQUEST_ID_EXPIRED");
     expect(error.message).toContain("Check the log before you retry");
     expect(cluster.host.lastIndex).toBe(at);
   });

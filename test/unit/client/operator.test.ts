@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
-import type { RaftError } from "../../../src/client/types.ts";
+import type { RaftError } from "../../../src/client/errors.ts";
 import type { JoiningFact } from "../../../src/diagnostics/diagnostics.ts";
 import type { NodeReport, Request, Response } from "../../../src/protocol/requests.ts";
 import type { Member } from "../../../src/raft/types.ts";
@@ -59,12 +59,12 @@ describe("an operator", () => {
   it("is told which node is no member, which one fell silent, and where such requests are taken", async () => {
     const { cluster, fails } = await setUp();
     expect(await fails((client) => client.stop(9))).toMatchObject({
-      exitCode: 8,
-      what: "node 9 is not a member of the cluster (member IDs: 1, 2, 3)",
+      code: "NOT_A_MEMBER",
+      summary: "node 9 is not a member of the cluster (member IDs: 1, 2, 3)",
     });
     cluster.answer("stop", () => refusal("forbidden", "make a key, or type it there"));
     expect(await fails((client) => client.stop(2))).toMatchObject({
-      exitCode: 8,
+      code: "PERMISSION_DENIED",
       message:
         "node 2 rejected the request: make a key, or type it there\nNothing was changed. Retrying will not help until this is resolved.",
     });
@@ -74,7 +74,7 @@ describe("an operator", () => {
       (client: RaftClient) => client.log({ node: 3, stale: true }).next(),
     ];
     for (const ask of asks)
-      expect((await fails(ask)).what).toMatch(/^node 3 has not responded since \d\d:\d\d:\d\d$/);
+      expect((await fails(ask)).summary).toMatch(/^node 3 has not responded since \d\d:\d\d:\d\d$/);
   });
 
   it("transfers to a term that is new, binds the order to the old one, and is told soon", async () => {
@@ -109,7 +109,10 @@ describe("an operator", () => {
     if (message === null)
       expect(await done((client) => client.transfer(2))).toMatchObject({ id: 2, term: 3 });
     else
-      expect(await fails((client) => client.transfer(2))).toMatchObject({ exitCode: 4, message });
+      expect(await fails((client) => client.transfer(2))).toMatchObject({
+        code: "TRANSFER_FAILED",
+        message,
+      });
   });
 
   it("orders a transfer again that the leader gave up, for the same term, three times at most", async () => {
@@ -122,7 +125,7 @@ describe("an operator", () => {
       });
       const transfer = (client: RaftClient) => client.transfer(2, { timeoutMs: 20_000 });
       if (isDone) expect(await done(transfer)).toMatchObject({ id: 2, term: 3 });
-      else expect((await fails(transfer)).exitCode).toBe(4);
+      else expect((await fails(transfer)).code).toBe("TRANSFER_FAILED");
       expect(terms).toEqual([2, 2, 2]);
     }
   });
@@ -133,7 +136,7 @@ describe("an operator", () => {
     let orders = 0;
     cluster.answer("transfer", () => (orders++ === 0 ? TAKES_OVER : refusal("bad request", why)));
     expect(await fails((client) => client.transfer(2))).toMatchObject({
-      exitCode: 4,
+      code: "TRANSFER_FAILED",
       message: `leadership was not transferred: ${why}\nNode 1 is still the leader. It is safe to retry.`,
     });
   });
@@ -143,8 +146,8 @@ describe("an operator", () => {
     await done((client) => client.leader());
     cluster.answer("transfer", () => TAKES_OVER);
     expect(await fails((client) => client.transfer(2, { timeoutMs: 200 }))).toMatchObject({
-      exitCode: 5,
-      what: expect.stringContaining("transfer started, but its result is not known"),
+      code: "OUTCOME_UNKNOWN",
+      summary: expect.stringContaining("transfer started, but its result is not known"),
     });
   });
 
@@ -182,7 +185,7 @@ describe("an operator", () => {
       // Nobody hears this leader any more, and it does not know that yet.
       return "silence";
     });
-    expect((await fails((client) => client.removeMember(3))).exitCode).toBe(5);
+    expect((await fails((client) => client.removeMember(3))).code).toBe("OUTCOME_UNKNOWN");
     expect(cluster.time.nowMs).toBeLessThan(2_500);
   });
 
@@ -198,7 +201,7 @@ describe("an operator", () => {
     expect(await done(remove)).toMatchObject({ index: 9 });
     refusals = Infinity;
     expect(await fails(remove)).toMatchObject({
-      exitCode: 4,
+      code: "CONCURRENT_CHANGE",
       message: `${why}\nNothing was changed. It is safe to retry.`,
     });
   });
@@ -214,7 +217,7 @@ describe("an operator", () => {
     expect(await done((client) => client.keep(rule, { isTrial: true }))).toBe(7);
     expect(await done((client) => client.keep(rule))).toBe(7);
     expect(await fails((client) => client.keep(rule))).toMatchObject({
-      exitCode: 4,
+      code: "CONCURRENT_CHANGE",
       message: `${why}\nNothing was changed. It is safe to retry.`,
     });
     expect(asked.slice(0, 2)).toEqual([
@@ -263,8 +266,9 @@ describe("an operator who lets a member in", () => {
       const { cluster, client, told } = await letIn();
       told.entries = 61;
       expect(await failure(cluster, client.replaceMember(4, { timeoutMs }))).toMatchObject({
-        exitCode: 4,
-        what: "node 4 is joining the cluster and has copied 61% of the log\nIt will become a voter automatically when it has caught up.",
+        code: "JOIN_INCOMPLETE",
+        summary:
+          "node 4 is joining the cluster and has copied 61% of the log\nIt will become a voter automatically when it has caught up.",
       });
     }
   });
@@ -291,8 +295,8 @@ describe("an operator who lets a member in", () => {
     const { cluster, client } = await letIn();
     const adding = failure(cluster, client.addMember(4, { timeoutMs: 4_000 }));
     cluster.time.after(500, () => cluster.noLeader());
-    const { exitCode, message } = await adding;
-    expect(exitCode).toBe(4);
+    const { code, message } = await adding;
+    expect(code).toBe("NO_LEADER");
     expect(message).toMatch(/^node 4 is joining, .*no leader[^]*The membership change was applied/);
     expect(message).not.toContain("Nothing was changed");
   });
@@ -303,9 +307,9 @@ describe("an operator who lets a member in", () => {
     alterReport(cluster, 0, ({ peers }) => ({
       peers: [...peers, ...peers.map((peer) => ({ ...peer, member: false }))],
     }));
-    const { exitCode, message } = await fails((client) => client.addMember(3));
-    expect(exitCode).toBe(8);
-    expect(message).toContain("raft members replace 3");
+    const { code, message } = await fails((client) => client.addMember(3));
+    expect(code).toBe("MEMBER_EXISTS");
+    expect(message).toContain("until it replaces that old member");
   });
 
   it("is told when it was removed meanwhile", async () => {
@@ -330,9 +334,9 @@ describe("leader and status", () => {
   it("do not wait for a leader unless told to, and say why there is none", async () => {
     const { cluster, fails } = await setUp();
     cluster.kill(1);
-    const { exitCode, message } = await fails((client) => client.leader());
-    expect([exitCode, message]).toEqual([
-      4,
+    const { code, message } = await fails((client) => client.leader());
+    expect([code, message]).toEqual([
+      "NO_LEADER",
       expect.stringMatching(/^the cluster has no leader\n.*quorum of 2 .*\nNothing was changed/),
     ]);
     expect(cluster.time.nowMs).toBeLessThan(1_800);
@@ -353,6 +357,6 @@ describe("leader and status", () => {
     Object.assign(two, { clusterId: "77".repeat(16), hearsClient: false });
     const status = failure(cluster, client.status());
     cluster.time.after(500, () => (two.hearsClient = true));
-    expect((await status).exitCode).toBe(8);
+    expect((await status).code).toBe("AMBIGUOUS_CLUSTER");
   });
 });

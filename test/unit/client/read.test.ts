@@ -1,8 +1,9 @@
 /** Reading and following the log against scripted nodes, on virtual time. */
 
 import { describe, expect, it } from "vitest";
+import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
 import { Cursor, type Records } from "../../../src/client/reader.ts";
-import type { FollowOptions, LogEntry, LogOptions } from "../../../src/client/types.ts";
+import type { LogEntry } from "../../../src/client/types.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
   connect,
@@ -88,16 +89,18 @@ describe("log", () => {
   it("skips trimmed entries only with from: oldest or last", async () => {
     const { cluster, read } = await filled(5);
     cluster.trim(4);
-    await expect(read()).rejects.toMatchObject({ exitCode: 8, first: 4 });
+    await expect(read()).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
     expect(await read({ from: "oldest" })).toEqual(["4 e2", "5 e3", "6 e4"]);
     expect(await read({ last: 9 })).toEqual(["4 e2", "5 e3", "6 e4"]);
     await expect(read({ from: 2 })).rejects.toMatchObject({
-      exitCode: 8,
-      first: 4,
-      message:
-        "cannot read from index 2: entries before index 4 have been trimmed\nTo read from the oldest available entry:\n    raft log --from 4",
+      code: "TRIMMED",
+      details: { firstIndex: 4 },
+      message: "cannot read from index 2: entries before index 4 have been trimmed",
     });
-    await expect(read({ from: "oldest", to: 3 })).rejects.toMatchObject({ exitCode: 8, first: 4 });
+    await expect(read({ from: "oldest", to: 3 })).rejects.toMatchObject({
+      code: "TRIMMED",
+      details: { firstIndex: 4 },
+    });
   });
 });
 
@@ -141,7 +144,7 @@ describe("follow", () => {
     const { cluster, client } = await filled(5);
     cluster.trim(4);
     const first = cluster.time.settled(client.follow().next());
-    await expect(first).rejects.toMatchObject({ exitCode: 8, first: 4 });
+    await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
   it("fails if a trim overtakes it after it started at the oldest entry", async () => {
@@ -151,7 +154,7 @@ describe("follow", () => {
     expect((await cluster.time.settled(followed.next())).value).toMatchObject({ index: 6 });
     cluster.trim(9);
     const overtaken = cluster.time.settled(followed.next());
-    await expect(overtaken).rejects.toMatchObject({ exitCode: 8, first: 9 });
+    await expect(overtaken).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 9 } });
   });
 
   it("ends where what comes next is gone from the log, and skips nothing", async () => {
@@ -163,7 +166,7 @@ describe("follow", () => {
     for (const index of [5, 6])
       expect((await cluster.time.settled(followed.next())).value).toMatchObject({ index });
     const overtaken = cluster.time.settled(followed.next());
-    await expect(overtaken).rejects.toMatchObject({ exitCode: 8, first: 9 });
+    await expect(overtaken).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 9 } });
   });
 
   it("goes on within a second when the leader does not hear it any more", async () => {
@@ -183,7 +186,7 @@ describe("follow", () => {
   it("tells of a silence and of its end, and goes on where it was", async () => {
     const { cluster, client, follow } = await filled(1);
     const told: string[] = [];
-    const { end } = follow({ onSilence: (reason) => void told.push(reason?.what ?? "heard") });
+    const { end } = follow({ onSilence: (reason) => void told.push(reason?.summary ?? "heard") });
     await cluster.time.run(100);
     cluster.kill(1);
     await cluster.time.run(10_000);
@@ -220,7 +223,7 @@ describe("follow", () => {
   it("says that nobody answers when it never reached anybody", async () => {
     const cluster = new FakeCluster(0);
     const first = (await connect(cluster)).follow().next();
-    await expect(cluster.time.settled(first)).rejects.toMatchObject({ exitCode: 3 });
+    await expect(cluster.time.settled(first)).rejects.toMatchObject({ code: "UNREACHABLE" });
   });
 });
 

@@ -4,7 +4,8 @@
 import { seededRandom } from "../../../src/base/random.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import type { LogEntry, LogOptions } from "../../../src/client/types.ts";
+import type { LogEntry } from "../../../src/client/types.ts";
+import type { LogOptions } from "../../../src/client/options.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { connect, FakeCluster } from "../../support/client/fake-cluster.ts";
 

@@ -67,7 +67,7 @@ describe("send", () => {
     cluster.node(2).leader = hint(1);
     const client = await connect(cluster);
     const error = await failure(cluster, client.send("x", { timeoutMs: 2_000 }));
-    expect(error.exitCode).toBe(4);
+    expect(error.code).toBe("NO_RESPONSE");
     expect(cluster.requests.filter(({ request }) => request.type === "append").length).toBeLessThan(
       60,
     );
@@ -98,7 +98,7 @@ describe("send", () => {
       const client = await connect(cluster);
       const error = await failure(cluster, client.send("x", { timeoutMs: 20 }));
       const said = `the entry was not appended: ${why} (nodes 1 and 2 are reachable)\nIt is safe to retry.`;
-      expect([error.exitCode, error.message]).toEqual([4, said]);
+      expect([error.code, error.message]).toEqual(["NO_RESPONSE", said]);
     });
 
     it("a copy handed on counts as sent until its refusal came back", async () => {
@@ -106,7 +106,7 @@ describe("send", () => {
       cluster.answer("append", () => "silence");
       const client = await connect(cluster);
       const error = await failure(cluster, client.send("x", { timeoutMs: 2_000 }));
-      expect(error.exitCode).toBe(5);
+      expect(error.code).toBe("OUTCOME_UNKNOWN");
     });
 
     it("what was printed for a session that was forgotten is refused", async () => {
@@ -115,7 +115,7 @@ describe("send", () => {
       cluster.forget(clientId, 2);
       const requestId = `${clientId.slice(0, 16)}-1-1`;
       const error = await failure(cluster, client.send("first", { requestId }));
-      expect(error.exitCode).toBe(8);
+      expect(error.code).toBe("REQUEST_ID_EXPIRED");
       expect(cluster.committed()).toEqual(["first"]);
     });
 
@@ -139,7 +139,7 @@ describe("send", () => {
       const short = client.send("short", { timeoutMs: 500 });
       const long = client.send("long", { timeoutMs: 5_000 });
       const error = await failure(cluster, short);
-      expect(error.exitCode).toBe(4);
+      expect(error.code).toBe("BUSY");
       cluster.node(1).script = null;
       await cluster.time.settled(long);
       await cluster.time.settled(client.send("after"));
@@ -156,7 +156,7 @@ describe("send", () => {
       const impatient = client.send("a", { timeoutMs: 500 });
       if (ms > 0) await cluster.time.run(ms);
       const patient = client.send("b", { timeoutMs: 10_000 });
-      expect((await failure(cluster, impatient)).exitCode).toBe(5);
+      expect((await failure(cluster, impatient)).code).toBe("OUTCOME_UNKNOWN");
       await cluster.time.run(100);
       cluster.node(1).heardByClient = true;
       expect(await cluster.time.settled(patient)).toMatchObject({ index: 4 });
@@ -170,7 +170,7 @@ describe("send", () => {
       const first = client.send("x", { signal: early.signal });
       await cluster.time.run(50);
       early.abort();
-      expect((await failure(cluster, first)).exitCode).toBe(4);
+      expect((await failure(cluster, first)).code).toBe("NO_RESPONSE");
       cluster.elect(1);
       cluster.commitMs = 10_000;
       const late = new AbortController();
@@ -178,14 +178,16 @@ describe("send", () => {
       await cluster.time.run(1_000);
       late.abort();
       const error = await failure(cluster, second);
-      expect(error.exitCode).toBe(5);
+      expect(error.code).toBe("OUTCOME_UNKNOWN");
       expect(error.requestId).not.toBe(null);
     });
 
     it("refuses what no record can hold", async () => {
       const { cluster, client } = await connected(1, null);
-      expect((await failure(cluster, client.send(new Uint8Array(1_048_577)))).exitCode).toBe(8);
-      expect((await failure(cluster, client.send([]))).exitCode).toBe(8);
+      expect((await failure(cluster, client.send(new Uint8Array(1_048_577)))).code).toBe(
+        "INVALID_ARGUMENT",
+      );
+      expect((await failure(cluster, client.send([]))).code).toBe("INVALID_ARGUMENT");
     });
   });
 });
@@ -201,7 +203,8 @@ it("a call that is given up long before its time is over knows why it waited", a
 it("a call that is not over yet says for whom it waits, and for nobody who is heard", async () => {
   const { cluster, client } = await connected(3, null);
   for (const node of cluster.nodes.values()) node.alive = false;
-  const waitsFor = (id: number | null) => cluster.time.settled(client.waitsFor(id, 1_200));
+  const waitsFor = (id: number | null) =>
+    cluster.time.settled(client.waitsFor(id, 1_200).then((reason) => reason?.summary ?? null));
   const sent = client.send("x", { timeoutMs: 60_000 });
   await cluster.time.run(1_200);
   expect(await waitsFor(null)).toBe('no node of cluster "raft" has responded yet');

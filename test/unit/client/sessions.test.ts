@@ -2,16 +2,17 @@
  *  and its own fate, and they share everything else. */
 
 import { describe, expect, it } from "vitest";
-import { RaftError, type Receipt } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import type { Receipt } from "../../../src/client/types.ts";
 import { connected, connectedWith, type FakeCluster } from "../../support/client/fake-cluster.ts";
 
 const SESSIONS = 50;
 
-/** 0: it was added. */
-function codeOf(sent: Promise<Receipt>): Promise<number> {
+/** Returns the error code of an append, or "OK" if it succeeds. */
+function codeOf(sent: Promise<Receipt>): Promise<string> {
   return sent.then(
-    () => 0,
-    (error: unknown) => (error instanceof RaftError ? error.exitCode : NaN),
+    () => "OK",
+    (error: unknown) => (error instanceof RaftError ? error.code : String(error)),
   );
 }
 
@@ -70,7 +71,7 @@ describe("sessions of one client", () => {
     const lost = codeOf(one.send("1:1", { timeoutMs: 500 }));
     for (let at = 1; at <= 5; at++)
       await cluster.time.settled(other.send(`2:${at}`, { timeoutMs: 100 }));
-    expect(await cluster.time.settled(lost)).toBe(5);
+    expect(await cluster.time.settled(lost)).toBe("OUTCOME_UNKNOWN");
     await cluster.time.settled(one.send("1:2"));
     expect(entriesOf(cluster, 1)).toEqual(["1:0", "1:2"]);
     expect(entriesOf(cluster, 2)).toHaveLength(6);
@@ -117,7 +118,7 @@ describe("sessions of one client", () => {
     const early = codeOf(one.send("1:2"));
     one.close();
     const codes = Promise.all([open, early, codeOf(one.send("1:3"))]);
-    expect(await cluster.time.settled(codes)).toEqual([5, 4, 4]);
+    expect(await cluster.time.settled(codes)).toEqual(["OUTCOME_UNKNOWN", "NO_RESPONSE", "CLOSED"]);
     cluster.node(1).hearsClient = true;
     await cluster.time.settled(other.send("2:1"));
     expect(cluster.committed().toSorted()).toEqual(["1:0", "2:0", "2:1"]);
@@ -125,22 +126,22 @@ describe("sessions of one client", () => {
     const last = codeOf(other.send("2:2"));
     await cluster.time.run(5);
     await client.close();
-    expect(await last).toBe(5);
-    expect(await codeOf(other.send("2:3"))).toBe(4);
+    expect(await last).toBe("OUTCOME_UNKNOWN");
+    expect(await codeOf(other.send("2:3"))).toBe("CLOSED");
   });
 
   it("share what their client may hold: more is refused, and taken once there is room", async () => {
     const { cluster, client } = await connectedWith("0:0");
     cluster.node(1).hearsClient = false;
     const entry = new Uint8Array(1 << 20);
-    const code = (): Promise<number> => codeOf(client.session().send(entry));
+    const code = (): Promise<string> => codeOf(client.session().send(entry));
     const taken = Array.from({ length: 64 }, code);
     // Held as well when all of it is on its way.
     await cluster.time.run(100);
-    expect(await cluster.time.settled(code())).toBe(4);
-    expect(await cluster.time.settled(code())).toBe(4);
+    expect(await cluster.time.settled(code())).toBe("QUEUE_FULL");
+    expect(await cluster.time.settled(code())).toBe("QUEUE_FULL");
     cluster.node(1).hearsClient = true;
-    expect(new Set(await cluster.time.settled(Promise.all(taken)))).toEqual(new Set([0]));
-    expect(await cluster.time.settled(code())).toBe(0);
+    expect(new Set(await cluster.time.settled(Promise.all(taken)))).toEqual(new Set(["OK"]));
+    expect(await cluster.time.settled(code())).toBe("OK");
   });
 });

@@ -43,7 +43,7 @@ describe("a client in a program that stalls past the deadline of a call", () => 
 
   it.each([1, 2])("times out without retransmitting after a stall in step %i", async (step) => {
     const { cluster, sent, stalls, appends } = await sendAndStall(step, { isResponseLost: true });
-    expect(await failure(cluster, sent)).toMatchObject({ exitCode: 5 });
+    expect(await failure(cluster, sent)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     await cluster.time.run(2 * ONE_WAY_LATENCY_MS);
     expect(appends().filter(({ atMs }) => atMs > stalls[0]!)).toEqual([]);
   });

@@ -7,19 +7,19 @@ describe("a write", () => {
   it("is not applied if all nodes have said goodbye", async () => {
     const { cluster, client } = await connectedWith("before");
     for (const id of [1, 2, 3]) cluster.stop(id);
-    expect((await failure(cluster, client.send("after"))).exitCode).toBe(3);
-    expect((await failure(cluster, client.release("api", 7))).exitCode).toBe(3);
+    expect((await failure(cluster, client.send("after"))).code).toBe("UNREACHABLE");
+    expect((await failure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
   });
 
   it("has an unknown outcome only until the client has noticed that all nodes are silent", async () => {
     const { cluster, client } = await connectedWith("before");
     for (const id of [1, 2, 3]) cluster.kill(id);
     const first = await failure(cluster, client.send("first"));
-    expect(first.exitCode).toBe(5);
+    expect(first.code).toBe("OUTCOME_UNKNOWN");
     expect(first.message).toMatch(
       /^outcome unknown: the entry was sent to node 1, which stopped responding/,
     );
-    expect((await failure(cluster, client.send("second"))).exitCode).toBe(3);
+    expect((await failure(cluster, client.send("second"))).code).toBe("UNREACHABLE");
   });
 
   it("is withheld from a silent leader, and sent as soon as that leader answers a probe", async () => {
@@ -28,7 +28,7 @@ describe("a write", () => {
     cluster.node(1).heardByClient = false;
     await failure(cluster, client.send("unknown"));
     // The leader still receives requests, so it would append this entry if it were sent.
-    expect((await failure(cluster, client.send("not applied"))).exitCode).toBe(3);
+    expect((await failure(cluster, client.send("not applied"))).code).toBe("UNREACHABLE");
 
     const sent = client.send("after");
     await cluster.time.run(1_500);

@@ -1,7 +1,7 @@
 /** The gateway's limits on memory and on concurrent work. */
 
 import { describe, expect, it } from "vitest";
-import { RaftError } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import { coalesce, Semaphore, TransferBudget } from "../../../src/http/limits.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 
@@ -47,12 +47,12 @@ describe("TransferBudget", () => {
 
 describe("Semaphore", () => {
   it.each([
-    ["fails the waiting calls if the cluster is unavailable", 3, "rejected"],
-    ["runs the waiting calls after any other error", 8, "fulfilled"],
-  ] as const)("%s", async (_, exitCode, status) => {
+    ["fails the waiting calls if the cluster is unavailable", "NO_RESPONSE", "rejected"],
+    ["runs the waiting calls after any other error", "REJECTED", "fulfilled"],
+  ] as const)("%s", async (_, code, status) => {
     const semaphore = new Semaphore(1);
     const results = await Promise.allSettled([
-      semaphore.run(() => Promise.reject(new RaftError("failed", exitCode))),
+      semaphore.run(() => Promise.reject(new RaftError(code, "failed"))),
       semaphore.run(async () => 1),
     ]);
     expect(results[1].status).toBe(status);

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
-import { RaftError } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
 import { Semaphore } from "../../../src/http/limits.ts";
 import { Following } from "../../../src/http/log-pages.ts";
 import { FakeLog } from "../../support/http/fake-log.ts";
@@ -92,7 +92,7 @@ describe("Following, when its shared reader fails while a follower is stalled", 
 
   it("reports the error only to the followers that are waiting at that time", async () => {
     const { log, following, stalled, waiting } = await withStalledFollower();
-    log.failWaitingReads(new RaftError("corrupt", 7));
+    log.failWaitingReads(new RaftError("CORRUPT_LOG", "corrupt"));
     await expect(waiting).rejects.toThrow("corrupt");
     log.add("entry", "b");
     expect(await indexesFrom(following, 2, 2, () => 0)).toEqual([2]);
@@ -101,8 +101,8 @@ describe("Following, when its shared reader fails while a follower is stalled", 
 
   it("does not report a trim to followers whose entries are retained", async () => {
     const { log, waiting } = await withStalledFollower();
-    const fact = { type: "let go", from: 1, first: 2 } as const;
-    log.failWaitingReads(new RaftError("trimmed", 8, { fact }));
+    const details = { requestedIndex: 1, firstIndex: 2 };
+    log.failWaitingReads(new RaftError("TRIMMED", "trimmed", { details }));
     await turns(3);
     log.add("entry", "b");
     expect(await waiting).toEqual([2]);

@@ -1,7 +1,8 @@
 /** What each path answers, beside a log in memory. */
 
 import { describe, expect, it } from "vitest";
-import { RaftError } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknown } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
 import { TransferBudget } from "../../../src/http/limits.ts";
 import { problemOf } from "../../../src/http/problem.ts";
@@ -97,7 +98,7 @@ describe("POST /log", () => {
 
   it("does not return a generated request ID, under which a retry might never finish", async () => {
     const { log, post } = gateway();
-    log.failure = new RaftError("unknown", 5, { requestId: "0123456789abcdef-2-5" });
+    log.failure = outcomeUnknown("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
@@ -105,30 +106,30 @@ describe("POST /log", () => {
   it("does not skip the check of Raft-Cluster-Id while the cluster ID is unknown", async () => {
     const { log, post } = gateway();
     log.clusterId = null;
-    log.failure = new RaftError("no leader", 4);
+    log.failure = new RaftError("NO_RESPONSE", "no leader");
     expect((await post("a", { "raft-cluster-id": "c1".repeat(16) })).status).toBe(503);
     expect(log.entries).toEqual([]);
   });
 
-  const first = { fact: { type: "let go", from: 1, first: 41_000 } } as const;
+  const first = { details: { requestedIndex: 1, firstIndex: 41_000 } };
   it.each([
-    [new RaftError("nobody", 3), 503, {}],
-    [new RaftError("no leader", 4, { advice: "Safe to send again." }), 503, {}],
-    [new RaftError("unknown", 5, { requestId: "9f-1-2s" }), 504, { requestId: "9f-1-2s" }],
-    [new RaftError("damaged", 7), 500, {}],
-    [new RaftError("is at index 42", 8, { lastIndex: 42 }), 412, { lastIndex: 42 }],
+    [new RaftError("SOCKET_FAILED", "no socket"), 503, {}],
+    [new RaftError("NO_RESPONSE", "no leader", { advice: "Safe to send again." }), 503, {}],
+    [outcomeUnknown("unknown", { requestId: "9f-1-2s" }), 504, { requestId: "9f-1-2s" }],
+    [new RaftError("CORRUPT_LOG", "corrupt"), 500, {}],
     [
-      new RaftError("vip is another's", 8, { isLockLost: true, requestId: "x" }),
+      new RaftError("LAST_INDEX_MISMATCH", "is at index 42", { details: { lastIndex: 42 } }),
       412,
-      { requestId: "x" },
+      { lastIndex: 42 },
     ],
-    [new RaftError("other text", 8, { requestId: "x" }), 422, { requestId: "x" }],
+    [new RaftError("LEASE_LOST", "vip is another's", { requestId: "x" }), 412, { requestId: "x" }],
+    [new RaftError("REQUEST_ID_REUSED", "other text", { requestId: "x" }), 422, { requestId: "x" }],
     [
-      new RaftError("entries before index 41000 have been trimmed", 8, first),
+      new RaftError("TRIMMED", "entries before index 41000 have been trimmed", first),
       410,
       { first: 41_000 },
     ],
-    [new RaftError("two clusters", 8), 409, {}],
+    [new RaftError("REJECTED", "two clusters"), 409, {}],
     [new Error("two and two are five"), 500, {}],
   ])("tells %s as %i", async (failure, status, fields) => {
     const { log, post } = gateway();
@@ -143,24 +144,32 @@ describe("POST /log", () => {
 
 describe("problemOf", () => {
   it("advises a request instead of a command if entries have been trimmed", () => {
-    const fact = { type: "let go", from: 1, first: 41_000 } as const;
-    const { message } = problemOf(new RaftError("trimmed: raft log --from 41000", 8, { fact }));
+    const details = { requestedIndex: 1, firstIndex: 41_000 };
+    const { message } = problemOf(new RaftError("TRIMMED", "trimmed", { details }));
     expect(message).toMatch(/before index 41000 have been trimmed.*'GET \/log\?from=41000'\.$/);
     expect(message).not.toContain("raft log");
   });
 
-  it.each([
-    ["the disk is full\nTo fix it:\n    raft a\n    raft b", "The disk is full."],
-    [
-      "the disk is full\nOne. Two. To fix it:\n    raft a\nThree.",
-      "The disk is full. One. Two. Three.",
-    ],
-  ])("keeps the cause and omits the commands of %j", (what, cause) => {
-    expect(problemOf(new RaftError(what, 4)).message).toBe(`${cause} It is safe to retry.`);
+  it("suggests a size limit for the log, but no command, if disks are full", () => {
+    const diskFull = {
+      type: "disk full",
+      peers: [],
+      leftBytes: 0,
+      logBytes: 9e9,
+      diskBytes: 1e10,
+      keepBytes: 5e9,
+    } as const;
+    const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
+    expect(problemOf(error).message).toBe(
+      "The disk is full. One. Alternatively, limit the log to 5 GB. It is safe to retry.",
+    );
   });
 
-  it.each([4, 5] as const)("advises the same Idempotency-Key after exit code %i", (exitCode) => {
-    const { message } = problemOf(new RaftError("no leader", exitCode, { requestId: "order-17" }));
+  it.each([
+    new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
+    outcomeUnknown("no leader", { requestId: "order-17" }),
+  ])("advises the same Idempotency-Key after $code", (error) => {
+    const { message } = problemOf(error);
     expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");
   });
 });
@@ -249,7 +258,7 @@ describe("everything else", () => {
     });
     expect((await ask("/livez")).status).toBe(200);
     expect((await ask("/readyz")).status).toBe(200);
-    log.failure = new RaftError("no leader", 4);
+    log.failure = new RaftError("NO_RESPONSE", "no leader");
     expect((await ask("/readyz")).status).toBe(503);
     expect((await ask("/status")).status).toBe(404);
     expect(await (await ask("/metrics")).text()).toMatch(/^raft_build_info\{version="1.0.0"\} 1$/m);
@@ -270,7 +279,7 @@ describe("everything else", () => {
     const { status, headers } = await ask("/log", { method: "OPTIONS" });
     expect([status, headers.get("allow")]).toEqual([204, "POST, GET, HEAD, OPTIONS"]);
     for (const path of ["/", "/readyz"]) {
-      log.failure = new RaftError("no leader", 4);
+      log.failure = new RaftError("NO_RESPONSE", "no leader");
       expect((await ask(path, { method: "OPTIONS" })).status).toBe(503);
     }
   });

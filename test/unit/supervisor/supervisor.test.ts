@@ -5,8 +5,11 @@
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
 import { renderNames } from "../../../src/cli/commands/lock.ts";
+import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
-import { type LogEntry, RaftError } from "../../../src/client/types.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknown } from "../../../src/client/failures.ts";
+import type { LogEntry } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { LeaseKind, Lease } from "../../../src/protocol/leases.ts";
 import { moveConsumer, runConsumer } from "../../../src/supervisor/consumer.ts";
@@ -124,21 +127,23 @@ function row(changes: Partial<Lease> = {}): Lease {
 
 const anas = row({ token: 4711, holder: { process: "1".repeat(32), userHost: "ana@lab-07" } });
 
-function refused(exitCode: 4 | 5): RaftError {
-  return new RaftError(exitCode === 5 ? "unknown" : "no leader", exitCode);
+function noResponse(): RaftError {
+  return new RaftError("NO_RESPONSE", "no leader");
 }
 
 function nameConflict(): RaftError {
   const peer = { id: 1, userHost: null, address: null, dataDir: null };
-  const fact = { type: "two clusters", peers: [peer, peer], newer: 1 } as const;
-  return new RaftError("two clusters", 8, { fact });
+  const details = { peers: [peer, peer], newer: 1 } as const;
+  return new RaftError("AMBIGUOUS_CLUSTER", "two clusters", { details });
 }
 
 /** The exit code that a command ends with. */
 async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
   return running
     .then((outcome) => reportOutcome(outcome, "./hold.sh", HINTS, () => {}))
-    .catch((error: { exitCode: number }) => error.exitCode);
+    .catch((error: RaftError | { exitCode: number }) =>
+      error instanceof RaftError ? exitCodeOf(error) : error.exitCode,
+    );
 }
 
 describe("raft lock", () => {
@@ -247,7 +252,7 @@ describe("raft lock", () => {
 
   it("keeps waiting while two clusters have the name, but not once its own is replaced", async () => {
     const conflict = nameConflict();
-    const replaced = new RaftError("replaced", 8, { isClusterReplaced: true });
+    const replaced = new RaftError("CLUSTER_REPLACED", "replaced");
     const errors = [null, conflict, replaced, conflict, null, conflict];
     const { time, runs, holder } = stage({
       async claim() {
@@ -271,7 +276,7 @@ describe("raft lock", () => {
     const wish = { ...LOCK, shouldWait: false };
     const answers: [LeaseClient["claim"], number][] = [
       [async () => ({ isYours: false, row: anas }), 124],
-      [() => Promise.reject(refused(5)), 5],
+      [() => Promise.reject(outcomeUnknown("unknown")), 5],
     ];
     for (const [claim, code] of answers) {
       const { time, count, holder } = stage({ claim });
@@ -285,7 +290,7 @@ describe("raft once", () => {
   const minutes = 60_000;
 
   it("ends after ten minutes without a leader", async () => {
-    const { time, runs, holder } = stage({ claim: () => Promise.reject(refused(4)) });
+    const { time, runs, holder } = stage({ claim: () => Promise.reject(noResponse()) });
     const code = codeOf(runOnce(holder, "backup"));
     expect(await time.settled(code, 11 * minutes)).toBe(4);
     expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
@@ -295,7 +300,7 @@ describe("raft once", () => {
     const { time, runs, claimants, holder } = stage({
       claim: async () => {
         if (time.nowMs > 11 * minutes) return { isYours: true, row: row({ kind: "once" }) };
-        throw refused(time.nowMs < 9 * minutes ? 5 : 4);
+        throw time.nowMs < 9 * minutes ? outcomeUnknown("unknown") : noResponse();
       },
     });
     const code = codeOf(runOnce(holder, "backup"));
@@ -315,11 +320,11 @@ describe("raft once", () => {
       const { time, runs, count, claimants, holder, signal } = stage({
         async claim() {
           await new Promise<void>((resolve) => void time.after(2_000, resolve));
-          throw refused(5);
+          throw outcomeUnknown("unknown");
         },
         // The next leader is elected, and then what the one before has left is committed.
         async names() {
-          if (time.nowMs < 3_000) throw refused(4);
+          if (time.nowMs < 3_000) throw noResponse();
           const [process = ""] = whose === "its own" ? claimants : [];
           const holder = { process, userHost: "ben@lab-08" };
           return time.nowMs < 3_500 ? [] : [row({ name: "backup", kind: "once", holder })];
@@ -405,7 +410,7 @@ describe("raft consume", () => {
   it("tells every command when the lock was confirmed last: it may be long ago (schedule 4)", async () => {
     let answers = true;
     const { time, runs, holder } = reading({
-      holds: () => (answers ? Promise.resolve(true) : Promise.reject(refused(4))),
+      holds: () => (answers ? Promise.resolve(true) : Promise.reject(noResponse())),
     });
     void each(holder);
     await time.run(600);
@@ -432,7 +437,7 @@ describe("raft consume", () => {
   });
 
   it("begins nothing while positions cannot be written", async () => {
-    const { time, runs, holder } = reading({ setPosition: () => Promise.reject(refused(4)) });
+    const { time, runs, holder } = reading({ setPosition: () => Promise.reject(noResponse()) });
     void each(holder);
     await time.run(10);
     runs[0]?.end();

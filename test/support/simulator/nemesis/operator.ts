@@ -4,7 +4,7 @@
 import type { Random } from "../../../../src/base/random.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import type { RaftClient } from "../../../../src/client/client.ts";
-import { RaftError } from "../../../../src/client/types.ts";
+import { RaftError } from "../../../../src/client/errors.ts";
 import type { Configuration } from "../../../../src/raft/types.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
 import { readIdentity } from "../../../../src/storage/directory/identity.ts";

@@ -1,0 +1,47 @@
+/** Formats the errors of the client library for the command line. The library's messages name no
+ *  commands, so this file adds them according to each error's code and details. */
+
+import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
+import { Hints } from "../../diagnostics/command-suggestions.ts";
+import { lines } from "../../diagnostics/format.ts";
+import { retentionAdvice } from "../../diagnostics/remedies.ts";
+import {
+  memberExistsAdvice,
+  trimmedReadAdvice,
+  twoClustersAdvice,
+} from "../../diagnostics/request-failures.ts";
+
+/** Suggests commands with the default executable name and no options. */
+const DEFAULT_HINTS = new Hints("raft");
+
+/** Advice for users of the command line, which replaces the library's advice for programmers. */
+const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
+  CLUSTER_REPLACED:
+    "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then restart this command or program.",
+  CORRUPT_RESPONSE:
+    "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and check its data with 'raft verify'.",
+  JOB_FINISHED: "To run the command again, give the job a different name (KEY).",
+};
+
+/** Formats what failed, the commands that can fix the cause, and whether a retry is safe. */
+export function formatClientError(error: RaftError, hints = DEFAULT_HINTS): string {
+  // An error that wraps another one reports a partly completed operation, so its advice must stay.
+  const replacement = error.cause instanceof RaftError ? null : COMMAND_LINE_ADVICE[error.code];
+  return lines(formatErrorSummary(error, hints), replacement ?? error.advice ?? false);
+}
+
+/** Formats what failed and the commands that can fix the cause, without advice about a retry. */
+export function formatErrorSummary(error: RaftError, hints = DEFAULT_HINTS): string {
+  return lines(error.summary, suggestedCommands(error, hints) ?? false);
+}
+
+function suggestedCommands(error: RaftError, hints: Hints): string | null {
+  if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, hints);
+  if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, hints);
+  if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(hints);
+  const limitBytes = diskFullOf(error)?.keepBytes ?? null;
+  if (limitBytes === null) return null;
+  // The advice continues the paragraph about the disks, which an unknown outcome nests more deeply.
+  const indent = " ".repeat(error.code === "OUTCOME_UNKNOWN" ? 4 : 2);
+  return retentionAdvice(limitBytes, hints).replace(/^/gm, indent);
+}

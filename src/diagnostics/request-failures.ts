@@ -1,0 +1,115 @@
+/**
+ * Formats the problems that appear both as diagnostics and as errors of the client library.
+ *
+ * Each message has two parts. A `format…` function describes the problem and names no command, so
+ * the library can use it. An `…Advice` function returns the commands that the executable adds.
+ */
+
+import { formatList, formatNodes } from "../base/lists.ts";
+import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
+import type { Hints } from "./command-suggestions.ts";
+import {
+  advice,
+  dayAndTime,
+  hostText,
+  lines,
+  type PeerName,
+  peerText,
+  sizeText,
+} from "./format.ts";
+import { spaceNeededText } from "./remedies.ts";
+
+/** Reports nodes that respond and vote, but have too little free disk space for new entries. */
+export interface DiskFullFact {
+  readonly type: "disk full";
+  readonly peers: readonly PeerName[];
+  /** The largest amount of free space on any of these nodes. */
+  readonly leftBytes: number;
+  /** The size of the log on disk. */
+  readonly logBytes: number;
+  /** The capacity of the disk, or 0 if it is not known. */
+  readonly diskBytes: number;
+  /** A size limit for the log that would free enough space. Null if trimming would not help. */
+  readonly keepBytes: number | null;
+}
+
+/** Says which nodes have a full disk, and how much space they need. */
+export function formatDiskFull(fact: DiskFullFact): string {
+  const { peers, leftBytes, logBytes, diskBytes, keepBytes } = fact;
+  const nodes = formatNodes(peers.map(({ id }) => id));
+  const [has, it] =
+    peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
+  const share = `${sizeText(logBytes)} of the ${sizeText(diskBytes)} disk`;
+  const usage =
+    keepBytes === null
+      ? `The log uses only ${share}, so trimming it would not free enough space.`
+      : `The log uses ${share}, and at most ${sizeText(leftBytes)} is free.`;
+  return lines(
+    `${nodes} ${has} too little free disk space to store new entries`,
+    diskBytes > 0 && lines(spaceNeededText(diskBytes), usage),
+    `Free some disk space on ${formatList([...new Set(peers.map((peer) => hostText(peer)))])}. ${it} automatically.`,
+  );
+}
+
+/** Says that a read failed because the log now starts at `firstIndex`. */
+export function formatTrimmedRead(requestedIndex: LogIndex, firstIndex: LogIndex): string {
+  return `cannot read from index ${requestedIndex}: entries before index ${firstIndex} have been trimmed`;
+}
+
+/** Suggests the command that reads from the oldest entry that has not been trimmed. */
+export function trimmedReadAdvice(firstIndex: LogIndex, hints: Hints): string {
+  const command = hints.command(`log --from ${firstIndex}`);
+  return advice("To read from the oldest available entry:", command);
+}
+
+/**
+ * Says that a node cannot join because a member with a different data directory has the same ID.
+ *
+ * @param createdAtMs - The time of the cluster's bootstrap, or null to omit it.
+ * @param isSelf - Whether the node that cannot join is the one that prints the message.
+ */
+export function formatMemberExists(
+  id: NodeId,
+  cluster: string,
+  createdAtMs: WallMs | null = null,
+  isSelf = false,
+): string {
+  const created = createdAtMs === null ? "" : ` (created ${dayAndTime(createdAtMs)})`;
+  return lines(
+    `node ${id} cannot rejoin cluster "${cluster}"${created}`,
+    `The cluster already has a member with ID ${id}, and that member used a different data directory. Its data was wiped or moved, or it ran on another machine.`,
+    `${isSelf ? "This" : "The new"} node will keep running, but it cannot vote until it replaces that old member.`,
+  );
+}
+
+/** Suggests the commands that replace the member `id`, or start the node in another cluster. */
+export function memberExistsAdvice(id: NodeId, hints: Hints): string {
+  return lines(
+    advice(
+      "To replace the old member, run this on the machine of any other member:",
+      hints.command(`members replace ${id}`),
+    ),
+    advice("If you meant to join a different cluster:", hints.upInCluster(id, "NAME")),
+  );
+}
+
+/** Says that two running clusters have the same name. `peers` has one node of each cluster, and
+ *  `newer` is the position of the cluster that was created from the other's log, if any. */
+export function formatTwoClusters(
+  { peers, newer }: { peers: readonly [PeerName, PeerName]; newer: 0 | 1 | null },
+  cluster: string,
+): string {
+  return lines(
+    `two clusters are named "${cluster}"`,
+    `One includes ${peerText(peers[0], true)}, and the other includes ${peerText(peers[1], true)}.` +
+      (newer === null
+        ? ""
+        : ` The cluster of node ${peers[newer].id} is the newer one; it was recovered or restored from the other's log.`),
+    "Their logs are separate, and a write could go to either cluster. Stop all nodes of one of them.",
+  );
+}
+
+/** Suggests the command that compares two clusters with the same name. */
+export function twoClustersAdvice(hints: Hints): string {
+  return advice("To compare the clusters and see how to remove one:", hints.command("clusters"));
+}

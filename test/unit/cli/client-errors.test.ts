@@ -1,0 +1,58 @@
+/** Tests the commands and advice that the executable adds to the errors of the library. */
+
+import { describe, expect, it } from "vitest";
+import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
+import { formatClientError } from "../../../src/cli/output/client-errors.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknown, progressUnknown } from "../../../src/client/failures.ts";
+import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
+
+const hints = new Hints("./raft", " --cluster g4");
+const diskFull = {
+  type: "disk full",
+  peers: [],
+  leftBytes: 0,
+  logBytes: 9e9,
+  diskBytes: 1e10,
+  keepBytes: 5e9,
+} as const;
+
+describe("formatClientError", () => {
+  it("suggests a command with the user's executable and cluster if entries were trimmed", () => {
+    const details = { requestedIndex: 2, firstIndex: 4 };
+    expect(formatClientError(new RaftError("TRIMMED", "trimmed", { details }), hints)).toBe(
+      "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
+    );
+  });
+
+  it.each([
+    new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
+    outcomeUnknown("full", { advice: "Retry." }, { diskFull }),
+  ])("suggests a retention policy before the advice of $code if disks are full", (error) => {
+    expect(formatClientError(error, hints)).toMatch(
+      /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
+    );
+  });
+
+  it("replaces advice that is meant for programmers", () => {
+    const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });
+    expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
+  });
+
+  it("does not claim that nothing was changed if the error interrupted an operation", () => {
+    const error = progressUnknown("started", new RaftError("CLUSTER_REPLACED", "gone"), "Check.");
+    expect(formatClientError(error)).toBe("started: gone\nCheck.");
+  });
+});
+
+describe("exitCodeOf", () => {
+  it.each([
+    ["UNREACHABLE", 3],
+    ["NO_LEADER", 4],
+    ["OUTCOME_UNKNOWN", 5],
+    ["CORRUPT_LOG", 7],
+    ["TRIMMED", 8],
+  ] as const)("maps %s to %i", (code, exitCode) => {
+    expect(exitCodeOf({ code })).toBe(exitCode);
+  });
+});
