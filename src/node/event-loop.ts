@@ -182,7 +182,7 @@ export class NodeLoop implements RunningNode {
     const ready = member.core.takeReady();
     // What is written. Entries follow at the end of the turn, all in one batch.
     if (ready.hardState !== null) member.writeHardState(ready.hardState);
-    if (ready.own !== null) member.appendOfCore(ready.own);
+    if (ready.internalEntry !== null) member.appendOfCore(ready.internalEntry);
     // What is sent.
     for (const message of ready.messages) member.send(message);
     for (const order of ready.sends) member.sendEntries(order, nowMs);
@@ -337,7 +337,7 @@ export class NodeLoop implements RunningNode {
   measures(): NodeMeasures {
     const member = this.member;
     return {
-      longestSilenceMs: member?.core.status().longestSilenceMs ?? 0,
+      longestSilenceMs: member?.core.status().longestContactGapMs ?? 0,
       leaderChanges: this.#leaderChanges,
       syncs: member?.log.syncLatency ?? new Histogram(LATENCY_BOUNDS_MS),
       appends: member?.appends.took ?? new Histogram(LATENCY_BOUNDS_MS),

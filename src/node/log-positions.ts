@@ -7,16 +7,17 @@ import type { RaftMessage } from "../raft/messages.ts";
 function lastIndexIn(message: RaftMessage): LogIndex {
   switch (message.type) {
     case "append":
-      return message.prevIndex;
+      return message.prevLogIndex;
     case "heartbeat":
-      return message.commitIndex;
+      return message.leaderCommit;
     case "appendReply":
     case "heartbeatReply":
       return message.durableIndex;
     case "vote":
     case "preVote":
+      return message.lastLogIndex;
     case "installSnapshot":
-      return message.lastIndex;
+      return message.lastIncludedIndex;
     default:
       return 0;
   }

@@ -170,7 +170,7 @@ export class MemberWatch {
       const lostData = state === "lost data";
       return reason === undefined ? [] : [{ type, peer: peers.nameOf(id), reason, lostData }];
     });
-    const { mute: reason, lostData } = status;
+    const { votingDisabledReason: reason, hasLostData: lostData } = status;
     if (reason !== null) facts.push({ type, peer: peers.nameOf(self.id), reason, lostData });
     if (status.leader !== null || founding.isOutside) return facts;
     const causes = this.#leaderless(sights, status, nowMs);

@@ -122,8 +122,8 @@ export class SelfDescription {
       commitIndex: status?.commitIndex ?? 0,
       keep: member?.log.summary.retention ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
-      mute: status?.mute ?? null,
-      lostData: status?.lostData ?? false,
+      mute: status?.votingDisabledReason ?? null,
+      lostData: status?.hasLostData ?? false,
       peers: peerReports(this.#about, status),
       health: member?.health(nowMs),
     };

@@ -7,7 +7,7 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { readRecordHeader } from "../protocol/record.ts";
-import type { AppendReply, RaftMessage } from "../raft/messages.ts";
+import type { AppendEntriesReply, RaftMessage } from "../raft/messages.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 
 const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
@@ -59,36 +59,39 @@ function formatFields(message: RaftMessage, records: Uint8Array | undefined): re
   switch (message.type) {
     case "preVote":
     case "vote":
-      return [`lastLogIndex=${message.lastIndex}`, `lastLogTerm=${message.lastTerm}`];
+      return [`lastLogIndex=${message.lastLogIndex}`, `lastLogTerm=${message.lastLogTerm}`];
     case "preVoteReply":
     case "voteReply":
-      return message.answer === "withheld"
+      return message.result === "deferred"
         ? ["voteGranted=false", "(the voter still has a leader, or is abstaining)"]
-        : [`voteGranted=${message.answer === "granted"}`];
+        : [`voteGranted=${message.result === "granted"}`];
     case "append":
       return [
-        `prevLogIndex=${message.prevIndex}`,
-        `prevLogTerm=${message.prevTerm}`,
-        `entries=${formatEntries(message.prevIndex, records)}`,
-        `leaderCommit=${message.commitIndex}`,
+        `prevLogIndex=${message.prevLogIndex}`,
+        `prevLogTerm=${message.prevLogTerm}`,
+        `entries=${formatEntries(message.prevLogIndex, records)}`,
+        `leaderCommit=${message.leaderCommit}`,
       ];
     case "appendReply":
       return formatAppendResult(message);
     case "heartbeat":
-      return [`leaderCommit=${message.commitIndex}`];
+      return [`leaderCommit=${message.leaderCommit}`];
     case "heartbeatReply":
       return [`lastIndexOnDisk=${message.durableIndex}`, `commitIndex=${message.commitIndex}`];
     case "lostData":
       return [`matchIndex=${message.matchIndex}`];
     case "installSnapshot":
-      return [`lastIncludedIndex=${message.lastIndex}`, `lastIncludedTerm=${message.lastTerm}`];
+      return [
+        `lastIncludedIndex=${message.lastIncludedIndex}`,
+        `lastIncludedTerm=${message.lastIncludedTerm}`,
+      ];
     case "timeoutNow":
       return [];
   }
 }
 
-function formatAppendResult(reply: AppendReply): readonly string[] {
-  const { prevIndex, matchIndex, hintIndex, hintTerm } = reply;
+function formatAppendResult(reply: AppendEntriesReply): readonly string[] {
+  const { prevLogIndex: prevIndex, matchIndex, hintIndex, hintTerm } = reply;
   switch (reply.result) {
     case "matched":
       return ["success=true", `matchIndex=${matchIndex}`];

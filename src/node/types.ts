@@ -152,10 +152,10 @@ export function timingFlags(timings: RaftTimings): string {
 }
 
 export const DEFAULT_LIMITS: RaftLimits = {
-  inflightBytesMax: 2 << 20,
-  appendBytesMax: 256 << 10,
-  uncommittedBytesMax: 64 << 20,
-  uncommittedEntriesMax: 1_000_000,
+  maxInflightBytes: 2 << 20,
+  maxAppendBytes: 256 << 10,
+  maxUncommittedBytes: 64 << 20,
+  maxUncommittedEntries: 1_000_000,
 };
 
 // ---------------------------------------------------------------------------------------------

@@ -75,23 +75,23 @@ const frames = {
 /** A raft message has code 1 and a number of its own behind it, in one array with its fields. */
 export const RAFT_CODE = 1;
 const termAndRound = { term: uint, round: uint };
-const answer = choice("granted", "refused", "withheld");
+const voteResult = choice("granted", "rejected", "deferred");
 export const APPEND_CODE = 4;
 export const APPEND_REPLY_CODE = 5;
 export const APPEND_RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
 export const raftMessages = variants({
-  preVote: [0, { ...termAndRound, lastIndex: uint, lastTerm: uint }],
-  preVoteReply: [1, { ...termAndRound, answer, askedTerm: uint }],
-  vote: [2, { ...termAndRound, lastIndex: uint, lastTerm: uint, ordered: bool }],
-  voteReply: [3, { ...termAndRound, answer }],
+  preVote: [0, { ...termAndRound, lastLogIndex: uint, lastLogTerm: uint }],
+  preVoteReply: [1, { ...termAndRound, result: voteResult, requestTerm: uint }],
+  vote: [2, { ...termAndRound, lastLogIndex: uint, lastLogTerm: uint, isLeadershipTransfer: bool }],
+  voteReply: [3, { ...termAndRound, result: voteResult }],
   append: [
     APPEND_CODE,
     {
       ...termAndRound,
-      prevIndex: uint,
-      prevTerm: uint,
-      commitIndex: uint,
+      prevLogIndex: uint,
+      prevLogTerm: uint,
+      leaderCommit: uint,
       prevChecksum: u32,
       bytes: body,
     },
@@ -101,19 +101,25 @@ export const raftMessages = variants({
     {
       ...termAndRound,
       result: choice(...APPEND_RESULTS),
-      prevIndex: uint,
+      prevLogIndex: uint,
       matchIndex: uint,
       hintIndex: uint,
       hintTerm: uint,
       durableIndex: uint,
     },
   ],
-  heartbeat: [6, { ...termAndRound, commitIndex: uint }],
+  heartbeat: [6, { ...termAndRound, leaderCommit: uint }],
   heartbeatReply: [7, { ...termAndRound, durableIndex: uint, commitIndex: uint }],
   timeoutNow: [8, termAndRound],
   installSnapshot: [
     9,
-    { ...termAndRound, lastIndex: uint, lastTerm: uint, configuration, bytes: body },
+    {
+      ...termAndRound,
+      lastIncludedIndex: uint,
+      lastIncludedTerm: uint,
+      configuration,
+      bytes: body,
+    },
   ],
   lostData: [10, { ...termAndRound, matchIndex: uint }],
 });

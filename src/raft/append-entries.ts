@@ -2,67 +2,73 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
-import { commitThrough } from "./commit.ts";
+import { commitTo } from "./commit.ts";
 import { resetElectionTimer } from "./election-timer.ts";
-import type { Append, AppendReply, Heartbeat, RecordOutline } from "./messages.ts";
+import type { AppendEntries, AppendEntriesReply, Heartbeat, RecordMetadata } from "./messages.ts";
 import { becomeFollower } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
-import type { AppendOrder } from "./types.ts";
+import type { AppendAction } from "./types.ts";
 
 /** What to do with the records of an append, or null: nothing. */
-export function handleAppend(
+export function handleAppendEntries(
   state: CoreState,
   from: NodeIdentity,
-  append: Append,
-  chainDiffersAt: LogIndex | null,
-): AppendOrder | null {
-  if (!heedLeader(state, from, append)) return refuse(state, from, append, "conflict", 0);
-  if (state.lost !== null) return refuse(state, from, append, "lost data", state.lost.lastIndex);
-  if (chainDiffersAt !== null) return diverge(state, from, append, chainDiffersAt);
-  if (state.divergedAt !== null) return refuse(state, from, append, "diverged", state.divergedAt);
+  append: AppendEntries,
+  checksumMismatchIndex: LogIndex | null,
+): AppendAction | null {
+  if (!acceptLeader(state, from, append)) return reject(state, from, append, "conflict", 0);
+  if (state.lostRange !== null)
+    return reject(state, from, append, "lost data", state.lostRange.lastIndex);
+  if (checksumMismatchIndex !== null)
+    return rejectAsDiverged(state, from, append, checksumMismatchIndex);
+  if (state.divergedAt !== null) return reject(state, from, append, "diverged", state.divergedAt);
   if (!isWellFormed(append)) return null;
 
   const { log } = state;
-  const prevTerm = log.termAt(append.prevIndex);
+  const localPrevTerm = log.termAt(append.prevLogIndex);
   // What lies below the base is committed, so the leader has it too.
-  if (append.prevIndex >= log.baseIndex && prevTerm !== append.prevTerm) {
-    if (prevTerm !== undefined && append.prevIndex <= state.commitIndex) {
-      return diverge(state, from, append, append.prevIndex);
+  if (append.prevLogIndex >= log.baseIndex && localPrevTerm !== append.prevLogTerm) {
+    if (localPrevTerm !== undefined && append.prevLogIndex <= state.commitIndex) {
+      return rejectAsDiverged(state, from, append, append.prevLogIndex);
     }
-    return refuse(state, from, append, "conflict", 0);
+    return reject(state, from, append, "conflict", 0);
   }
-  const news = firstNewRecord(state, append.records);
-  if (news !== null && news.conflictsAt !== null && news.conflictsAt <= state.commitIndex) {
-    return diverge(state, from, append, news.conflictsAt);
+  const firstNew = findFirstNewRecord(state, append.records);
+  if (
+    firstNew !== null &&
+    firstNew.conflictIndex !== null &&
+    firstNew.conflictIndex <= state.commitIndex
+  ) {
+    return rejectAsDiverged(state, from, append, firstNew.conflictIndex);
   }
-  const order = news === null ? null : takeRecords(state, append.records, news);
+  const action = firstNew === null ? null : appendRecords(state, append.records, firstNew);
 
   const lastRecord = append.records[append.records.length - 1];
-  const verifiedHere = lastRecord?.lastIndex ?? append.prevIndex;
+  const lastNewIndex = lastRecord?.lastIndex ?? append.prevLogIndex;
   const { following } = state;
-  following.verifiedIndex = Math.max(following.verifiedIndex, verifiedHere);
+  following.verifiedIndex = Math.max(following.verifiedIndex, lastNewIndex);
   // New entries are acknowledged when they are durable; a repeated message is answered at once.
-  if (order === null) following.ackDue = true;
+  if (action === null) following.isAckDue = true;
   // Not min(leaderCommit, last index here): what follows the verified entries may be another
   // leader's.
-  commitThrough(state, Math.min(append.commitIndex, verifiedHere));
-  return order;
+  commitTo(state, Math.min(append.leaderCommit, lastNewIndex));
+  return action;
 }
 
 /** Follows the sender of a leader's message. False when it is of an older term. */
-export function heedLeader(
+export function acceptLeader(
   state: CoreState,
   from: NodeIdentity,
   message: { readonly term: number; readonly round: number },
 ): boolean {
-  if (message.term < state.hard.term) return false;
-  if (message.term === state.hard.term && state.following.ackTo !== null) {
-    const silenceMs = state.nowMs - state.leaderContactMs;
-    state.following.longestSilenceMs = Math.max(state.following.longestSilenceMs, silenceMs);
+  if (message.term < state.hardState.term) return false;
+  if (message.term === state.hardState.term && state.following.ackTo !== null) {
+    const gapMs = state.nowMs - state.leaderContactMs;
+    state.following.longestContactGapMs = Math.max(state.following.longestContactGapMs, gapMs);
   }
-  if (message.term > state.hard.term || state.role !== "follower" || state.leader === null) {
+  if (message.term > state.hardState.term || state.role !== "follower" || state.leader === null) {
     assert(
-      message.term > state.hard.term || state.role !== "leader",
+      message.term > state.hardState.term || state.role !== "leader",
       `nodes ${state.self.id} and ${from.id} are both leaders in term ${message.term} (§5.2, Election Safety)`,
     );
     const reason = `received a message from node ${from.id}, the leader of term ${message.term}`;
@@ -84,14 +90,14 @@ export function heedLeader(
  *  here. It also asks: a leader names at most what it knows to be here, so one that names less than
  *  was verified has not heard of the rest, and is told again. */
 export function handleHeartbeat(state: CoreState, from: NodeIdentity, heartbeat: Heartbeat): void {
-  if (heedLeader(state, from, heartbeat)) {
+  if (acceptLeader(state, from, heartbeat)) {
     const { following } = state;
-    commitThrough(state, Math.min(heartbeat.commitIndex, following.verifiedIndex));
-    if (following.verifiedIndex > heartbeat.commitIndex) following.ackDue = true;
+    commitTo(state, Math.min(heartbeat.leaderCommit, following.verifiedIndex));
+    if (following.verifiedIndex > heartbeat.leaderCommit) following.isAckDue = true;
   }
   reply(state, from, {
     type: "heartbeatReply",
-    term: state.hard.term,
+    term: state.hardState.term,
     round: heartbeat.round,
     durableIndex: state.durability.durableIndex,
     commitIndex: state.commitIndex,
@@ -99,19 +105,19 @@ export function handleHeartbeat(state: CoreState, from: NodeIdentity, heartbeat:
 }
 
 /** The acknowledgement that is due, if any: verified against this leader *and* durable here. */
-export function takeAcknowledgement(state: CoreState): void {
+export function maybeSendAck(state: CoreState): void {
   const { following } = state;
-  if (!following.ackDue || state.hard.pending || following.ackTo === null) return;
-  if (state.lost !== null) return;
-  following.ackDue = false;
+  if (!following.isAckDue || state.hardState.isPending || following.ackTo === null) return;
+  if (state.lostRange !== null) return;
+  following.isAckDue = false;
   const { durableIndex } = state.durability;
   following.ackedIndex = Math.min(following.verifiedIndex, durableIndex);
   reply(state, following.ackTo, {
     type: "appendReply",
-    term: state.hard.term,
+    term: state.hardState.term,
     round: following.latestRound,
     result: "matched",
-    prevIndex: following.ackedIndex,
+    prevLogIndex: following.ackedIndex,
     matchIndex: following.ackedIndex,
     hintIndex: following.verifiedIndex,
     hintTerm: 0,
@@ -121,46 +127,53 @@ export function takeAcknowledgement(state: CoreState): void {
 
 /** More is durable: the leader hears of it if it covers something verified and not yet
  *  acknowledged. */
-export function acknowledgeDurable(state: CoreState): void {
+export function maybeScheduleAck(state: CoreState): void {
   const { following, durability } = state;
   if (Math.min(following.verifiedIndex, durability.durableIndex) > following.ackedIndex) {
-    following.ackDue = true;
+    following.isAckDue = true;
   }
 }
 
-interface News {
+interface FirstNewRecord {
   /** Position in the message of the first record that is not in the log. */
-  readonly at: number;
+  readonly position: number;
   /** Where the log must be truncated first: an entry of another term stands there (§5.3). */
-  readonly conflictsAt: LogIndex | null;
+  readonly conflictIndex: LogIndex | null;
 }
 
 /** Entries that are here already are skipped, never truncated: an old or doubled append conflicts
  *  with nothing, and what follows its entries may be newer (Figure 2, step 3). */
-function firstNewRecord(state: CoreState, records: readonly RecordOutline[]): News | null {
+function findFirstNewRecord(
+  state: CoreState,
+  records: readonly RecordMetadata[],
+): FirstNewRecord | null {
   const { log } = state;
   for (const [at, record] of records.entries()) {
     if (record.lastIndex <= log.baseIndex) continue;
     const term = log.termAt(record.firstIndex);
-    if (term === undefined) return { at, conflictsAt: null };
-    if (term !== record.term) return { at, conflictsAt: record.firstIndex };
+    if (term === undefined) return { position: at, conflictIndex: null };
+    if (term !== record.term) return { position: at, conflictIndex: record.firstIndex };
     if (log.termAt(record.lastIndex) === record.term) continue;
     // Only a term that was guessed, because damage hides the entry, begins like this and ends not.
     assert(
-      !state.membersKnown,
+      !state.isMembershipKnown,
       `record ${record.firstIndex}..${record.lastIndex} of term ${record.term} has a different length in the local log`,
     );
-    return { at, conflictsAt: record.firstIndex };
+    return { position: at, conflictIndex: record.firstIndex };
   }
   return null;
 }
 
-function takeRecords(state: CoreState, records: readonly RecordOutline[], news: News): AppendOrder {
+function appendRecords(
+  state: CoreState,
+  records: readonly RecordMetadata[],
+  firstNew: FirstNewRecord,
+): AppendAction {
   const { log } = state;
-  const truncateFrom = news.conflictsAt;
-  if (truncateFrom !== null) truncateLog(state, truncateFrom, records[news.at]!.term);
-  const appendFrom = records[news.at]?.firstIndex ?? null;
-  for (let at = news.at; at < records.length; at++) {
+  const truncateFrom = firstNew.conflictIndex;
+  if (truncateFrom !== null) truncateLog(state, truncateFrom, records[firstNew.position]!.term);
+  const appendFrom = records[firstNew.position]?.firstIndex ?? null;
+  for (let at = firstNew.position; at < records.length; at++) {
     const record = records[at]!;
     assert(
       record.firstIndex === log.lastIndex + 1,
@@ -170,9 +183,9 @@ function takeRecords(state: CoreState, records: readonly RecordOutline[], news: 
     if (record.members === undefined) continue;
     const configuration = { index: record.firstIndex, members: record.members };
     state.configurations.append(configuration);
-    state.outbox.event({ type: "configuration", configuration, reason: "appended" });
+    state.outbox.addEvent({ type: "configuration", configuration, reason: "appended" });
   }
-  return { truncateFrom, appendFrom, install: false };
+  return { truncateFrom, appendFrom, installSnapshot: false };
 }
 
 /** Only a conflict truncates, and never a committed entry. */
@@ -185,7 +198,7 @@ function truncateLog(state: CoreState, index: LogIndex, leaderEntryTerm: Term): 
     index > state.following.verifiedIndex,
     `cannot truncate at index ${index}, because that entry matches the leader's log`,
   );
-  state.outbox.event({
+  state.outbox.addEvent({
     type: "truncated",
     firstIndex: index,
     lastIndex: state.log.lastIndex,
@@ -193,46 +206,51 @@ function truncateLog(state: CoreState, index: LogIndex, leaderEntryTerm: Term): 
     leaderEntryTerm,
   });
   state.log.truncateFrom(index);
-  state.durability.clip(index - 1);
+  state.durability.discardAfter(index - 1);
   if (!state.configurations.truncateFrom(index)) return;
-  const configuration = state.configurations.inForce;
-  state.outbox.event({ type: "configuration", configuration, reason: "rolled back" });
+  const configuration = state.configurations.latest;
+  state.outbox.addEvent({ type: "configuration", configuration, reason: "rolled back" });
 }
 
 /** The same place with other contents on committed ground: one of the two logs is wrong, and this
  *  node cannot tell which. It keeps everything, stops voting and appending, and says so. */
-function diverge(state: CoreState, from: NodeIdentity, append: Append, index: LogIndex): null {
-  reportDivergence(state, from.id, index);
-  return refuse(state, from, append, "diverged", index);
+function rejectAsDiverged(
+  state: CoreState,
+  from: NodeIdentity,
+  append: AppendEntries,
+  index: LogIndex,
+): null {
+  markDiverged(state, from.id, index);
+  return reject(state, from, append, "diverged", index);
 }
 
 /** Notes a divergence from `peer` at `index`, once. */
-export function reportDivergence(state: CoreState, peer: NodeId, index: LogIndex): void {
+export function markDiverged(state: CoreState, peer: NodeId, index: LogIndex): void {
   if (state.divergedAt !== null) return;
   state.divergedAt = index;
-  state.outbox.event({ type: "diverged", peer, index });
+  state.outbox.addEvent({ type: "diverged", peer, index });
 }
 
-function refuse(
+function reject(
   state: CoreState,
   from: NodeIdentity,
-  append: Append,
-  result: AppendReply["result"],
+  append: AppendEntries,
+  result: AppendEntriesReply["result"],
   matchIndex: LogIndex,
 ): null {
   const { log, durability } = state;
   // Entries of terms above prevTerm cannot be the leader's at or below prevIndex; committed ones
   // agree.
   const hintIndex = Math.max(
-    log.lastIndexOfTermAtMost(append.prevIndex, append.prevTerm),
-    Math.min(state.commitIndex, append.prevIndex),
+    log.lastIndexOfTermAtMost(append.prevLogIndex, append.prevLogTerm),
+    Math.min(state.commitIndex, append.prevLogIndex),
   );
   reply(state, from, {
     type: "appendReply",
-    term: state.hard.term,
+    term: state.hardState.term,
     round: append.round,
     result,
-    prevIndex: append.prevIndex,
+    prevLogIndex: append.prevLogIndex,
     matchIndex,
     hintIndex,
     hintTerm: log.termAt(hintIndex) ?? 0,
@@ -242,9 +260,9 @@ function refuse(
 }
 
 /** Records without gaps, in terms that rise from prevTerm to the leader's. */
-function isWellFormed(append: Append): boolean {
-  let nextIndex = append.prevIndex + 1;
-  let term = append.prevTerm;
+function isWellFormed(append: AppendEntries): boolean {
+  let nextIndex = append.prevLogIndex + 1;
+  let term = append.prevLogTerm;
   for (const record of append.records) {
     if (record.firstIndex !== nextIndex || record.lastIndex < record.firstIndex) return false;
     if (record.term < term || record.term > append.term) return false;

@@ -3,13 +3,13 @@
 import type { MonotonicMs } from "../base/types.ts";
 
 /** What was not used, and what was sent too much, counts for so long. */
-const UNUSED_MS = 64;
+const MAX_BURST_MS = 64;
 
-const OWED_MS = 100;
+const MAX_DEBT_MS = 100;
 
 /** What the log grew by and was not used melts away: a step of so many ms takes all that is left, a
  *  shorter one its share. */
-const GROWN_MS = 1_000;
+const SURPLUS_DECAY_MS = 1_000;
 
 /** How fast a follower that is behind catches up while the cluster commits without it.
  *
@@ -24,39 +24,39 @@ const GROWN_MS = 1_000;
  *
  *  Nothing depends on it but speed: an order that has to wait is not given, so no timer of an order
  *  runs meanwhile. */
-export class CatchUpPace {
+export class CatchUpLimiter {
   /** What may be sent now; below 0: what has to be made up for first. */
-  #allowedBytes = 0;
-  #atMs: MonotonicMs = 0;
-  #grownBytes = 0;
+  #balanceBytes = 0;
+  #refilledMs: MonotonicMs = 0;
+  #proposedBytes = 0;
 
-  /** `grownBytes`: what the log grew by in this leadership, here and below. */
-  begin(grownBytes: number, nowMs: MonotonicMs): void {
-    this.#allowedBytes = 0;
-    this.#atMs = nowMs - UNUSED_MS;
-    this.#grownBytes = grownBytes;
+  /** `proposedBytes`: what the log grew by in this leadership, here and below. */
+  reset(proposedBytes: number, nowMs: MonotonicMs): void {
+    this.#balanceBytes = 0;
+    this.#refilledMs = nowMs - MAX_BURST_MS;
+    this.#proposedBytes = proposedBytes;
   }
 
   /** `bytes` of old records have left. */
-  sent(bytes: number, bytesPerMs: number, grownBytes: number, nowMs: MonotonicMs): void {
-    this.#fill(bytesPerMs, grownBytes, nowMs);
-    this.#allowedBytes = Math.max(this.#allowedBytes - bytes, -OWED_MS * bytesPerMs);
+  consume(bytes: number, bytesPerMs: number, proposedBytes: number, nowMs: MonotonicMs): void {
+    this.#refill(bytesPerMs, proposedBytes, nowMs);
+    this.#balanceBytes = Math.max(this.#balanceBytes - bytes, -MAX_DEBT_MS * bytesPerMs);
   }
 
   /** When more may be sent: now, or later, unless the log grows before that. */
-  readyAtMs(bytesPerMs: number, grownBytes: number, nowMs: MonotonicMs): MonotonicMs {
-    this.#fill(bytesPerMs, grownBytes, nowMs);
-    return this.#allowedBytes >= 0 ? nowMs : nowMs - this.#allowedBytes / bytesPerMs;
+  readyAtMs(bytesPerMs: number, proposedBytes: number, nowMs: MonotonicMs): MonotonicMs {
+    this.#refill(bytesPerMs, proposedBytes, nowMs);
+    return this.#balanceBytes >= 0 ? nowMs : nowMs - this.#balanceBytes / bytesPerMs;
   }
 
-  #fill(bytesPerMs: number, grownBytes: number, nowMs: MonotonicMs): void {
-    const passedMs = nowMs - this.#atMs;
-    const mostBytes = UNUSED_MS * bytesPerMs;
-    const filled = Math.min(this.#allowedBytes + passedMs * bytesPerMs, mostBytes);
-    const unusedBytes = Math.max(0, this.#allowedBytes - mostBytes);
-    const keptBytes = unusedBytes * Math.max(0, 1 - passedMs / GROWN_MS);
-    this.#allowedBytes = filled + keptBytes + grownBytes - this.#grownBytes;
-    this.#atMs = nowMs;
-    this.#grownBytes = grownBytes;
+  #refill(bytesPerMs: number, proposedBytes: number, nowMs: MonotonicMs): void {
+    const elapsedMs = nowMs - this.#refilledMs;
+    const maxBurstBytes = MAX_BURST_MS * bytesPerMs;
+    const refilledBytes = Math.min(this.#balanceBytes + elapsedMs * bytesPerMs, maxBurstBytes);
+    const surplusBytes = Math.max(0, this.#balanceBytes - maxBurstBytes);
+    const decayedSurplusBytes = surplusBytes * Math.max(0, 1 - elapsedMs / SURPLUS_DECAY_MS);
+    this.#balanceBytes = refilledBytes + decayedSurplusBytes + proposedBytes - this.#proposedBytes;
+    this.#refilledMs = nowMs;
+    this.#proposedBytes = proposedBytes;
   }
 }

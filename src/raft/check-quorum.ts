@@ -3,29 +3,29 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { stalledDiskMs } from "./eligibility.ts";
 import { majorityValue, votersOf } from "./membership.ts";
-import { renderMs, renderNodes } from "./reasons.ts";
+import { formatMs, formatNodeIds } from "./reasons.ts";
 import { becomeFollower } from "./roles.ts";
-import type { CoreState, Leadership } from "./state.ts";
+import type { CoreState, LeaderState } from "./state.ts";
 
 /** Steps down when fewer than a majority answered within an election timeout. */
-export function checkQuorum(state: CoreState, leadership: Leadership): void {
+export function checkQuorum(state: CoreState, leadership: LeaderState): void {
   if (state.nowMs < quorumDeadlineMs(state, leadership)) return;
   const { electionMaxMs } = state.timings;
-  const contacts = votersContact(state, leadership);
-  const silent = contacts.filter((voter) => voter.contactMs + electionMaxMs <= state.nowMs);
-  const latestMs = Math.max(...silent.map((voter) => voter.contactMs));
-  const silence = renderMs(state.nowMs - latestMs);
-  const left = contacts.length - silent.length;
+  const contacts = voterContactTimes(state, leadership);
+  const unresponsive = contacts.filter((voter) => voter.contactMs + electionMaxMs <= state.nowMs);
+  const latestMs = Math.max(...unresponsive.map((voter) => voter.contactMs));
+  const elapsed = formatMs(state.nowMs - latestMs);
+  const reachableCount = contacts.length - unresponsive.length;
   const reason =
-    `no response from ${renderNodes(silent.map((voter) => voter.id))} for ${silence}, ` +
-    `so it cannot reach a quorum (${left} of ${contacts.length} voters reachable)`;
-  becomeFollower(state, state.hard.term, null, reason);
+    `no response from ${formatNodeIds(unresponsive.map((voter) => voter.id))} for ${elapsed}, ` +
+    `so it cannot reach a quorum (${reachableCount} of ${contacts.length} voters reachable)`;
+  becomeFollower(state, state.hardState.term, null, reason);
 }
 
 /** When this leader steps down if nobody answers any more; Infinity with a majority of one. */
-export function quorumDeadlineMs(state: CoreState, leadership: Leadership): MonotonicMs {
+export function quorumDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicMs {
   const { self, configurations, timings } = state;
-  const majorityMs = majorityValue(configurations.inForce, ({ id }) =>
+  const majorityMs = majorityValue(configurations.latest, ({ id }) =>
     id === self.id ? Infinity : (leadership.peers.get(id)?.lastContactMs ?? 0),
   );
   return majorityMs + timings.electionMaxMs;
@@ -33,20 +33,20 @@ export function quorumDeadlineMs(state: CoreState, leadership: Leadership): Mono
 
 /** A leader whose disk is stalled can lead nobody for long: its heartbeats would keep the others
  *  waiting while it writes nothing. */
-export function checkOwnDisk(state: CoreState): void {
+export function checkLocalDisk(state: CoreState): void {
   const stalledMs = stalledDiskMs(state);
   if (stalledMs === null) return;
-  const reason = `this node's disk has not completed a write for ${renderMs(stalledMs)}`;
-  becomeFollower(state, state.hard.term, null, reason);
+  const reason = `this node's disk has not completed a write for ${formatMs(stalledMs)}`;
+  becomeFollower(state, state.hardState.term, null, reason);
 }
 
 /** When each voter of the configuration in force last answered; this node itself always does. A
  *  peer that lost its data may have lost its term and vote too: it counts as silent. */
-function votersContact(
+function voterContactTimes(
   state: CoreState,
-  leadership: Leadership,
+  leadership: LeaderState,
 ): readonly { readonly id: NodeId; readonly contactMs: MonotonicMs }[] {
-  return votersOf(state.configurations.inForce).map((voter) => {
+  return votersOf(state.configurations.latest).map((voter) => {
     if (voter.id === state.self.id) return { id: voter.id, contactMs: Infinity };
     const peer = leadership.peers.get(voter.id);
     return { id: voter.id, contactMs: peer?.lastContactMs ?? 0 };

@@ -5,31 +5,31 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import {
-  acknowledgeDurable,
-  handleAppend,
+  maybeScheduleAck,
+  handleAppendEntries,
   handleHeartbeat,
-  reportDivergence,
-  takeAcknowledgement,
+  markDiverged,
+  maybeSendAck,
 } from "./append-entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import { maybePromote, proposeConfiguration } from "./configuration-change.ts";
 import { resetElectionTimer } from "./election-timer.ts";
-import { handleVoteReply, handleVoteRequest } from "./election.ts";
+import { handleRequestVoteReply, handleRequestVote } from "./election.ts";
 import { canCampaign } from "./eligibility.ts";
 import { handleInstallSnapshot } from "./install-snapshot.ts";
 import { assertInvariants } from "./invariants.ts";
 import { handleLostData } from "./lost-data.ts";
 import { majorityOf, votersOf } from "./membership.ts";
 import type { RaftMessage } from "./messages.ts";
-import { handlePreVoteReply, handlePreVoteRequest } from "./pre-vote.ts";
-import { acceptRead } from "./read-index.ts";
+import { handlePreVoteReply, handlePreVote } from "./pre-vote.ts";
+import { enqueueRead } from "./read-index.ts";
 import type { Ready } from "./ready.ts";
 import {
-  handleAppendReply,
+  handleAppendEntriesReply,
   handleHeartbeatReply,
-  handlePeerBooted,
+  handlePeerRestarted,
   handleSent,
-  orderSends,
+  scheduleSends,
 } from "./replication.ts";
 import { becomeFollower, countOwnVote } from "./roles.ts";
 import { type CoreState, createState, isSelfVoter } from "./state.ts";
@@ -37,7 +37,7 @@ import { type CoreStatus, statusOf } from "./status.ts";
 import { nextDeadlineMs, tick } from "./timers.ts";
 import { beginTransfer, handleTimeoutNow } from "./transfer.ts";
 import type {
-  AppendOrder,
+  AppendAction,
   Configuration,
   ConfigurationResult,
   CoreOptions,
@@ -62,13 +62,13 @@ export class Core {
     );
     resetElectionTimer(state);
     // Nobody else can lead a cluster of one: there is nobody to wait for.
-    const isAlone = isSelfVoter(state) && votersOf(this.configuration).length === 1;
-    if (isAlone && canCampaign(state)) state.electionDeadlineMs = state.nowMs;
+    const isOnlyVoter = isSelfVoter(state) && votersOf(this.configuration).length === 1;
+    if (isOnlyVoter && canCampaign(state)) state.electionDeadlineMs = state.nowMs;
     assertInvariants(this.#state);
   }
 
   get term(): Term {
-    return this.#state.hard.term;
+    return this.#state.hardState.term;
   }
 
   get role(): Role {
@@ -97,13 +97,13 @@ export class Core {
   }
 
   get configuration(): Configuration {
-    return this.#state.configurations.inForce;
+    return this.#state.configurations.latest;
   }
 
   /** When the oldest unfinished write of the log or the hard state began, or Infinity if there is
    *  none. */
   get oldestWriteStartedMs(): MonotonicMs {
-    const { durability, hardWriteStartedMs } = this.#state;
+    const { durability, hardStateWriteStartedMs: hardWriteStartedMs } = this.#state;
     return Math.min(durability.oldestStartedMs ?? Infinity, hardWriteStartedMs ?? Infinity);
   }
 
@@ -113,27 +113,27 @@ export class Core {
   }
 
   /** False while damage hides entries: the terms of these are a guess then. */
-  get termsKnown(): boolean {
-    return this.#state.membersKnown;
+  get areTermsKnown(): boolean {
+    return this.#state.isMembershipKnown;
   }
 
   /** A message that came in from a met peer. For `append` and `installSnapshot` the node has
-   *  verified the records' chain among themselves; `chainDiffersAt` names an index where (index,
+   *  verified the records' chain among themselves; `checksumMismatchIndex` names an index where (index,
    *  term) agree but the chain does not (divergence), or null. Returns what to do with the bytes,
    *  at once. */
   step(
     from: NodeIdentity,
     message: RaftMessage,
     nowMs: MonotonicMs,
-    chainDiffersAt: LogIndex | null = null,
-  ): AppendOrder | null {
+    checksumMismatchIndex: LogIndex | null = null,
+  ): AppendAction | null {
     const state = this.#state;
     this.#advanceTime(nowMs);
     // A message in this node's own name comes from a copy of its data; the node deals with that.
     if (from.id === state.self.id) return null;
-    const order = dispatch(state, from, message, chainDiffersAt);
+    const action = dispatch(state, from, message, checksumMismatchIndex);
     assertInvariants(this.#state);
-    return order;
+    return action;
   }
 
   /** Call at or after nextDeadlineMs(). */
@@ -147,29 +147,29 @@ export class Core {
     return nextDeadlineMs(this.#state);
   }
 
-  /** Reserves indexes for one record of `entries` entries, `bytes` long; the node then makes and
+  /** Reserves indexes for one record of `entryCount` entries, `bytes` long; the node then makes and
    *  appends it. */
-  propose(entries: number, bytes: number): ProposeResult {
+  propose(entryCount: number, bytes: number): ProposeResult {
     const state = this.#state;
     const { leadership, limits, log } = state;
-    assert(entries >= 1, "a proposed record has no entries");
+    assert(entryCount >= 1, "a proposed record has no entries");
     if (leadership === null) return { ok: false, reason: "not leader" };
     if (leadership.transfer !== null) return { ok: false, reason: "transferring" };
-    const uncommittedEntries = log.lastIndex - state.commitIndex + entries;
+    const uncommittedEntries = log.lastIndex - state.commitIndex + entryCount;
     const uncommittedBytes = leadership.uncommitted.bytes + bytes;
     // A record that is larger than the bound passes when nothing else waits.
     const isBusy =
-      uncommittedEntries > limits.uncommittedEntriesMax ||
-      uncommittedBytes > limits.uncommittedBytesMax;
+      uncommittedEntries > limits.maxUncommittedEntries ||
+      uncommittedBytes > limits.maxUncommittedBytes;
     // Until the node has taken the no-op it cannot append behind it.
-    if ((isBusy && !leadership.uncommitted.isEmpty) || state.outbox.own !== null) {
+    if ((isBusy && !leadership.uncommitted.isEmpty) || state.outbox.internalEntry !== null) {
       return { ok: false, reason: "busy" };
     }
     const firstIndex = log.lastIndex + 1;
-    log.append(firstIndex + entries - 1, state.hard.term);
+    log.append(firstIndex + entryCount - 1, state.hardState.term);
     leadership.uncommitted.push(log.lastIndex, bytes);
-    leadership.grownBytes += bytes;
-    return { ok: true, firstIndex, term: state.hard.term };
+    leadership.proposedBytes += bytes;
+    return { ok: true, firstIndex, term: state.hardState.term };
   }
 
   /** The node then makes and appends a configuration record at configuration.index.
@@ -184,7 +184,7 @@ export class Core {
   readIndex(readId: number, nowMs: MonotonicMs): boolean {
     this.#advanceTime(nowMs);
     const { leadership } = this.#state;
-    if (leadership !== null) acceptRead(this.#state, leadership, readId);
+    if (leadership !== null) enqueueRead(this.#state, leadership, readId);
     return leadership !== null;
   }
 
@@ -197,91 +197,94 @@ export class Core {
   }
 
   /** Everything appended so far is in the batch now given to the disk. */
-  writeStarted(): WriteId {
+  reportLogWriteStarted(): WriteId {
     const state = this.#state;
     state.lastWriteId += 1;
     // The node has not seen a no-op that still waits in the outbox, so its batch cannot hold it.
-    const lastIndex = state.outbox.own === null ? state.log.lastIndex : state.outbox.own.index - 1;
-    state.durability.started(state.lastWriteId, lastIndex, state.nowMs);
+    const lastIndex =
+      state.outbox.internalEntry === null
+        ? state.log.lastIndex
+        : state.outbox.internalEntry.index - 1;
+    state.durability.startWrite(state.lastWriteId, lastIndex, state.nowMs);
     return state.lastWriteId;
   }
 
-  writeDone(writeId: WriteId, nowMs: MonotonicMs): void {
+  reportLogWriteDone(writeId: WriteId, nowMs: MonotonicMs): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
-    state.durability.done(writeId);
+    state.durability.completeWrite(writeId);
     if (state.leadership !== null) advanceCommitIndex(state, state.leadership);
-    else acknowledgeDurable(state);
+    else maybeScheduleAck(state);
     assertInvariants(this.#state);
   }
 
-  hardStateDone(writeId: WriteId, nowMs: MonotonicMs): void {
+  reportHardStateWriteDone(writeId: WriteId, nowMs: MonotonicMs): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
-    state.hard.done(writeId);
-    state.hardWriteStartedMs = null;
-    if (state.hard.pending) return;
+    state.hardState.completeWrite(writeId);
+    state.hardStateWriteStartedMs = null;
+    if (state.hardState.isPending) return;
     state.outbox.releaseHeld();
     countOwnVote(state);
     assertInvariants(this.#state);
   }
 
   /** Reports what a SendOrder became: lastIndex = prevIndex when it was an empty probe. */
-  sent(
+  reportSent(
     to: NodeId,
     term: Term,
-    prevIndex: LogIndex,
+    prevLogIndex: LogIndex,
     lastIndex: LogIndex,
     bytes: number,
     nowMs: MonotonicMs,
   ): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
-    if (state.leadership === null || term !== state.hard.term) return;
-    handleSent(state, state.leadership, to, prevIndex, lastIndex, bytes);
+    if (state.leadership === null || term !== state.hardState.term) return;
+    handleSent(state, state.leadership, to, prevLogIndex, lastIndex, bytes);
   }
 
   /** A new process of that member was met: back to Probe. */
-  peerBooted(peer: NodeIdentity, nowMs: MonotonicMs): void {
+  reportPeerRestarted(peer: NodeIdentity, nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);
-    if (this.#state.leadership !== null) handlePeerBooted(this.#state.leadership, peer);
+    if (this.#state.leadership !== null) handlePeerRestarted(this.#state.leadership, peer);
   }
 
   /** The peer's receive window, bytes, from HELLO; and what it is sent of the committed log in a
    *  millisecond, bytes, while others commit. */
-  setPeerWindow(id: NodeId, bytes: number, catchUpBytesPerMs: number): void {
-    this.#state.windows.set(id, bytes);
+  setPeerLimits(id: NodeId, bytes: number, catchUpBytesPerMs: number): void {
+    this.#state.receiveWindows.set(id, bytes);
     this.#state.catchUpRates.set(id, catchUpBytesPerMs);
   }
 
   /** The node's agreement check found that `peer` holds another chain at `index`, which both know
    *  committed: from now on this node neither votes nor appends. */
   reportDivergence(peer: NodeId, index: LogIndex): void {
-    reportDivergence(this.#state, peer, index);
+    markDiverged(this.#state, peer, index);
   }
 
   /** A member showed a configuration that is committed at that index and does not name this node:
    *  it does not campaign until a later one is in its log. */
-  reportLeftOut(configurationIndex: LogIndex): void {
+  reportRemoved(configurationIndex: LogIndex): void {
     const state = this.#state;
-    state.leftOutAt = Math.max(state.leftOutAt, configurationIndex);
+    state.removedAtIndex = Math.max(state.removedAtIndex, configurationIndex);
     if (state.candidacy === null || canCampaign(state)) return;
-    becomeFollower(state, state.hard.term, null, "this node is no longer a cluster member");
+    becomeFollower(state, state.hardState.term, null, "this node is no longer a cluster member");
   }
 
-  /** While `abstains` this node neither votes nor campaigns, for its cluster may be over. Whoever
+  /** While `isAbstaining` this node neither votes nor campaigns, for its cluster may be over. Whoever
    *  leads goes on. */
-  abstain(abstains: boolean): void {
+  setAbstaining(isAbstaining: boolean): void {
     const state = this.#state;
-    state.abstains = abstains;
-    if (!abstains || state.candidacy === null) return;
+    state.isAbstaining = isAbstaining;
+    if (!isAbstaining || state.candidacy === null) return;
     const reason = "a restored or recovered cluster may have replaced this cluster";
-    becomeFollower(state, state.hard.term, null, reason);
+    becomeFollower(state, state.hardState.term, null, reason);
   }
 
   /** The log begins behind `baseIndex` now, an entry of `baseTerm`: what is before it is gone from
    *  this disk. Does nothing where that is known. */
-  logTrimmed(baseIndex: LogIndex, baseTerm: Term): void {
+  reportLogTrimmed(baseIndex: LogIndex, baseTerm: Term): void {
     const { log } = this.#state;
     if (baseIndex <= log.baseIndex) return;
     log.trim(baseIndex, baseTerm);
@@ -289,34 +292,34 @@ export class Core {
   }
 
   /** Damage counts from now on as if a start had found it: no vote until it is repaired or known to
-   *  be committed. `hidesMembers`: a truncation has reached back behind it. */
-  logDamaged(hidesMembers: boolean): void {
+   *  be committed. `mayHideMembership`: a truncation has reached back behind it. */
+  reportLogCorrupt(mayHideMembership: boolean): void {
     const state = this.#state;
-    assert(!hidesMembers || state.leadership === null, "the log of a leader was truncated");
-    if (hidesMembers) state.membersKnown = false;
-    state.voteFromCommitIndex = Math.max(state.voteFromCommitIndex, state.log.lastIndex);
+    assert(!mayHideMembership || state.leadership === null, "the log of a leader was truncated");
+    if (mayHideMembership) state.isMembershipKnown = false;
+    state.minCommitIndexToVote = Math.max(state.minCommitIndexToVote, state.log.lastIndex);
     if (state.role === "follower") return;
-    becomeFollower(state, state.hard.term, null, "this node's log has corrupt entries");
+    becomeFollower(state, state.hardState.term, null, "this node's log has corrupt entries");
   }
 
-  /** No damage hides members any more: what the log says. `isWhole`: every entry that was ever held
-   *  is here again, so `voteFromCommitIndex` is over. */
-  logRepaired(
-    runs: readonly TermRun[],
+  /** No damage hides members any more: what the log says. `isComplete`: every entry that was ever held
+   *  is here again, so `minCommitIndexToVote` is over. */
+  reportLogRepaired(
+    termRuns: readonly TermRun[],
     configurations: readonly Configuration[],
-    isWhole: boolean,
+    isComplete: boolean,
   ): void {
     const state = this.#state;
-    if (isWhole) state.voteFromCommitIndex = 0;
-    if (state.membersKnown) return;
+    if (isComplete) state.minCommitIndexToVote = 0;
+    if (state.isMembershipKnown) return;
     assert(state.leadership === null, "a node became leader without knowing the membership");
-    state.log.relearn(runs);
-    const isAnother = state.configurations.relearn(configurations);
-    state.configurations.committed(state.commitIndex);
-    state.membersKnown = true;
-    if (isAnother) {
+    state.log.replaceRuns(termRuns);
+    const hasConfigurationChanged = state.configurations.replaceAll(configurations);
+    state.configurations.compact(state.commitIndex);
+    state.isMembershipKnown = true;
+    if (hasConfigurationChanged) {
       const { configuration } = this;
-      state.outbox.event({ type: "configuration", configuration, reason: "appended" });
+      state.outbox.addEvent({ type: "configuration", configuration, reason: "appended" });
     }
     assertInvariants(this.#state);
   }
@@ -335,34 +338,34 @@ export class Core {
   /** Ids of the voters whose durable log holds `index`, for receipts. Empty while fewer than a
    *  majority are known to: a new leader may know that an older entry is committed before it has
    *  heard who holds it. */
-  holdersOf(index: LogIndex): readonly NodeId[] {
+  persistedOn(index: LogIndex): readonly NodeId[] {
     const { leadership, self } = this.#state;
-    const holders: NodeId[] = [];
-    let voters = 0;
+    const nodeIds: NodeId[] = [];
+    let voterCount = 0;
     for (const { id, role } of this.configuration.members) {
       if (role !== "voter") continue;
-      voters += 1;
+      voterCount += 1;
       const peer = leadership?.peers.get(id);
       const peerIndex = peer === undefined || peer.state === "lost data" ? 0 : peer.matchIndex;
-      if ((id === self.id ? this.durableIndex : peerIndex) >= index) holders.push(id);
+      if ((id === self.id ? this.durableIndex : peerIndex) >= index) nodeIds.push(id);
     }
-    return holders.length < majorityOf(voters) ? [] : holders;
+    return nodeIds.length < majorityOf(voterCount) ? [] : nodeIds;
   }
 
   takeReady(): Ready {
     const state = this.#state;
     if (state.leadership !== null) {
       maybePromote(state, state.leadership);
-      orderSends(state, state.leadership);
-    } else takeAcknowledgement(state);
-    const hardState = state.hard.takeWrite(() => {
-      state.hardWriteStartedMs = state.nowMs;
+      scheduleSends(state, state.leadership);
+    } else maybeSendAck(state);
+    const hardState = state.hardState.takeWrite(() => {
+      state.hardStateWriteStartedMs = state.nowMs;
       state.lastWriteId += 1;
       return state.lastWriteId;
     });
-    const committed = state.commitIndex > state.commitTaken ? state.commitIndex : null;
-    state.commitTaken = state.commitIndex;
-    return state.outbox.take(hardState, committed);
+    const committed = state.commitIndex > state.reportedCommitIndex ? state.commitIndex : null;
+    state.reportedCommitIndex = state.commitIndex;
+    return state.outbox.takeReady(hardState, committed);
   }
 
   status(): CoreStatus {
@@ -380,27 +383,27 @@ function dispatch(
   state: CoreState,
   from: NodeIdentity,
   message: RaftMessage,
-  chainDiffersAt: LogIndex | null,
-): AppendOrder | null {
+  checksumMismatchIndex: LogIndex | null,
+): AppendAction | null {
   switch (message.type) {
     case "append":
-      return handleAppend(state, from, message, chainDiffersAt);
+      return handleAppendEntries(state, from, message, checksumMismatchIndex);
     case "installSnapshot":
       return handleInstallSnapshot(state, from, message);
     case "preVote":
-      handlePreVoteRequest(state, from, message);
+      handlePreVote(state, from, message);
       return null;
     case "preVoteReply":
       handlePreVoteReply(state, from, message);
       return null;
     case "vote":
-      handleVoteRequest(state, from, message);
+      handleRequestVote(state, from, message);
       return null;
     case "voteReply":
-      handleVoteReply(state, from, message);
+      handleRequestVoteReply(state, from, message);
       return null;
     case "appendReply":
-      handleAppendReply(state, from, message);
+      handleAppendEntriesReply(state, from, message);
       return null;
     case "heartbeat":
       handleHeartbeat(state, from, message);

@@ -7,9 +7,9 @@ import type { WriteId } from "./types.ts";
 /** An index alone cannot say what is durable: entry 7 may be truncated and written anew while the
  *  write of the first entry 7 is under way. So each write remembers what it covers, and truncations
  *  clip it. */
-export class Durability {
+export class DurabilityTracker {
   #durableIndex: LogIndex;
-  readonly #writes: Write[] = [];
+  readonly #pendingWrites: PendingWrite[] = [];
 
   constructor(durableIndex: LogIndex) {
     this.#durableIndex = durableIndex;
@@ -21,17 +21,17 @@ export class Durability {
 
   /** When the oldest write under way began; null when there is none. */
   get oldestStartedMs(): MonotonicMs | null {
-    return this.#writes[0]?.startedMs ?? null;
+    return this.#pendingWrites[0]?.startedMs ?? null;
   }
 
-  started(writeId: WriteId, lastIndex: LogIndex, nowMs: MonotonicMs): void {
-    this.#writes.push({ writeId, startedMs: nowMs, lastIndex });
+  startWrite(writeId: WriteId, lastIndex: LogIndex, nowMs: MonotonicMs): void {
+    this.#pendingWrites.push({ writeId, startedMs: nowMs, lastIndex });
   }
 
   /** Writes end in the order in which they began: a batch is written after the one before it is
    *  synced. */
-  done(writeId: WriteId): void {
-    const write = this.#writes.shift();
+  completeWrite(writeId: WriteId): void {
+    const write = this.#pendingWrites.shift();
     assert(
       write?.writeId === writeId,
       () => `write ${writeId} completed before write ${write?.writeId}`,
@@ -40,13 +40,13 @@ export class Durability {
   }
 
   /** Nothing above `index` that was written so far counts any more. */
-  clip(index: LogIndex): void {
+  discardAfter(index: LogIndex): void {
     this.#durableIndex = Math.min(this.#durableIndex, index);
-    for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, index);
+    for (const write of this.#pendingWrites) write.lastIndex = Math.min(write.lastIndex, index);
   }
 }
 
-interface Write {
+interface PendingWrite {
   readonly writeId: WriteId;
   readonly startedMs: MonotonicMs;
   /** What this write makes durable; lowered when a truncation takes away what it wrote. */

@@ -24,7 +24,7 @@ export class HardStateWriter {
     return this.#current.votedFor;
   }
 
-  get pending(): boolean {
+  get isPending(): boolean {
     return this.#current !== this.#durable;
   }
 
@@ -45,13 +45,13 @@ export class HardStateWriter {
 
   /** The next write, if one is needed and none is under way. */
   takeWrite(nextWriteId: () => WriteId): { writeId: WriteId; hardState: HardState } | null {
-    if (this.#writing !== null || !this.pending) return null;
+    if (this.#writing !== null || !this.isPending) return null;
     const write = { writeId: nextWriteId(), hardState: this.#current };
     this.#writing = write;
     return write;
   }
 
-  done(writeId: WriteId): void {
+  completeWrite(writeId: WriteId): void {
     assert(this.#writing?.writeId === writeId, `hard state write ${writeId} was not in progress`);
     this.#durable = this.#writing.hardState;
     this.#writing = null;

@@ -1,12 +1,21 @@
 /** Invariants. */
 
 import { assert } from "../base/assert.ts";
-import { isReadForgotten } from "./read-index.ts";
+import { hasStrandedReads } from "./read-index.ts";
 import type { CoreState } from "./state.ts";
 
 /** What must hold after every step, at the price of a few comparisons. */
 export function assertInvariants(state: CoreState): void {
-  const { log, durability, commitIndex, commitTaken, hard, role, leadership, candidacy } = state;
+  const {
+    log,
+    durability,
+    commitIndex,
+    reportedCommitIndex: commitTaken,
+    hardState: hard,
+    role,
+    leadership,
+    candidacy,
+  } = state;
   assert(
     log.baseIndex <= commitIndex,
     () => `the base index ${log.baseIndex} is above commit index ${commitIndex}`,
@@ -33,9 +42,9 @@ export function assertInvariants(state: CoreState): void {
     isCampaigning === (candidacy !== null),
     () => `the candidate state does not match the role ${role}`,
   );
-  assert(role !== "leader" || !hard.pending, "the leader has not persisted its term");
+  assert(role !== "leader" || !hard.isPending, "the leader has not persisted its term");
   assert(
-    leadership === null || !isReadForgotten(state, leadership),
+    leadership === null || !hasStrandedReads(state, leadership),
     "a pending read is not being processed",
   );
 }

@@ -12,9 +12,9 @@
  *  Every answer of that kind is answered so, to the very process that gave it. */
 
 import type { LogIndex, NodeIdentity } from "../base/types.ts";
-import { heedLeader } from "./append-entries.ts";
+import { acceptLeader } from "./append-entries.ts";
 import type { LostData } from "./messages.ts";
-import { becomeSilent, type Progress } from "./progress.ts";
+import { stopReplication, type Progress } from "./progress.ts";
 import { type CoreState, reply } from "./state.ts";
 
 /** What a reply says of the disk that it comes from. */
@@ -24,43 +24,43 @@ interface DurableReply {
 }
 
 /** The leader counts this peer no longer: it had acknowledged up to `acknowledgedIndex`. */
-export function noteLostData(
+export function markLostData(
   state: CoreState,
   peer: Progress,
   acknowledgedIndex: LogIndex,
   durableIndex: LogIndex,
 ): void {
-  becomeSilent(peer, "lost data");
+  stopReplication(peer, "lost data");
   peer.lostIndex = acknowledgedIndex;
   const matchIndex = acknowledgedIndex;
-  state.outbox.event({ type: "lostData", peer: peer.id, matchIndex, durableIndex });
+  state.outbox.addEvent({ type: "lostData", peer: peer.id, matchIndex, durableIndex });
 }
 
 /** Whether this answer shows a loss. Only one to a question that was asked after matchIndex rose
  *  can: any other may be older than that acknowledgement, and even come from an earlier process. A
  *  snapshot replaces a log, so less may be durable until its head is written. */
-export function showsLoss(
+export function provesDataLoss(
   peer: Progress,
   acknowledgedIndex: LogIndex,
-  answer: DurableReply,
+  peerReply: DurableReply,
 ): boolean {
   if (peer.state === "snapshot") return false;
-  return answer.durableIndex < acknowledgedIndex && answer.round > peer.matchRound;
+  return peerReply.durableIndex < acknowledgedIndex && peerReply.round > peer.matchRound;
 }
 
 /** The leader tells the process that answered what its member had acknowledged. */
-export function tellLostData(
+export function maybeSendLostData(
   state: CoreState,
   peer: Progress,
   from: NodeIdentity,
-  answer: DurableReply,
+  peerReply: DurableReply,
 ): void {
-  if (!showsLoss(peer, peer.lostIndex, answer)) return;
-  const { term } = state.hard;
+  if (!provesDataLoss(peer, peer.lostIndex, peerReply)) return;
+  const { term } = state.hardState;
   reply(state, from, {
     type: "lostData",
     term,
-    round: answer.round,
+    round: peerReply.round,
     matchIndex: peer.lostIndex,
   });
 }
@@ -71,11 +71,11 @@ export function tellLostData(
  *  Two things look like a loss and are none: a snapshot on its way to the disk replaces the log,
  *  and damage that recovery found keeps this node from voting by a rule of its own. */
 export function handleLostData(state: CoreState, from: NodeIdentity, message: LostData): void {
-  if (!heedLeader(state, from, message) || state.lost !== null) return;
+  if (!acceptLeader(state, from, message) || state.lostRange !== null) return;
   const { matchIndex } = message;
   const durableIndex = Math.max(state.durability.durableIndex, state.log.baseIndex);
-  const isKnownDamage = !state.membersKnown || state.voteFromCommitIndex >= matchIndex;
-  if (durableIndex >= matchIndex || isKnownDamage) return;
-  state.lost = { firstIndex: durableIndex + 1, lastIndex: matchIndex };
-  state.outbox.event({ type: "lostData", peer: state.self.id, matchIndex, durableIndex });
+  const isKnownCorruption = !state.isMembershipKnown || state.minCommitIndexToVote >= matchIndex;
+  if (durableIndex >= matchIndex || isKnownCorruption) return;
+  state.lostRange = { firstIndex: durableIndex + 1, lastIndex: matchIndex };
+  state.outbox.addEvent({ type: "lostData", peer: state.self.id, matchIndex, durableIndex });
 }

@@ -16,7 +16,7 @@ export class ConfigurationHistory {
     this.#configurations = [...configurations];
   }
 
-  get inForce(): Configuration {
+  get latest(): Configuration {
     const newest = this.#configurations[this.#configurations.length - 1];
     assert(newest !== undefined, "the configuration history is empty");
     return newest;
@@ -31,7 +31,7 @@ export class ConfigurationHistory {
   }
 
   append(configuration: Configuration): void {
-    const before = this.inForce;
+    const before = this.latest;
     assert(
       configuration.index > before.index,
       `configuration ${configuration.index} is not the newest`,
@@ -41,19 +41,19 @@ export class ConfigurationHistory {
 
   /** Drops what a truncation took away. True when another configuration came into force. */
   truncateFrom(index: LogIndex): boolean {
-    const before = this.inForce;
-    while (this.#configurations.length > 1 && this.inForce.index >= index)
+    const before = this.latest;
+    while (this.#configurations.length > 1 && this.latest.index >= index)
       this.#configurations.pop();
     assert(
-      this.inForce.index < index,
-      `the oldest configuration ${this.inForce.index} was truncated`,
+      this.latest.index < index,
+      `the oldest configuration ${this.latest.index} was truncated`,
     );
-    return this.inForce !== before;
+    return this.latest !== before;
   }
 
   /** Forgets configurations that no truncation can bring back: older than the newest committed
    *  one. */
-  committed(commitIndex: LogIndex): void {
+  compact(commitIndex: LogIndex): void {
     while (
       this.#configurations.length > 1 &&
       (this.#configurations[1]?.index ?? 0) <= commitIndex
@@ -64,10 +64,10 @@ export class ConfigurationHistory {
 
   /** The configurations of the same log, now that all of it can be read. True when another one came
    *  into force. */
-  relearn(configurations: readonly Configuration[]): boolean {
-    const before = this.inForce;
+  replaceAll(configurations: readonly Configuration[]): boolean {
+    const before = this.latest;
     this.#configurations = [...configurations];
-    return this.inForce.index !== before.index;
+    return this.latest.index !== before.index;
   }
 
   reset(configuration: Configuration): void {
@@ -94,7 +94,7 @@ export function votersOf(configuration: Configuration): readonly Member[] {
 }
 
 /** Reused by every count, so that counting allocates nothing. */
-const scratch = new Float64Array(MAX_MEMBERS);
+const sortedValues = new Float64Array(MAX_MEMBERS);
 
 /** The highest value that a majority of the voters reaches; 0 without a voter. */
 export function majorityValue(
@@ -105,13 +105,14 @@ export function majorityValue(
   for (const member of configuration.members) {
     if (member.role !== "voter") continue;
     const value = valueOf(member);
-    let at = voters;
-    for (; at > 0 && (scratch[at - 1] ?? 0) < value; at--) scratch[at] = scratch[at - 1] ?? 0;
-    scratch[at] = value;
+    let position = voters;
+    for (; position > 0 && (sortedValues[position - 1] ?? 0) < value; position--)
+      sortedValues[position] = sortedValues[position - 1] ?? 0;
+    sortedValues[position] = value;
     voters += 1;
   }
   // Sorted downwards: the value at floor(n / 2) is reached by floor(n / 2) + 1 voters.
-  return voters === 0 ? 0 : (scratch[voters >> 1] ?? 0);
+  return voters === 0 ? 0 : (sortedValues[voters >> 1] ?? 0);
 }
 
 /** More than half of the voters. */
@@ -170,12 +171,12 @@ function applyChange(
 }
 
 /** How many voting (id, incarnation) pairs are in one list and not in the other. */
-export function votingPairsChanged(before: readonly Member[], after: readonly Member[]): number {
-  const pairs = (members: readonly Member[]): Set<string> =>
+export function countVoterChanges(before: readonly Member[], after: readonly Member[]): number {
+  const voterKeys = (members: readonly Member[]): Set<string> =>
     new Set(members.filter((m) => m.role === "voter").map((m) => `${m.id} ${m.incarnation}`));
-  const [old, now] = [pairs(before), pairs(after)];
+  const [keysBefore, keysAfter] = [voterKeys(before), voterKeys(after)];
   let difference = 0;
-  for (const pair of old) if (!now.has(pair)) difference += 1;
-  for (const pair of now) if (!old.has(pair)) difference += 1;
+  for (const pair of keysBefore) if (!keysAfter.has(pair)) difference += 1;
+  for (const pair of keysAfter) if (!keysBefore.has(pair)) difference += 1;
   return difference;
 }

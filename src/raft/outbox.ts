@@ -1,32 +1,32 @@
 /** Outbox. */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import type { CoreEvent, OutgoingMessage, OwnRecord, Ready, SendOrder } from "./ready.ts";
+import type { CoreEvent, OutgoingMessage, InternalEntry, Ready, SendAction } from "./ready.ts";
 
 /** Messages that wait for a hard state write; the oldest is dropped beyond this, like a lost
  *  datagram. */
-const HELD_MAX = 128;
+const MAX_HELD_MESSAGES = 128;
 
-const NONE: readonly never[] = Object.freeze([]);
+const EMPTY: readonly never[] = Object.freeze([]);
 
 /** Empty lists are shared and frozen, so a turn without output allocates next to nothing. */
 export class Outbox {
   #messages: OutgoingMessage[] = [];
   #held: OutgoingMessage[] = [];
-  #sends: SendOrder[] = [];
+  #sends: SendAction[] = [];
   #snapshots: { to: NodeId; term: Term; round: number }[] = [];
   #reads: { readId: number; index: LogIndex | null }[] = [];
   #events: CoreEvent[] = [];
   /** What the node has not appended yet. */
-  own: OwnRecord | null = null;
+  internalEntry: InternalEntry | null = null;
 
-  message(outgoing: OutgoingMessage): void {
+  addMessage(outgoing: OutgoingMessage): void {
     this.#messages.push(outgoing);
   }
 
   /** Keeps a message until the hard state is durable. */
   hold(outgoing: OutgoingMessage): void {
-    if (this.#held.length >= HELD_MAX) this.#held.shift();
+    if (this.#held.length >= MAX_HELD_MESSAGES) this.#held.shift();
     this.#held.push(outgoing);
   }
 
@@ -41,39 +41,39 @@ export class Outbox {
     this.#held = [];
   }
 
-  send(order: SendOrder): void {
-    this.#sends.push(order);
+  addSend(action: SendAction): void {
+    this.#sends.push(action);
   }
 
-  snapshot(to: NodeId, term: Term, round: number): void {
+  addSnapshot(to: NodeId, term: Term, round: number): void {
     this.#snapshots.push({ to, term, round });
   }
 
-  read(readId: number, index: LogIndex | null): void {
+  addReadResult(readId: number, index: LogIndex | null): void {
     this.#reads.push({ readId, index });
   }
 
-  event(event: CoreEvent): void {
-    this.#events.push(event);
+  addEvent(addEvent: CoreEvent): void {
+    this.#events.push(addEvent);
   }
 
-  take(hardState: Ready["hardState"], committed: LogIndex | null): Ready {
+  takeReady(hardState: Ready["hardState"], committed: LogIndex | null): Ready {
     const ready: Ready = {
       hardState,
-      messages: this.#messages.length === 0 ? NONE : this.#messages,
-      sends: this.#sends.length === 0 ? NONE : this.#sends,
-      snapshots: this.#snapshots.length === 0 ? NONE : this.#snapshots,
+      messages: this.#messages.length === 0 ? EMPTY : this.#messages,
+      sends: this.#sends.length === 0 ? EMPTY : this.#sends,
+      snapshots: this.#snapshots.length === 0 ? EMPTY : this.#snapshots,
       committed,
-      reads: this.#reads.length === 0 ? NONE : this.#reads,
-      events: this.#events.length === 0 ? NONE : this.#events,
-      own: this.own,
+      reads: this.#reads.length === 0 ? EMPTY : this.#reads,
+      events: this.#events.length === 0 ? EMPTY : this.#events,
+      internalEntry: this.internalEntry,
     };
     if (this.#messages.length > 0) this.#messages = [];
     if (this.#sends.length > 0) this.#sends = [];
     if (this.#snapshots.length > 0) this.#snapshots = [];
     if (this.#reads.length > 0) this.#reads = [];
     if (this.#events.length > 0) this.#events = [];
-    this.own = null;
+    this.internalEntry = null;
     return ready;
   }
 }

@@ -1,42 +1,39 @@
 /** Pre-vote. */
 
 import type { NodeIdentity } from "../base/types.ts";
-import { countReply, isCountedVoter, isLeaderAlive, isUpToDate } from "./election.ts";
-import { canCampaign, muteReason } from "./eligibility.ts";
-import type { PreVoteReply, PreVoteRequest } from "./messages.ts";
-import { renderHigherTerm } from "./reasons.ts";
+import { recordVote, isSenderVoter, hasLiveLeader, isUpToDate } from "./election.ts";
+import { canCampaign, votingDisabledReason } from "./eligibility.ts";
+import type { PreVoteReply, PreVote } from "./messages.ts";
+import { formatHigherTerm } from "./reasons.ts";
 import { becomeFollower, becomePreCandidate, countVotes, voteResendMs } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
 
 /** A grant changes nothing here: no term, no vote, no timer. */
-export function handlePreVoteRequest(
-  state: CoreState,
-  from: NodeIdentity,
-  request: PreVoteRequest,
-): void {
-  const answer = preVoteAnswer(state, from, request);
+export function handlePreVote(state: CoreState, from: NodeIdentity, request: PreVote): void {
+  const result = decidePreVote(state, from, request);
   reply(state, from, {
     type: "preVoteReply",
     // The refuser's own term lets an asker that fell behind in terms catch up and ask again.
-    term: answer === "refused" ? state.hard.term : request.term,
+    term: result === "rejected" ? state.hardState.term : request.term,
     round: request.round,
-    answer,
-    askedTerm: request.term,
+    result,
+    requestTerm: request.term,
   });
-  if (!isCountedVoter(state, from)) return;
-  if (answer === "granted") maybeStepAside(state, from);
-  else if (answer === "refused") maybeCampaignInstead(state, from, request);
+  if (!isSenderVoter(state, from)) return;
+  if (result === "granted") maybeYield(state, from);
+  else if (result === "rejected") maybeCampaignEarly(state, from, request);
 }
 
-function preVoteAnswer(
+function decidePreVote(
   state: CoreState,
   from: NodeIdentity,
-  request: PreVoteRequest,
-): PreVoteReply["answer"] {
-  if (state.abstains) return "withheld";
-  if (request.term > state.hard.term && isLeaderAlive(state, from)) return "withheld";
-  if (request.term <= state.hard.term || muteReason(state) !== null) return "refused";
-  return isUpToDate(state, request) ? "granted" : "refused";
+  request: PreVote,
+): PreVoteReply["result"] {
+  if (state.isAbstaining) return "deferred";
+  if (request.term > state.hardState.term && hasLiveLeader(state, from)) return "deferred";
+  if (request.term <= state.hardState.term || votingDisabledReason(state) !== null)
+    return "rejected";
+  return isUpToDate(state, request) ? "granted" : "rejected";
 }
 
 /** A refusal may carry a newer term, which is adopted; nothing is adopted from other answers. */
@@ -45,43 +42,43 @@ export function handlePreVoteReply(
   from: NodeIdentity,
   reply: PreVoteReply,
 ): void {
-  if (reply.answer === "refused" && reply.term > state.hard.term) {
+  if (reply.result === "rejected" && reply.term > state.hardState.term) {
     const { candidacy } = state;
     // Only an asker learns from it: a late refusal must not end a leadership that was won
     // meanwhile.
-    if (candidacy === null || !isCountedVoter(state, from)) return;
-    return becomeFollower(state, reply.term, null, renderHigherTerm(from.id, reply.term));
+    if (candidacy === null || !isSenderVoter(state, from)) return;
+    return becomeFollower(state, reply.term, null, formatHigherTerm(from.id, reply.term));
   }
-  if (reply.askedTerm === state.hard.term + 1) countReply(state, from, reply, true);
+  if (reply.requestTerm === state.hardState.term + 1) recordVote(state, from, reply, true);
 }
 
 /** Two nodes whose timeouts pass at the same moment would grant each other, campaign in the same
  *  term and split its votes, which costs another timeout (§5.2). The one with the higher id lets
  *  the other go first: once in a candidacy and not for long, for the other may not hear its
  *  answers. */
-function maybeStepAside(state: CoreState, from: NodeIdentity): void {
+function maybeYield(state: CoreState, from: NodeIdentity): void {
   const { candidacy } = state;
-  if (candidacy === null || !candidacy.preVote || candidacy.steppedAside) return;
+  if (candidacy === null || !candidacy.isPreVote || candidacy.hasYielded) return;
   if (from.id > state.self.id) return;
-  candidacy.steppedAside = true;
-  candidacy.asideUntilMs = state.nowMs + voteResendMs(state);
+  candidacy.hasYielded = true;
+  candidacy.yieldUntilMs = state.nowMs + voteResendMs(state);
 }
 
 /** The other one has not campaigned: this candidacy goes on. */
-export function expireAside(state: CoreState): void {
+export function maybeEndYield(state: CoreState): void {
   const { candidacy } = state;
-  if (candidacy === null || candidacy.asideUntilMs === null) return;
-  if (state.nowMs < candidacy.asideUntilMs) return;
-  candidacy.asideUntilMs = null;
+  if (candidacy === null || candidacy.yieldUntilMs === null) return;
+  if (state.nowMs < candidacy.yieldUntilMs) return;
+  candidacy.yieldUntilMs = null;
   countVotes(state);
 }
 
 /** Whoever refuses because its own log is more complete, and hears nothing of the leader either,
  *  is the one that can win: it does not wait for its own timeout (§5.4.1 makes the asker wait for
  *  it). */
-function maybeCampaignInstead(state: CoreState, from: NodeIdentity, request: PreVoteRequest): void {
-  const isLeaderSilent =
-    state.role === "follower" && state.leader !== null && !isLeaderAlive(state, from);
-  if (!isLeaderSilent || request.term <= state.hard.term || !canCampaign(state)) return;
+function maybeCampaignEarly(state: CoreState, from: NodeIdentity, request: PreVote): void {
+  const isLeaderUnresponsive =
+    state.role === "follower" && state.leader !== null && !hasLiveLeader(state, from);
+  if (!isLeaderUnresponsive || request.term <= state.hardState.term || !canCampaign(state)) return;
   becomePreCandidate(state);
 }

@@ -3,14 +3,14 @@
 import type { LogIndex } from "../base/types.ts";
 
 /** Ranges before the head are dropped in bulk. */
-const HEAD_MAX = 1024;
+const MAX_DROPPED_RANGES = 1024;
 
 /** Ranges of entries in log order that nobody has to be asked about, such as what is uncommitted: a
  *  queue of (last index, bytes) that knows the sum of its bytes. */
 export class RangeQueue {
-  #lasts: LogIndex[] = [];
+  #lastIndexes: LogIndex[] = [];
   #sizes: number[] = [];
-  #head = 0;
+  #start = 0;
   #bytes = 0;
 
   get bytes(): number {
@@ -18,33 +18,36 @@ export class RangeQueue {
   }
 
   get isEmpty(): boolean {
-    return this.#head === this.#lasts.length;
+    return this.#start === this.#lastIndexes.length;
   }
 
   push(lastIndex: LogIndex, bytes: number): void {
-    this.#lasts.push(lastIndex);
+    this.#lastIndexes.push(lastIndex);
     this.#sizes.push(bytes);
     this.#bytes += bytes;
   }
 
   /** Drops every range that ends at or below `index`. */
   dropThrough(index: LogIndex): void {
-    while (this.#head < this.#lasts.length && (this.#lasts[this.#head] ?? 0) <= index) {
-      this.#bytes -= this.#sizes[this.#head] ?? 0;
-      this.#head += 1;
+    while (
+      this.#start < this.#lastIndexes.length &&
+      (this.#lastIndexes[this.#start] ?? 0) <= index
+    ) {
+      this.#bytes -= this.#sizes[this.#start] ?? 0;
+      this.#start += 1;
     }
-    if (this.#head === this.#lasts.length) this.clear();
-    else if (this.#head > HEAD_MAX) {
-      this.#lasts = this.#lasts.slice(this.#head);
-      this.#sizes = this.#sizes.slice(this.#head);
-      this.#head = 0;
+    if (this.#start === this.#lastIndexes.length) this.clear();
+    else if (this.#start > MAX_DROPPED_RANGES) {
+      this.#lastIndexes = this.#lastIndexes.slice(this.#start);
+      this.#sizes = this.#sizes.slice(this.#start);
+      this.#start = 0;
     }
   }
 
   clear(): void {
-    this.#lasts.length = 0;
+    this.#lastIndexes.length = 0;
     this.#sizes.length = 0;
-    this.#head = 0;
+    this.#start = 0;
     this.#bytes = 0;
   }
 }

@@ -5,12 +5,12 @@ import type { RaftMessage } from "./messages.ts";
 import type { Configuration, HardState, Member, Role, WriteId } from "./types.ts";
 
 /** Everything the core wants done since the last `takeReady`. Messages in it may leave at once: the
- *  core itself holds back what depends on a write until `hardStateDone` / `writeDone`. */
+ *  core itself holds back what depends on a write until `reportHardStateWriteDone` / `writeDone`. */
 export interface Ready {
   /** Make this durable, then call hardStateDone(writeId). At most one is outstanding. */
   readonly hardState: { readonly writeId: WriteId; readonly hardState: HardState } | null;
   readonly messages: readonly OutgoingMessage[];
-  readonly sends: readonly SendOrder[];
+  readonly sends: readonly SendAction[];
   /** Peers whose next entry is no longer in this log: send them the first segment's head. */
   readonly snapshots: readonly {
     readonly to: NodeId;
@@ -23,12 +23,12 @@ export interface Ready {
   readonly reads: readonly { readonly readId: number; readonly index: LogIndex | null }[];
   readonly events: readonly CoreEvent[];
   /** Append this record at its index. The core counts it as appended already. */
-  readonly own: OwnRecord | null;
+  readonly internalEntry: InternalEntry | null;
 }
 
 /** What a leader appends unasked: the no-op of its term (§8, thesis §6.4), or with `members` the
  *  configuration in which a joining member votes. */
-export interface OwnRecord {
+export interface InternalEntry {
   readonly index: LogIndex;
   readonly term: Term;
   readonly members: readonly Member[] | null;
@@ -42,16 +42,16 @@ export interface OutgoingMessage {
   readonly message: RaftMessage;
 }
 
-/** Send records to `to`, starting with the record that contains `fromIndex`, up to `bytesMax` bytes
+/** Send records to `to`, starting with the record that contains `fromIndex`, up to `maxBytes` bytes
  *  (at least one record). Dropped by the node unless the core's term is still `term`; after
  *  sending, the node reports `core.sent(...)`. A `probe` with nothing to send still goes out (empty
  *  append). */
-export interface SendOrder {
+export interface SendAction {
   readonly to: NodeId;
   readonly term: Term;
   readonly round: number;
   readonly fromIndex: LogIndex;
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   readonly commitIndex: LogIndex;
 }
 

@@ -5,29 +5,29 @@ import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { CoreState } from "./state.ts";
 
 /** Formats the reason for a role change after an election timeout. */
-export function renderSilence(state: CoreState): string {
-  const silence = renderMs(state.nowMs - state.leaderContactMs);
+export function formatElectionTimeout(state: CoreState): string {
+  const elapsed = formatMs(state.nowMs - state.leaderContactMs);
   const leader = state.leader === null ? "any leader" : `leader ${state.leader.id}`;
-  return `no heartbeat from ${leader} for ${silence} (election timeout)`;
+  return `no heartbeat from ${leader} for ${elapsed} (election timeout)`;
 }
 
 /** Formats the reason for becoming a follower after a reply from a later term (§5.1). */
-export function renderHigherTerm(sender: NodeId, term: Term): string {
+export function formatHigherTerm(sender: NodeId, term: Term): string {
   return `node ${sender} replied with a higher term (${term})`;
 }
 
 /** "no node", "node 2", "nodes 2, 3 and 4". */
-export function renderNodes(ids: readonly NodeId[]): string {
+export function formatNodeIds(ids: readonly NodeId[]): string {
   return ids.length === 0 ? "no node" : formatNodes(ids);
 }
 
 /** "340 ms". */
-export function renderMs(durationMs: number): string {
+export function formatMs(durationMs: number): string {
   return `${Math.round(durationMs)} ms`;
 }
 
 /** "entry 4", "entries 4 to 5". */
-export function renderRange(range: {
+export function formatRange(range: {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
 }): string {

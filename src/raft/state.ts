@@ -10,7 +10,7 @@ import type {
   NodeIdentity,
   Term,
 } from "../base/types.ts";
-import { Durability } from "./durability.ts";
+import { DurabilityTracker } from "./durability.ts";
 import { HardStateWriter } from "./hard-state.ts";
 import { ConfigurationHistory, isVoter } from "./membership.ts";
 import type { RaftMessage } from "./messages.ts";
@@ -27,10 +27,10 @@ export interface CoreState {
   readonly random: Random;
   readonly log: TermRuns;
   readonly configurations: ConfigurationHistory;
-  readonly durability: Durability;
-  readonly hard: HardStateWriter;
+  readonly durability: DurabilityTracker;
+  readonly hardState: HardStateWriter;
   readonly outbox: Outbox;
-  readonly windows: Map<NodeId, number>;
+  readonly receiveWindows: Map<NodeId, number>;
   /** Old records for each peer, bytes a millisecond, while others commit. */
   readonly catchUpRates: Map<NodeId, number>;
   nowMs: MonotonicMs;
@@ -39,31 +39,31 @@ export interface CoreState {
   leader: NodeIdentity | null;
   leaderContactMs: MonotonicMs;
   /** The last term in which this process knew a leader; at first the one that it began with. */
-  ledTerm: Term;
+  lastTermWithLeader: Term;
   electionDeadlineMs: MonotonicMs;
   commitIndex: LogIndex;
   /** The commit index that the node was last told. */
-  commitTaken: LogIndex;
-  following: Following;
-  candidacy: Candidacy | null;
-  leadership: Leadership | null;
-  voteFromCommitIndex: LogIndex;
-  membersKnown: boolean;
+  reportedCommitIndex: LogIndex;
+  following: FollowerState;
+  candidacy: CandidateState | null;
+  leadership: LeaderState | null;
+  minCommitIndexToVote: LogIndex;
+  isMembershipKnown: boolean;
   divergedAt: LogIndex | null;
   /** What this disk lost of what this node had acknowledged, as its leader told it. */
-  lost: { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null;
+  lostRange: { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null;
   /** The newest committed configuration without this node that it was shown; 0: none. */
-  leftOutAt: LogIndex;
+  removedAtIndex: LogIndex;
   /** It neither votes nor campaigns, though nothing is wrong with its log. */
-  abstains: boolean;
+  isAbstaining: boolean;
   /** Rises with every request of this process. */
   round: number;
   lastWriteId: WriteId;
-  hardWriteStartedMs: MonotonicMs | null;
+  hardStateWriteStartedMs: MonotonicMs | null;
 }
 
 /** What a follower knows of the leader of the current term; begins anew with every term. */
-interface Following {
+interface FollowerState {
   /** The log agrees with this leader's up to here (§5.3): not more than its messages proved. */
   verifiedIndex: LogIndex;
   /** The highest round heard from it: acknowledgements carry it, so their order can be told. */
@@ -73,58 +73,58 @@ interface Following {
   /** The highest index acknowledged so far. */
   ackedIndex: LogIndex;
   /** An acknowledgement leaves with the next `takeReady`. */
-  ackDue: boolean;
+  isAckDue: boolean;
   /** The longest time between two messages of this leader, ms: how near an election came. */
-  longestSilenceMs: number;
+  longestContactGapMs: number;
 }
 
 /** A (pre-)candidacy under way (§5.2; thesis §9.6). */
-interface Candidacy {
-  readonly preVote: boolean;
+interface CandidateState {
+  readonly isPreVote: boolean;
   readonly round: number;
   /** The leader itself asked for it (thesis §3.10). */
-  readonly ordered: boolean;
+  readonly isLeadershipTransfer: boolean;
   /** Who granted, once each, in the order of arrival; bound to an incarnation. */
   readonly granted: Map<NodeId, Incarnation>;
-  readonly answered: Set<NodeId>;
+  readonly responded: Set<NodeId>;
   resendAtMs: MonotonicMs;
   /** A pre-candidate lets another one go first until then; null: not now. */
-  asideUntilMs: MonotonicMs | null;
+  yieldUntilMs: MonotonicMs | null;
   /** It did so once; not again in this candidacy. */
-  steppedAside: boolean;
+  hasYielded: boolean;
 }
 
-interface Transfer {
-  readonly to: NodeId;
+interface LeadershipTransfer {
+  readonly transferee: NodeId;
   readonly deadlineMs: MonotonicMs;
-  ordered: boolean;
+  hasSentTimeoutNow: boolean;
   resendAtMs: MonotonicMs;
 }
 
 interface PendingRead {
   readonly readId: number;
-  readonly sinceMs: MonotonicMs;
+  readonly receivedMs: MonotonicMs;
 }
 
 /** What only a leader has; born with its election and gone with it. */
-export interface Leadership {
+export interface LeaderState {
   /** The no-op of this term: reads and membership changes wait until it is committed (§8). */
   readonly noopIndex: LogIndex;
   readonly peers: Map<NodeId, Progress>;
   heartbeatAtMs: MonotonicMs;
   /** When peers that fell behind are told a new commit index; Infinity when there is nothing to
    *  tell. */
-  tellCommitAtMs: MonotonicMs;
+  commitNoticeAtMs: MonotonicMs;
   readonly uncommitted: RangeQueue;
   /** All that was proposed, bytes. */
-  grownBytes: number;
+  proposedBytes: number;
   /** When the commit index rose last. */
-  committedMs: MonotonicMs;
-  transfer: Transfer | null;
+  lastCommitMs: MonotonicMs;
+  transfer: LeadershipTransfer | null;
   /** When somebody did not take over in time: it may be mute, or its disk hang. */
-  readonly heirFailedMs: Map<NodeId, MonotonicMs>;
-  readsWaiting: PendingRead[];
-  readsOpen: {
+  readonly transferFailedMs: Map<NodeId, MonotonicMs>;
+  queuedReads: PendingRead[];
+  readRound: {
     readonly round: number;
     readonly index: LogIndex;
     readonly reads: PendingRead[];
@@ -133,11 +133,11 @@ export interface Leadership {
 
 export function createState(options: CoreOptions): CoreState {
   const configurations = new ConfigurationHistory(options.configurations);
-  configurations.committed(options.commitIndex);
-  const { baseIndex, baseTerm, lastIndex, membersKnown = true } = options;
+  configurations.compact(options.commitIndex);
+  const { baseIndex, baseTerm, lastIndex, isMembershipKnown: membersKnown = true } = options;
   // Damage may hide every run there is.
-  const isGuess = !membersKnown && options.runs.length === 0;
-  const runs = isGuess ? [{ firstIndex: baseIndex + 1, term: baseTerm }] : options.runs;
+  const areTermsUnknown = !membersKnown && options.termRuns.length === 0;
+  const runs = areTermsUnknown ? [{ firstIndex: baseIndex + 1, term: baseTerm }] : options.termRuns;
   return {
     self: options.self,
     timings: options.timings,
@@ -145,42 +145,42 @@ export function createState(options: CoreOptions): CoreState {
     random: seededRandom(options.seed),
     log: new TermRuns(baseIndex, baseTerm, runs, lastIndex),
     configurations,
-    durability: new Durability(lastIndex),
-    hard: new HardStateWriter(options.hardState),
+    durability: new DurabilityTracker(lastIndex),
+    hardState: new HardStateWriter(options.hardState),
     outbox: new Outbox(),
-    windows: new Map(),
+    receiveWindows: new Map(),
     catchUpRates: new Map(),
     nowMs: options.nowMs,
     role: "follower",
     leader: null,
     leaderContactMs: options.nowMs,
-    ledTerm: options.hardState.term,
+    lastTermWithLeader: options.hardState.term,
     electionDeadlineMs: options.nowMs,
     commitIndex: options.commitIndex,
-    commitTaken: options.commitIndex,
-    following: freshFollowing(),
+    reportedCommitIndex: options.commitIndex,
+    following: createFollowerState(),
     candidacy: null,
     leadership: null,
-    voteFromCommitIndex: options.voteFromCommitIndex,
-    membersKnown,
+    minCommitIndexToVote: options.minCommitIndexToVote,
+    isMembershipKnown: membersKnown,
     divergedAt: null,
-    lost: null,
-    leftOutAt: 0,
-    abstains: false,
+    lostRange: null,
+    removedAtIndex: 0,
+    isAbstaining: false,
     round: 0,
     lastWriteId: 0,
-    hardWriteStartedMs: null,
+    hardStateWriteStartedMs: null,
   };
 }
 
-export function freshFollowing(): Following {
+export function createFollowerState(): FollowerState {
   return {
     verifiedIndex: 0,
     latestRound: 0,
     ackTo: null,
     ackedIndex: 0,
-    ackDue: false,
-    longestSilenceMs: 0,
+    isAckDue: false,
+    longestContactGapMs: 0,
   };
 }
 
@@ -192,13 +192,13 @@ export function send(
   replyTo: NodeIdentity | null = null,
 ): void {
   const outgoing = { to, replyTo, message };
-  if (state.hard.pending) state.outbox.hold(outgoing);
-  else state.outbox.message(outgoing);
+  if (state.hardState.isPending) state.outbox.hold(outgoing);
+  else state.outbox.addMessage(outgoing);
 }
 
 /** The same, to the process that asked. */
-export function reply(state: CoreState, asker: NodeIdentity, message: RaftMessage): void {
-  send(state, asker.id, message, asker);
+export function reply(state: CoreState, requester: NodeIdentity, message: RaftMessage): void {
+  send(state, requester.id, message, requester);
 }
 
 export function nextRound(state: CoreState): number {
@@ -207,11 +207,11 @@ export function nextRound(state: CoreState): number {
 }
 
 export function isSelfVoter(state: CoreState): boolean {
-  return isVoter(state.configurations.inForce, state.self.id, state.self.incarnation);
+  return isVoter(state.configurations.latest, state.self.id, state.self.incarnation);
 }
 
 /** The own-term rule that reads and membership changes share (§8; dissertation, single-server
  *  erratum). */
-export function hasOwnTermCommit(state: CoreState, leadership: Leadership): boolean {
+export function hasCommittedInTerm(state: CoreState, leadership: LeaderState): boolean {
   return state.commitIndex >= leadership.noopIndex;
 }

@@ -1,7 +1,7 @@
 /** Status. */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import { muteReason } from "./eligibility.ts";
+import { votingDisabledReason } from "./eligibility.ts";
 import type { Progress } from "./progress.ts";
 import type { CoreState } from "./state.ts";
 import type { Configuration, Role, Vote } from "./types.ts";
@@ -17,12 +17,12 @@ export interface CoreStatus {
   readonly configuration: Configuration;
   readonly peers: readonly PeerProgress[];
   /** Why this node does not vote, or null. */
-  readonly mute: string | null;
+  readonly votingDisabledReason: string | null;
   /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
-  readonly lostData: boolean;
+  readonly hasLostData: boolean;
   /** The longest time that the leader of this term was silent here between two of its messages, ms;
    *  0 while this node leads. */
-  readonly longestSilenceMs: number;
+  readonly longestContactGapMs: number;
 }
 
 /** What `status` shows of one peer, as the leader sees it. */
@@ -41,16 +41,16 @@ export function statusOf(state: CoreState): CoreStatus {
   }));
   return {
     role: state.role,
-    term: state.hard.term,
-    votedFor: state.hard.votedFor,
+    term: state.hardState.term,
+    votedFor: state.hardState.votedFor,
     leader: state.leader?.id ?? null,
     lastIndex: state.log.lastIndex,
     durableIndex: state.durability.durableIndex,
     commitIndex: state.commitIndex,
-    configuration: state.configurations.inForce,
+    configuration: state.configurations.latest,
     peers,
-    mute: muteReason(state),
-    lostData: state.lost !== null,
-    longestSilenceMs: state.following.longestSilenceMs,
+    votingDisabledReason: votingDisabledReason(state),
+    hasLostData: state.lostRange !== null,
+    longestContactGapMs: state.following.longestContactGapMs,
   };
 }

@@ -14,7 +14,7 @@ export class TermRuns {
   #baseIndex: LogIndex;
   #baseTerm: Term;
   #lastIndex: LogIndex;
-  readonly #firsts: LogIndex[] = [];
+  readonly #firstIndexes: LogIndex[] = [];
   readonly #terms: Term[] = [];
 
   /** `runs` cover baseIndex + 1 to lastIndex; the first may begin at or before the base. */
@@ -23,8 +23,8 @@ export class TermRuns {
     this.#baseIndex = baseIndex;
     this.#baseTerm = baseTerm;
     this.#lastIndex = baseIndex;
-    for (const [at, run] of runs.entries()) {
-      const next = runs[at + 1];
+    for (const [position, run] of runs.entries()) {
+      const next = runs[position + 1];
       this.append(
         next === undefined ? lastIndex : Math.min(lastIndex, next.firstIndex - 1),
         run.term,
@@ -34,10 +34,10 @@ export class TermRuns {
   }
 
   /** The runs of the same entries, now that all of them can be read. */
-  relearn(runs: readonly TermRun[]): void {
-    const whole = new TermRuns(this.#baseIndex, this.#baseTerm, runs, this.#lastIndex);
-    this.#firsts.splice(0, Infinity, ...whole.#firsts);
-    this.#terms.splice(0, Infinity, ...whole.#terms);
+  replaceRuns(runs: readonly TermRun[]): void {
+    const rebuilt = new TermRuns(this.#baseIndex, this.#baseTerm, runs, this.#lastIndex);
+    this.#firstIndexes.splice(0, Infinity, ...rebuilt.#firstIndexes);
+    this.#terms.splice(0, Infinity, ...rebuilt.#terms);
   }
 
   /** The entry before the first retained one. */
@@ -68,7 +68,7 @@ export class TermRuns {
       () => `an entry of term ${term} was appended after an entry of term ${this.lastTerm}`,
     );
     if (this.#terms.length === 0 || term !== this.lastTerm) {
-      this.#firsts.push(this.#lastIndex + 1);
+      this.#firstIndexes.push(this.#lastIndex + 1);
       this.#terms.push(term);
     }
     this.#lastIndex = lastIndex;
@@ -80,8 +80,8 @@ export class TermRuns {
       index > this.#baseIndex,
       `cannot truncate at index ${index}, which is not above the base index ${this.#baseIndex}`,
     );
-    while ((this.#firsts[this.#firsts.length - 1] ?? 0) >= index) {
-      this.#firsts.pop();
+    while ((this.#firstIndexes[this.#firstIndexes.length - 1] ?? 0) >= index) {
+      this.#firstIndexes.pop();
       this.#terms.pop();
     }
     this.#lastIndex = Math.min(this.#lastIndex, index - 1);
@@ -89,8 +89,8 @@ export class TermRuns {
 
   /** Forgets the entries up to `index`, which is of `term`. */
   trim(index: LogIndex, term: Term): void {
-    while ((this.#firsts[1] ?? Infinity) <= index + 1) {
-      this.#firsts.shift();
+    while ((this.#firstIndexes[1] ?? Infinity) <= index + 1) {
+      this.#firstIndexes.shift();
       this.#terms.shift();
     }
     this.#baseIndex = index;
@@ -99,7 +99,7 @@ export class TermRuns {
 
   /** Replaces the whole log by a snapshot that ends with (index, term) (§7). */
   reset(index: LogIndex, term: Term): void {
-    this.#firsts.length = 0;
+    this.#firstIndexes.length = 0;
     this.#terms.length = 0;
     this.#baseIndex = index;
     this.#baseTerm = term;
@@ -114,7 +114,7 @@ export class TermRuns {
     while (candidate > this.#baseIndex) {
       const run = this.#runOf(candidate);
       if ((this.#terms[run] ?? 0) <= term) return candidate;
-      candidate = (this.#firsts[run] ?? 0) - 1;
+      candidate = (this.#firstIndexes[run] ?? 0) - 1;
     }
     return this.#baseIndex;
   }
@@ -122,12 +122,12 @@ export class TermRuns {
   /** The run that holds `index`, which is above the base. The newest run answers nearly every
    *  question. */
   #runOf(index: LogIndex): number {
-    let high = this.#firsts.length - 1;
-    if ((this.#firsts[high] ?? 0) <= index) return high;
+    let high = this.#firstIndexes.length - 1;
+    if ((this.#firstIndexes[high] ?? 0) <= index) return high;
     let low = 0;
     while (low < high) {
       const middle = (low + high + 1) >> 1;
-      if ((this.#firsts[middle] ?? 0) <= index) low = middle;
+      if ((this.#firstIndexes[middle] ?? 0) <= index) low = middle;
       else high = middle - 1;
     }
     return low;

@@ -1,22 +1,27 @@
 /** What time alone causes, and when: `tick` and `nextDeadlineMs` look at the same deadlines. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { checkOwnDisk, checkQuorum, quorumDeadlineMs } from "./check-quorum.ts";
-import { canCampaign, stallDeadlineMs } from "./eligibility.ts";
-import { broadcastHeartbeats, tellCommitIndex } from "./heartbeat.ts";
-import { expireAside } from "./pre-vote.ts";
+import { checkLocalDisk, checkQuorum, quorumDeadlineMs } from "./check-quorum.ts";
+import { canCampaign, diskStallDeadlineMs } from "./eligibility.ts";
+import { broadcastHeartbeats, sendCommitNotices } from "./heartbeat.ts";
+import { maybeEndYield } from "./pre-vote.ts";
 import { expireReads, readsDeadlineMs } from "./read-index.ts";
-import { renderSilence } from "./reasons.ts";
-import { endPaceWaits, paceDeadlineMs, retryAppends, retryDeadlineMs } from "./replication.ts";
+import { formatElectionTimeout } from "./reasons.ts";
+import {
+  expireThrottles,
+  throttleDeadlineMs,
+  retryAppends,
+  retryDeadlineMs,
+} from "./replication.ts";
 import { becomeFollower, becomePreCandidate, requestVotes, setLeader } from "./roles.ts";
-import type { CoreState, Leadership } from "./state.ts";
-import { expireTransfer, orderTimeoutNow, transferDeadlineMs } from "./transfer.ts";
+import type { CoreState, LeaderState } from "./state.ts";
+import { expireTransfer, maybeSendTimeoutNow, transferDeadlineMs } from "./transfer.ts";
 
 /** An idle core is called at least this often: a timer of the platform cannot wait for ever. */
-const IDLE_MAX_MS = 3_600_000;
+const MAX_IDLE_MS = 3_600_000;
 
 export function tick(state: CoreState): void {
-  if (state.leadership !== null) checkOwnDisk(state);
+  if (state.leadership !== null) checkLocalDisk(state);
   if (state.leadership !== null) checkQuorum(state, state.leadership);
   if (state.leadership !== null) tickLeader(state, state.leadership);
   else tickElection(state);
@@ -24,31 +29,31 @@ export function tick(state: CoreState): void {
 
 /** At or after this moment `tick` has something to do, and not before. */
 export function nextDeadlineMs(state: CoreState): MonotonicMs {
-  const idleMs = state.nowMs + IDLE_MAX_MS;
+  const idleMs = state.nowMs + MAX_IDLE_MS;
   if (state.leadership !== null) return Math.min(idleMs, leaderDeadlineMs(state, state.leadership));
   return Math.min(idleMs, electionDeadlineMs(state));
 }
 
-function tickLeader(state: CoreState, leadership: Leadership): void {
+function tickLeader(state: CoreState, leadership: LeaderState): void {
   expireTransfer(state, leadership);
-  orderTimeoutNow(state, leadership);
+  maybeSendTimeoutNow(state, leadership);
   retryAppends(state, leadership);
-  endPaceWaits(state, leadership);
+  expireThrottles(state, leadership);
   if (state.nowMs >= leadership.heartbeatAtMs) broadcastHeartbeats(state, leadership);
-  if (state.nowMs >= leadership.tellCommitAtMs) tellCommitIndex(state, leadership);
+  if (state.nowMs >= leadership.commitNoticeAtMs) sendCommitNotices(state, leadership);
   expireReads(state, leadership);
 }
 
-function leaderDeadlineMs(state: CoreState, leadership: Leadership): MonotonicMs {
+function leaderDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicMs {
   return Math.min(
     leadership.heartbeatAtMs,
-    leadership.tellCommitAtMs,
+    leadership.commitNoticeAtMs,
     retryDeadlineMs(leadership),
-    paceDeadlineMs(leadership),
+    throttleDeadlineMs(leadership),
     transferDeadlineMs(state, leadership),
     quorumDeadlineMs(state, leadership),
     readsDeadlineMs(state, leadership),
-    stallDeadlineMs(state),
+    diskStallDeadlineMs(state),
   );
 }
 
@@ -58,19 +63,19 @@ function tickElection(state: CoreState): void {
   if (state.nowMs >= state.electionDeadlineMs) {
     if (canCampaign(state)) return becomePreCandidate(state);
     // A learner, a muted node or one with a stalled disk only notes that nobody leads.
-    const reason = renderSilence(state);
-    if (candidacy !== null) becomeFollower(state, state.hard.term, null, reason);
+    const reason = formatElectionTimeout(state);
+    if (candidacy !== null) becomeFollower(state, state.hardState.term, null, reason);
     else setLeader(state, null, reason);
     return;
   }
   if (candidacy !== null && state.nowMs >= candidacy.resendAtMs) requestVotes(state);
-  expireAside(state);
+  maybeEndYield(state);
 }
 
 function electionDeadlineMs(state: CoreState): MonotonicMs {
   const { candidacy, electionDeadlineMs: deadlineMs } = state;
   if (candidacy !== null) {
-    return Math.min(deadlineMs, candidacy.resendAtMs, candidacy.asideUntilMs ?? Infinity);
+    return Math.min(deadlineMs, candidacy.resendAtMs, candidacy.yieldUntilMs ?? Infinity);
   }
   return state.leader !== null || canCampaign(state) ? deadlineMs : Infinity;
 }

@@ -46,11 +46,11 @@ export type WriteId = number;
 /** What a follower's node must do with the bytes of the append that it just gave to `step`:
  *  first truncate (if not null), then append the records from `appendFrom` on (null: none of
  *  them). */
-export interface AppendOrder {
+export interface AppendAction {
   readonly truncateFrom: LogIndex | null;
   readonly appendFrom: LogIndex | null;
   /** Replace the whole log by the snapshot head that came with the message. */
-  readonly install: boolean;
+  readonly installSnapshot: boolean;
 }
 
 export interface RaftTimings {
@@ -62,10 +62,10 @@ export interface RaftTimings {
 }
 
 export interface RaftLimits {
-  readonly inflightBytesMax: number;
-  readonly appendBytesMax: number;
-  readonly uncommittedBytesMax: number;
-  readonly uncommittedEntriesMax: number;
+  readonly maxInflightBytes: number;
+  readonly maxAppendBytes: number;
+  readonly maxUncommittedBytes: number;
+  readonly maxUncommittedEntries: number;
 }
 
 export interface CoreOptions {
@@ -74,7 +74,7 @@ export interface CoreOptions {
   /** The entry before the first retained one. */
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
-  readonly runs: readonly TermRun[];
+  readonly termRuns: readonly TermRun[];
   readonly lastIndex: LogIndex;
   /** Oldest first: the one in force at baseIndex, then every configuration entry retained. Never
    *  empty. */
@@ -82,10 +82,10 @@ export interface CoreOptions {
   /** Known committed from disk (a floor), at least baseIndex. */
   readonly commitIndex: LogIndex;
   /** Damage here: neither vote nor campaign until commitIndex reaches this (0: none). */
-  readonly voteFromCommitIndex: LogIndex;
+  readonly minCommitIndexToVote: LogIndex;
   /** False while damage may hide a change of members: runs and configurations are then a guess, and
-   *  this node neither votes nor campaigns before `logRepaired`. */
-  readonly membersKnown?: boolean;
+   *  this node neither votes nor campaigns before `reportLogRepaired`. */
+  readonly isMembershipKnown?: boolean;
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;
   /** Seeds election timeouts. */
@@ -112,7 +112,7 @@ export type ConfigurationResult =
   | {
       readonly ok: false;
       /** later: may be asked for again as it is; never: this change makes no sense. */
-      readonly kind: "not leader" | "later" | "never";
+      readonly kind: "not leader" | "retryable" | "invalid";
       readonly reason: string;
     };
 

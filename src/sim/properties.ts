@@ -58,7 +58,7 @@ export class Properties {
         `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${before.last.index}`,
       );
     // A term that damage hides is a guess.
-    if (core.termsKnown) this.#compareEnd(core.termAt(last.index), last);
+    if (core.areTermsKnown) this.#compareEnd(core.termAt(last.index), last);
     if (commitIndex > before.commitIndex) this.#commit(id, term, commitIndex, log);
   }
 

@@ -36,15 +36,15 @@ export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackV
   if (frame.type !== "raft") return allFrames.write(frame);
   const { message, prevChecksum: prevChecksum = 0, bytes = NO_BYTES } = frame;
   if (message.type === "append") {
-    const { term, round, prevIndex, prevTerm, commitIndex } = message;
+    const { term, round, prevLogIndex, prevLogTerm, leaderCommit } = message;
     const row: MsgpackValue[] = [RAFT_CODE, APPEND_CODE, term, round];
-    row.push(prevIndex, prevTerm, commitIndex, prevChecksum, bytes);
+    row.push(prevLogIndex, prevLogTerm, leaderCommit, prevChecksum, bytes);
     return row;
   }
   if (message.type === "appendReply") {
-    const { term, round, prevIndex, matchIndex, hintIndex, hintTerm, durableIndex } = message;
+    const { term, round, prevLogIndex, matchIndex, hintIndex, hintTerm, durableIndex } = message;
     const row = [RAFT_CODE, APPEND_REPLY_CODE, term, round, APPEND_RESULTS.indexOf(message.result)];
-    row.push(prevIndex, matchIndex, hintIndex, hintTerm, durableIndex);
+    row.push(prevLogIndex, matchIndex, hintIndex, hintTerm, durableIndex);
     return row;
   }
   const fields = { ...message, bytes };
@@ -114,25 +114,25 @@ function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | n
   const term = reader.uint();
   const round = reader.uint();
   if (code === APPEND_CODE && fields === 9) {
-    const prevIndex = reader.uint();
-    const prevTerm = reader.uint();
-    const commitIndex = reader.uint();
+    const prevLogIndex = reader.uint();
+    const prevLogTerm = reader.uint();
+    const leaderCommit = reader.uint();
     const prevChecksum = reader.uint();
     const bytes = reader.bytes();
-    if (Math.min(term, round, prevIndex, prevTerm, commitIndex) < 0) return null;
+    if (Math.min(term, round, prevLogIndex, prevLogTerm, leaderCommit) < 0) return null;
     if (prevChecksum >>> 0 !== prevChecksum || bytes === null) return null;
     const type = "append" as const;
-    const message = { type, term, round, prevIndex, prevTerm, commitIndex, records: [] };
+    const message = { type, term, round, prevLogIndex, prevLogTerm, leaderCommit, records: [] };
     return { type: "raft", message, prevChecksum, bytes };
   }
   const result = APPEND_RESULTS[reader.uint()];
   if (code !== APPEND_REPLY_CODE || fields !== 10 || result === undefined) return null;
-  const prevIndex = reader.uint();
+  const prevLogIndex = reader.uint();
   const matchIndex = reader.uint();
   const hintIndex = reader.uint();
   const hintTerm = reader.uint();
   const durableIndex = reader.uint();
-  if (Math.min(term, round, prevIndex, matchIndex, hintIndex, hintTerm, durableIndex) < 0)
+  if (Math.min(term, round, prevLogIndex, matchIndex, hintIndex, hintTerm, durableIndex) < 0)
     return null;
   const type = "appendReply" as const;
   return {
@@ -142,7 +142,7 @@ function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | n
       term,
       round,
       result,
-      prevIndex,
+      prevLogIndex,
       matchIndex,
       hintIndex,
       hintTerm,

@@ -418,8 +418,10 @@ function dedupKeyOf(frame: OutgoingFrame): string | null {
   if (frame.type === "request") return requestDedupKey(frame.requestId);
   if (frame.type !== "raft") return null;
   const { message } = frame;
-  if (message.type === "append") return `append ${message.term} ${message.prevIndex}`;
-  return message.type === "installSnapshot" ? `head ${message.term} ${message.lastIndex}` : null;
+  if (message.type === "append") return `append ${message.term} ${message.prevLogIndex}`;
+  return message.type === "installSnapshot"
+    ? `head ${message.term} ${message.lastIncludedIndex}`
+    : null;
 }
 
 function requestDedupKey(requestId: number): string {

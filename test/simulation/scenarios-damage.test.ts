@@ -74,7 +74,9 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     cluster.network.mendAll();
     other.start();
     await stage.pass(20);
-    expect(stage.member(other.id).core.status().mute).toMatch(/must first learn that index \d+/);
+    expect(stage.member(other.id).core.status().votingDisabledReason).toMatch(
+      /must first learn that index \d+/,
+    );
     expect(stage.leader()?.running ?? false).toBe(false);
     leader.start();
     await stage.until("all have all", () =>
@@ -110,5 +112,5 @@ it("does not go on leading when an entry has rotted that nobody else ever had", 
   await stage.sendAll(["entry 5"]);
   await stage.pass(4);
   expect(stage.entries(leader.id)).toEqual(numbered(1, 5));
-  expect(stage.member(leader.id).core.status().mute).toBeNull();
+  expect(stage.member(leader.id).core.status().votingDisabledReason).toBeNull();
 });

@@ -95,7 +95,7 @@ export class Founding {
     const { createdAtMs: foundedMs, bootstrapRecord: founding } = hello;
     this.#shown = { clusterId, createdAtMs: foundedMs, ...configuration };
     const named = members.find((member) => isSame(member, self));
-    if (named === undefined) core?.reportLeftOut(index);
+    if (named === undefined) core?.reportRemoved(index);
     if (named === undefined || !hello.isMember || founding === null || !formation.admits(founding))
       return null;
     formation.admitted(founding);
@@ -153,7 +153,7 @@ export class Founding {
       this.#listensUntilMs = nowMs + LISTEN_MS;
     // Also a learner may have founded a child.
     const listens = missing.length > 0 && nowMs < this.#listensUntilMs;
-    core.abstain(this.#heir !== undefined || listens);
+    core.setAbstaining(this.#heir !== undefined || listens);
   }
 
   /**

@@ -420,7 +420,7 @@ export class AppendQueue {
     const { firstIndex, lastIndex, term, timeMs, requesters } = record;
     const { core } = this.#parts;
     const { commitIndex } = core;
-    const holders = core.holdersOf(lastIndex);
+    const holders = core.persistedOn(lastIndex);
     const type = "appended" as const;
     for (const { answer, offset, count, duplicate } of requesters) {
       const index = firstIndex + offset;

@@ -12,7 +12,7 @@
  */
 
 import { buggify } from "../../base/buggify.ts";
-import type { SendOrder } from "../../raft/ready.ts";
+import type { SendAction } from "../../raft/ready.ts";
 
 /** Old records that a follower is sent in a millisecond while others commit, bytes and datagrams:
  *  the smaller a datagram, the more a byte costs (src/raft/progress.ts). */
@@ -32,6 +32,6 @@ export const CATCH_UP_BYTES_A_TURN = 65_536;
 export const CATCH_UP_APPEND_BYTES = 32_768;
 
 /** Whether what is ordered is committed already. */
-export function isOld(order: SendOrder): boolean {
+export function isOld(order: SendAction): boolean {
   return order.fromIndex <= order.commitIndex;
 }

@@ -24,6 +24,8 @@ export function raftProblem(
   if (typeof head === "string") return head;
   if (head.snapshot === null) return "the snapshot does not contain the replicated state";
   if (head.clusterId !== log.clusterId) return "the snapshot belongs to another cluster";
-  const isMeant = head.firstIndex === message.lastIndex + 1 && head.termBefore === message.lastTerm;
+  const isMeant =
+    head.firstIndex === message.lastIncludedIndex + 1 &&
+    head.termBefore === message.lastIncludedTerm;
   return isMeant ? null : "the snapshot does not match the index and term in the message";
 }

@@ -23,7 +23,13 @@ import type { RetentionRequest, NodeHealth } from "../../protocol/requests.ts";
 import { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
-import type { CoreEvent, OutgoingMessage, OwnRecord, Ready, SendOrder } from "../../raft/ready.ts";
+import type {
+  CoreEvent,
+  OutgoingMessage,
+  InternalEntry,
+  Ready,
+  SendAction,
+} from "../../raft/ready.ts";
 import type { MembershipChange } from "../../raft/types.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
@@ -100,7 +106,7 @@ export class Member {
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
   /** For followers that are behind. */
-  #catchUpOrders: SendOrder[] = [];
+  #catchUpOrders: SendAction[] = [];
   /** What the core takes for damaged, until it is told of the repair. */
   #damage: "none" | "known members" | "unknown members";
   /** The term in which that damage was found. No lost entry has a later term. */
@@ -129,12 +135,12 @@ export class Member {
       hardState: store.hardState,
       baseIndex: log.baseIndex,
       baseTerm: log.baseTerm,
-      runs: [...log.runs],
+      termRuns: [...log.runs],
       lastIndex: log.lastIndex,
       configurations: [...log.configurations],
       commitIndex: log.baseIndex,
-      voteFromCommitIndex: store.voteFromCommitIndex,
-      membersKnown: log.isStateKnown,
+      minCommitIndexToVote: store.voteFromCommitIndex,
+      isMembershipKnown: log.isStateKnown,
       timings,
       limits: DEFAULT_LIMITS,
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
@@ -186,10 +192,10 @@ export class Member {
     const { remote } = connection;
     if (remote.kind !== "node") return;
     this.#parts.endpoint.send(connection, this.#machines.own());
-    if (isNew) this.core.peerBooted(remote.identity, nowMs);
+    if (isNew) this.core.reportPeerRestarted(remote.identity, nowMs);
     const { id, receiveWindowBytes } = remote.hello;
     const bytesPerMs = catchUpBytesPerMs(this.#parts.datagramBytesMax(remote.address));
-    this.core.setPeerWindow(id, receiveWindowBytes, bytesPerMs);
+    this.core.setPeerLimits(id, receiveWindowBytes, bytesPerMs);
   }
 
   /** An operator's change of members. Answered once it is committed, or refused. */
@@ -266,9 +272,9 @@ export class Member {
     const isLeaders = LEADERS_OWN.has(message.type);
     if (isLeaders && peer.id === this.#unheeded.id && nowMs < this.#unheeded.untilMs) return;
     // The trim that caused a snapshot is itself a committed entry after that snapshot.
-    if (message.type === "installSnapshot") this.#noteLeaderCommit(message.lastIndex + 1);
+    if (message.type === "installSnapshot") this.#noteLeaderCommit(message.lastIncludedIndex + 1);
     if (message.type === "append") {
-      this.#noteLeaderCommit(message.commitIndex);
+      this.#noteLeaderCommit(message.leaderCommit);
       const damage = this.#replication.takeAppend(peer, frame, message, nowMs);
       if (damage !== null) {
         // A majority that cannot take it elects another one meanwhile.
@@ -279,9 +285,9 @@ export class Member {
     } else {
       // A snapshot replaces the log, too, unless the log holds its last entry.
       if (message.type === "installSnapshot")
-        assertTermHeld(this.core, this.log, message.lastIndex);
+        assertTermHeld(this.core, this.log, message.lastIncludedIndex);
       const order = this.core.step(peer, message, nowMs);
-      if (order?.install === true && frame.bytes !== undefined)
+      if (order?.installSnapshot === true && frame.bytes !== undefined)
         this.log.installSnapshot(new Uint8Array(frame.bytes));
       if (message.type === "heartbeatReply")
         this.#chainCheck.peerCommitted(peer.id, message.commitIndex);
@@ -304,7 +310,7 @@ export class Member {
   /** What is due by now: elections and heartbeats, requests and reads that have waited too long. */
   tick(nowMs: MonotonicMs): void {
     this.reads.beginTurn();
-    this.core.logTrimmed(this.log.baseIndex, this.log.baseTerm);
+    this.core.reportLogTrimmed(this.log.baseIndex, this.log.baseTerm);
     if (nowMs >= this.core.nextDeadlineMs()) this.core.tick(nowMs);
     if (nowMs >= this.log.nextDeadlineMs()) this.log.tick(nowMs);
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
@@ -426,7 +432,7 @@ export class Member {
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
     const { clock, turns } = this.#parts;
     this.#store.hardStates.write(hardState, () => {
-      this.core.hardStateDone(writeId, clock.monotonicMs());
+      this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
       turns.ask();
     });
   }
@@ -441,7 +447,7 @@ export class Member {
   }
 
   /** A record that the core has made: the first of a leader, or other members. */
-  appendOfCore({ index, term, members }: OwnRecord): void {
+  appendOfCore({ index, term, members }: InternalEntry): void {
     if (members === null) this.#appendOwn(RECORD_KIND.noop, index, term, EMPTY);
     else this.#appendOwn(RECORD_KIND.configuration, index, term, encodeMembers(members));
   }
@@ -453,7 +459,7 @@ export class Member {
   }
 
   /** Entries for a follower. Old ones wait until everything else has left. */
-  sendEntries(order: SendOrder, nowMs: MonotonicMs): void {
+  sendEntries(order: SendAction, nowMs: MonotonicMs): void {
     if (isOld(order)) this.#catchUpOrders.push(order);
     else this.#fulfil(order, nowMs);
   }
@@ -471,8 +477,8 @@ export class Member {
       type: "installSnapshot",
       term,
       round,
-      lastIndex,
-      lastTerm,
+      lastIncludedIndex: lastIndex,
+      lastIncludedTerm: lastTerm,
       configuration: this.log.configurations[0] ?? this.core.configuration,
     };
     this.#send(connection, { type: "raft", message, bytes });
@@ -508,9 +514,9 @@ export class Member {
     if (this.#groupCommit.goesOn(this.core, this.log, nowMs)) return;
     const { clock, turns } = this.#parts;
     this.log.flush(
-      () => this.core.writeStarted(),
+      () => this.core.reportLogWriteStarted(),
       (writeId) => {
-        this.core.writeDone(writeId, clock.monotonicMs());
+        this.core.reportLogWriteDone(writeId, clock.monotonicMs());
         turns.ask();
       },
     );
@@ -534,7 +540,7 @@ export class Member {
     if (to !== undefined) this.#parts.endpoint.send(to, frame);
   }
 
-  #fulfil(order: SendOrder, nowMs: MonotonicMs): number {
+  #fulfil(order: SendAction, nowMs: MonotonicMs): number {
     return this.#replication.fulfilSendOrder(order, this.#connectionTo(order.to), nowMs);
   }
 
@@ -560,7 +566,7 @@ export class Member {
     if (!this.log.isStateKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
       this.#damageTerm = this.core.term;
-      this.core.logDamaged(true);
+      this.core.reportLogCorrupt(true);
     }
     // Nobody else may have what this leader cannot send, and its heartbeats keep others from
     // leading. Not at once: after a start it knows of no commit, until its no-op is on a majority.
@@ -570,7 +576,7 @@ export class Member {
     if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#parts.options.timings.electionMaxMs) {
       this.#damage = "known members";
       this.#damageTerm = this.core.term;
-      this.core.logDamaged(false);
+      this.core.reportLogCorrupt(false);
     }
     if (this.#damage !== "none") this.#noteRepaired();
     if (this.#damage === "known members") this.#maybeForgetLostEntries();
@@ -596,7 +602,7 @@ export class Member {
     const isWhole = damage.length === 0 && lastIndex >= damagedTo;
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
     this.#damage = isWhole ? "none" : "known members";
-    this.core.logRepaired(runs, configurations, isWhole);
+    this.core.reportLogRepaired(runs, configurations, isWhole);
   }
 
   /**
@@ -612,7 +618,7 @@ export class Member {
     if (term <= this.#damageTerm || log.isInstalling) return;
     log.clearLostEntries();
     this.#damage = "none";
-    core.logRepaired(log.runs, log.configurations, true);
+    core.reportLogRepaired(log.runs, log.configurations, true);
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for
@@ -635,8 +641,8 @@ const SECOND_MS = 1_000;
 
 const CONFIGURATION_REFUSALS = {
   "not leader": "not leader",
-  later: "configuration changed",
-  never: "bad request",
+  retryable: "configuration changed",
+  invalid: "bad request",
 } as const;
 
 const LEADERS_OWN: ReadonlySet<RaftMessage["type"]> = new Set([

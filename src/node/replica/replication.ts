@@ -13,8 +13,8 @@ import {
   type RecordHeader,
 } from "../../protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
-import type { Append, RecordOutline } from "../../raft/messages.ts";
-import type { SendOrder } from "../../raft/ready.ts";
+import type { AppendEntries, RecordMetadata } from "../../raft/messages.ts";
+import type { SendAction } from "../../raft/ready.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../transport/types.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
@@ -34,7 +34,7 @@ const EARLY_MAX = 4_096;
 interface EarlyAppend {
   readonly from: NodeIdentity;
   readonly frame: RaftFrame;
-  readonly message: Append;
+  readonly message: AppendEntries;
   readonly lastIndex: LogIndex;
 }
 
@@ -55,7 +55,7 @@ export class Replication {
    *  out: nothing (an empty probe) when there is nothing to send or no connection to send it on.
    *  Returns the bytes of the records. */
   fulfilSendOrder(
-    order: SendOrder,
+    order: SendAction,
     connection: Connection | undefined,
     nowMs: MonotonicMs,
   ): number {
@@ -68,7 +68,7 @@ export class Replication {
       datagramBytes - APPEND_OVERHEAD_BYTES,
       isBackground ? CATCH_UP_APPEND_BYTES : 0,
     );
-    const most = Math.min(order.bytesMax, appendBytes);
+    const most = Math.min(order.maxBytes, appendBytes);
     const bytesMax = buggify("small append") ? 1 : most;
     const read = order.fromIndex <= log.lastIndex ? log.read(order.fromIndex, bytesMax) : null;
     const prevIndex = read === null ? order.fromIndex - 1 : read.firstIndex - 1;
@@ -82,15 +82,15 @@ export class Replication {
       assertTermHeld(core, log, prevIndex);
     if (connection !== undefined && prevTerm !== undefined && prevChain !== undefined) {
       const { term, round, commitIndex } = order;
-      const place = { prevIndex, prevTerm, commitIndex };
-      const message: Append = { type: "append", term, round, ...place, records: [] };
+      const place = { prevLogIndex: prevIndex, prevLogTerm: prevTerm, leaderCommit: commitIndex };
+      const message: AppendEntries = { type: "append", term, round, ...place, records: [] };
       const frame: Frame =
         read === null
           ? { type: "raft", message, prevChecksum: prevChain }
           : { type: "raft", message, prevChecksum: prevChain, bytes: read.bytes };
       endpoint.send(connection, frame, isBackground);
     }
-    core.sent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
+    core.reportSent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
     return bytes;
   }
 
@@ -99,13 +99,13 @@ export class Replication {
   takeAppend(
     from: NodeIdentity,
     frame: RaftFrame,
-    message: Append,
+    message: AppendEntries,
     nowMs: MonotonicMs,
   ): string | null {
     const { core } = this.#parts;
     const taken = this.#take(from, frame, message, nowMs);
     if (typeof taken === "string") return taken;
-    if (message.prevIndex > core.lastIndex && message.term === core.term)
+    if (message.prevLogIndex > core.lastIndex && message.term === core.term)
       this.#hold({ from, frame, message, lastIndex: taken.lastIndex });
     for (let next = taken.appended ? this.#next() : null; next !== null; next = this.#next())
       this.#take(next.from, next.frame, next.message, nowMs);
@@ -116,12 +116,12 @@ export class Replication {
   #take(
     from: NodeIdentity,
     frame: RaftFrame,
-    message: Append,
+    message: AppendEntries,
     nowMs: MonotonicMs,
   ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
     const { core, log } = this.#parts;
     const { bytes = EMPTY, prevChecksum: prevChain = 0 } = frame;
-    const { prevIndex } = message;
+    const { prevLogIndex: prevIndex } = message;
     let heads: readonly RecordHeader[] = [];
     if (bytes.length > 0) {
       const verified = verifyRecords(bytes, prevChain, prevIndex + 1);
@@ -159,10 +159,10 @@ export class Replication {
     if (message.term !== this.#earlyTerm) this.#forgetEarly(message.term);
     const { bytes = EMPTY } = frame;
     const isMany = this.#early.size >= EARLY_MAX;
-    const isMuch = this.#earlyBytes + bytes.length > DEFAULT_LIMITS.inflightBytesMax;
-    if (this.#early.has(message.prevIndex) || isMany || isMuch || bytes.length === 0) return;
+    const isMuch = this.#earlyBytes + bytes.length > DEFAULT_LIMITS.maxInflightBytes;
+    if (this.#early.has(message.prevLogIndex) || isMany || isMuch || bytes.length === 0) return;
     const own = { ...frame, bytes: new Uint8Array(bytes) };
-    this.#early.set(message.prevIndex, { ...early, message, frame: own });
+    this.#early.set(message.prevLogIndex, { ...early, message, frame: own });
     this.#earlyBytes += bytes.length;
   }
 
@@ -177,7 +177,7 @@ export class Replication {
     const exact = this.#early.get(lastIndex);
     if (exact !== undefined) return this.#remove(exact);
     for (const early of this.#early.values()) {
-      if (early.message.prevIndex > lastIndex) continue;
+      if (early.message.prevLogIndex > lastIndex) continue;
       this.#remove(early);
       if (early.lastIndex > lastIndex) return early;
     }
@@ -185,7 +185,7 @@ export class Replication {
   }
 
   #remove(early: EarlyAppend): EarlyAppend {
-    this.#early.delete(early.message.prevIndex);
+    this.#early.delete(early.message.prevLogIndex);
     this.#earlyBytes -= early.frame.bytes?.length ?? 0;
     return early;
   }
@@ -200,8 +200,8 @@ export class Replication {
 const EMPTY = new Uint8Array(0);
 
 /** What the core sees of the records: their heads, and the members that they bring. */
-function outlineOf(heads: readonly RecordHeader[], bytes: Uint8Array): RecordOutline[] | string {
-  const outlines: RecordOutline[] = [];
+function outlineOf(heads: readonly RecordHeader[], bytes: Uint8Array): RecordMetadata[] | string {
+  const outlines: RecordMetadata[] = [];
   let offset = 0;
   for (const head of heads) {
     const decision = readControlCommand(head.kind, bytes, offset);
@@ -229,14 +229,14 @@ function offsetOf(heads: readonly RecordHeader[], firstIndex: LogIndex): number 
 function chainDiffersAt(
   core: Core,
   log: LogStore,
-  message: Append,
+  message: AppendEntries,
   prevChain: number,
   heads: readonly RecordHeader[],
 ): LogIndex | null {
-  let index = message.prevIndex;
+  let index = message.prevLogIndex;
   let chain = prevChain;
   if (index > core.lastIndex) return null;
-  if (core.termAt(index) !== message.prevTerm) {
+  if (core.termAt(index) !== message.prevLogTerm) {
     assertTermHeld(core, log, index);
     return null;
   }

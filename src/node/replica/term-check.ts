@@ -16,7 +16,7 @@ import type { LogStore } from "../../storage/log/store.ts";
 /** Ends this node, as a bug does, when its own record at `index` is of another term than its core
  *  remembers. Says nothing where the terms are a guess, or the record cannot be read. */
 export function assertTermHeld(core: Core, log: LogStore, index: LogIndex): void {
-  const read = core.termsKnown ? log.read(index, 1) : null;
+  const read = core.areTermsKnown ? log.read(index, 1) : null;
   if (read !== null) assertTermIs(core, index, termOf(read.bytes));
 }
 

@@ -120,7 +120,7 @@ export class FakeLeader {
   isReadPending(): boolean {
     return false;
   }
-  holdersOf(): readonly number[] {
+  persistedOn(): readonly number[] {
     return [1, 2];
   }
   /** A majority confirms this leader, or (null) nobody does. */

@@ -14,7 +14,7 @@ export const leaderOfThree: CoreStatus = {
   commitIndex: 9,
   configuration: { index: 0, members },
   peers: [],
-  mute: null,
-  lostData: false,
-  longestSilenceMs: 0,
+  votingDisabledReason: null,
+  hasLostData: false,
+  longestContactGapMs: 0,
 };

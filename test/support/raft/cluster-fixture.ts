@@ -2,8 +2,8 @@
  *  delivered, what becomes durable and what is lost. An oracle watches every step. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import type { AppendOrder, Configuration, MembershipChange } from "../../../src/raft/types.ts";
-import type { OwnRecord, Ready } from "../../../src/raft/ready.ts";
+import type { AppendAction, Configuration, MembershipChange } from "../../../src/raft/types.ts";
+import type { InternalEntry, Ready } from "../../../src/raft/ready.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { coreEventLine } from "../../../src/node/trace.ts";
@@ -140,7 +140,7 @@ export class Cluster {
     return null;
   }
 
-  #appendOwn(node: TestNode, { index, term, members }: OwnRecord): void {
+  #appendOwn(node: TestNode, { index, term, members }: InternalEntry): void {
     const place = { firstIndex: index, lastIndex: index, term };
     if (members === null) node.log.push({ ...place, payload: `noop ${term}` });
     else node.log.push({ ...place, payload: `c${this.#nextPayload++}`, members });
@@ -231,7 +231,7 @@ export class Cluster {
     node.restart(this.nowMs);
     this.#trace(`${id} restarted`);
     for (const other of this.#running()) {
-      if (other.id !== id) other.core.peerBooted(node.identity, this.nowMs);
+      if (other.id !== id) other.core.reportPeerRestarted(node.identity, this.nowMs);
     }
   }
 
@@ -256,7 +256,7 @@ export class Cluster {
     if (!node.up) return;
     node.base = node.durableBase;
     node.log = node.log.filter((record) => record.firstIndex > lastIndex);
-    node.core.logTrimmed(lastIndex, lastTerm);
+    node.core.reportLogTrimmed(lastIndex, lastTerm);
     this.pump(node);
   }
 
@@ -281,7 +281,7 @@ export class Cluster {
       this.#handleReady(node, ready);
       const isDone =
         ready.sends.length === 0 &&
-        ready.own === null &&
+        ready.internalEntry === null &&
         ready.hardState === null &&
         !this.#startLogWrite(node);
       if (isDone) {
@@ -296,7 +296,7 @@ export class Cluster {
   }
 
   #handleReady(node: TestNode, ready: Ready): void {
-    if (ready.own !== null) this.#appendOwn(node, ready.own);
+    if (ready.internalEntry !== null) this.#appendOwn(node, ready.internalEntry);
     for (const event of ready.events) {
       node.events.push(event);
       this.#trace(`${node.id} ${coreEventLine(event)}`);
@@ -321,36 +321,48 @@ export class Cluster {
       this.network.push({ from: node.identity, to, replyTo, message });
     }
     for (const { to, term, round } of ready.snapshots) {
-      const message: RaftMessage = { type: "installSnapshot", term, round, ...node.base };
+      const { lastIndex: lastIncludedIndex, lastTerm: lastIncludedTerm, configuration } = node.base;
+      const message: RaftMessage = {
+        type: "installSnapshot",
+        term,
+        round,
+        lastIncludedIndex,
+        lastIncludedTerm,
+        configuration,
+      };
       this.network.push({ from: node.identity, to, message });
     }
     for (const order of ready.sends) {
       if (node.core.term !== order.term) continue;
       if (order.fromIndex <= node.base.lastIndex)
         throw new Error(`entry ${order.fromIndex} is ordered and gone`);
-      const records = readRecords(node.log, order.fromIndex, order.bytesMax);
+      const records = readRecords(node.log, order.fromIndex, order.maxBytes);
       const first = records[0]?.firstIndex ?? order.fromIndex;
       const prevIndex = first - 1;
       const message: RaftMessage = {
         type: "append",
         term: order.term,
         round: order.round,
-        prevIndex,
-        prevTerm: node.core.termAt(prevIndex) ?? -1,
-        commitIndex: order.commitIndex,
+        prevLogIndex: prevIndex,
+        prevLogTerm: node.core.termAt(prevIndex) ?? -1,
+        leaderCommit: order.commitIndex,
         records,
       };
       this.network.push({ from: node.identity, to: order.to, message });
       const lastIndex = records.at(-1)?.lastIndex ?? prevIndex;
       const bytes = records.length * RECORD_BYTES;
-      node.core.sent(order.to, order.term, prevIndex, lastIndex, bytes, this.nowMs);
+      node.core.reportSent(order.to, order.term, prevIndex, lastIndex, bytes, this.nowMs);
     }
   }
 
-  #obey(node: TestNode, order: AppendOrder, envelope: Envelope): void {
-    const { truncateFrom, appendFrom, install } = order;
+  #obey(node: TestNode, order: AppendAction, envelope: Envelope): void {
+    const { truncateFrom, appendFrom, installSnapshot: install } = order;
     if (install && envelope.message.type === "installSnapshot") {
-      const { lastIndex, lastTerm, configuration } = envelope.message;
+      const {
+        lastIncludedIndex: lastIndex,
+        lastIncludedTerm: lastTerm,
+        configuration,
+      } = envelope.message;
       this.#trace(`${node.id} begins anew behind ${lastIndex}`);
       node.base = { lastIndex, lastTerm, configuration };
       node.log = [];
@@ -372,7 +384,7 @@ export class Cluster {
       node.log.length === node.durableLog.length &&
       node.log.at(-1) === node.durableLog.at(-1);
     if (isDurable || node.logWrite !== null) return false;
-    node.logWrite = { id: node.core.writeStarted(), log: [...node.log], base: node.base };
+    node.logWrite = { id: node.core.reportLogWriteStarted(), log: [...node.log], base: node.base };
     return true;
   }
 
@@ -381,7 +393,7 @@ export class Cluster {
     if (write === null) return false;
     node.hard = write.hardState;
     node.hardWrite = null;
-    node.core.hardStateDone(write.id, this.nowMs);
+    node.core.reportHardStateWriteDone(write.id, this.nowMs);
     return true;
   }
 
@@ -389,7 +401,7 @@ export class Cluster {
     const write = node.logWrite;
     if (write === null) return false;
     keepWrite(node, write);
-    node.core.writeDone(write.id, this.nowMs);
+    node.core.reportLogWriteDone(write.id, this.nowMs);
     return true;
   }
 

@@ -3,14 +3,14 @@
 import { Core } from "../../../src/raft/core.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../../../src/base/types.ts";
 import type {
-  AppendOrder,
+  AppendAction,
   Configuration,
   CoreOptions,
   HardState,
   Vote,
 } from "../../../src/raft/types.ts";
-import type { CoreEvent, OutgoingMessage, SendOrder } from "../../../src/raft/ready.ts";
-import type { RaftMessage, RecordOutline } from "../../../src/raft/messages.ts";
+import type { CoreEvent, OutgoingMessage, SendAction } from "../../../src/raft/ready.ts";
+import type { RaftMessage, RecordMetadata } from "../../../src/raft/messages.ts";
 import { identityOf, LIMITS, membersOf, runsOf, TIMINGS } from "./node-fixture.ts";
 
 export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardState">> {
@@ -24,8 +24,8 @@ export interface SoloOptions extends Partial<Omit<CoreOptions, "self" | "hardSta
   readonly votedFor?: Vote | null;
 }
 
-/** A record of one entry, or of all up to `lastIndex`. */
-export function recordOf(firstIndex: LogIndex, term: Term, lastIndex = firstIndex): RecordOutline {
+/** A record of one entry, or of all up to `lastLogIndex`. */
+export function recordOf(firstIndex: LogIndex, term: Term, lastIndex = firstIndex): RecordMetadata {
   return { firstIndex, lastIndex, term };
 }
 
@@ -35,12 +35,12 @@ export class Solo {
   /** When false the script ends the writes. */
   autoDisk = true;
   messages: OutgoingMessage[] = [];
-  sends: SendOrder[] = [];
+  sends: SendAction[] = [];
   events: CoreEvent[] = [];
   reads = new Map<number, LogIndex | null>();
   hardWrites: { readonly writeId: number; readonly hardState: HardState }[] = [];
   snapshotsTo: NodeId[] = [];
-  order: AppendOrder | null = null;
+  order: AppendAction | null = null;
 
   constructor(options: SoloOptions = {}) {
     const { id = 1, voters = [1, 2, 3], learners, joining, log = [], votedFor = null } = options;
@@ -50,13 +50,13 @@ export class Solo {
       hardState: { term, votedFor },
       baseIndex,
       baseTerm,
-      runs: runsOf(log.map((each, at) => recordOf(baseIndex + 1 + at, each))),
+      termRuns: runsOf(log.map((each, at) => recordOf(baseIndex + 1 + at, each))),
       lastIndex: baseIndex + log.length,
       configurations: [{ index: 0, members: membersOf(voters, learners, joining) }],
       commitIndex: baseIndex,
-      voteFromCommitIndex: 0,
+      minCommitIndexToVote: 0,
       timings: TIMINGS,
-      limits: { ...LIMITS, uncommittedBytesMax: 10_000, uncommittedEntriesMax: 100 },
+      limits: { ...LIMITS, maxUncommittedBytes: 10_000, maxUncommittedEntries: 100 },
       seed: 7,
       nowMs: this.nowMs,
       ...options,
@@ -94,9 +94,10 @@ export class Solo {
       if (ready.hardState !== null) this.hardWrites.push(ready.hardState);
       if (!this.autoDisk) break;
       const hardWrite = this.hardWrites.pop();
-      if (hardWrite !== undefined) this.core.hardStateDone(hardWrite.writeId, this.nowMs);
+      if (hardWrite !== undefined)
+        this.core.reportHardStateWriteDone(hardWrite.writeId, this.nowMs);
       const isLogBehind = this.core.durableIndex < this.core.lastIndex;
-      if (isLogBehind) this.core.writeDone(this.core.writeStarted(), this.nowMs);
+      if (isLogBehind) this.core.reportLogWriteDone(this.core.reportLogWriteStarted(), this.nowMs);
       if (hardWrite === undefined && !isLogBehind) break;
     }
     this.messages.push(...out);
@@ -112,7 +113,7 @@ export class Solo {
   finishHardWrite(): readonly RaftMessage[] {
     const write = this.hardWrites.shift();
     if (write === undefined) throw new Error("no hard state write is under way");
-    this.core.hardStateDone(write.writeId, this.nowMs);
+    this.core.reportHardStateWriteDone(write.writeId, this.nowMs);
     return this.settle();
   }
 
@@ -134,13 +135,13 @@ export class Solo {
   }
 
   /** Reports every open order as sent: one record of one entry each. */
-  sendAll(bytes = 100): readonly SendOrder[] {
+  sendAll(bytes = 100): readonly SendAction[] {
     const orders = this.sends;
     this.sends = [];
     for (const { to, term, fromIndex } of orders) {
       const isEmpty = fromIndex > this.core.lastIndex;
       const lastIndex = isEmpty ? fromIndex - 1 : fromIndex;
-      this.core.sent(to, term, fromIndex - 1, lastIndex, isEmpty ? 0 : bytes, this.nowMs);
+      this.core.reportSent(to, term, fromIndex - 1, lastIndex, isEmpty ? 0 : bytes, this.nowMs);
     }
     this.settle();
     return orders;
@@ -180,7 +181,7 @@ export class Solo {
       term: this.core.term,
       round: this.lastRound(),
       result: "matched",
-      prevIndex: matchIndex,
+      prevLogIndex: matchIndex,
       matchIndex,
       hintIndex: 0,
       hintTerm: 0,
@@ -207,23 +208,30 @@ export class Solo {
     if (request === undefined) return;
     const { term, round } = request;
     if (type === "preVote") {
-      this.step(id, { type: "preVoteReply", term, round, answer: "granted", askedTerm: term });
+      this.step(id, { type: "preVoteReply", term, round, result: "granted", requestTerm: term });
     } else {
-      this.step(id, { type: "voteReply", term, round, answer: "granted" });
+      this.step(id, { type: "voteReply", term, round, result: "granted" });
     }
   }
 }
 
 export function vote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
-  return { type: "vote", term, round: 1, lastIndex, lastTerm, ordered: false };
+  return {
+    type: "vote",
+    term,
+    round: 1,
+    lastLogIndex: lastIndex,
+    lastLogTerm: lastTerm,
+    isLeadershipTransfer: false,
+  };
 }
 
 export function preVote(term: Term, lastIndex: LogIndex, lastTerm: Term): RaftMessage {
-  return { type: "preVote", term, round: 1, lastIndex, lastTerm };
+  return { type: "preVote", term, round: 1, lastLogIndex: lastIndex, lastLogTerm: lastTerm };
 }
 
 export function heartbeat(term: Term, commitIndex: LogIndex): RaftMessage {
-  return { type: "heartbeat", term, round: 1, commitIndex };
+  return { type: "heartbeat", term, round: 1, leaderCommit: commitIndex };
 }
 
 /** `entries`: the term of each, or whole records. */
@@ -231,23 +239,38 @@ export function append(
   term: Term,
   prevIndex: LogIndex,
   prevTerm: Term,
-  entries: readonly (Term | RecordOutline)[],
+  entries: readonly (Term | RecordMetadata)[],
   commitIndex: LogIndex = 0,
 ): RaftMessage {
   const records = entries.map((entry, at) =>
     typeof entry === "number" ? recordOf(prevIndex + 1 + at, entry) : entry,
   );
-  return { type: "append", term, round: 1, prevIndex, prevTerm, commitIndex, records };
+  return {
+    type: "append",
+    term,
+    round: 1,
+    prevLogIndex: prevIndex,
+    prevLogTerm: prevTerm,
+    leaderCommit: commitIndex,
+    records,
+  };
 }
 
-/** The head of a log that begins behind `lastIndex`. */
+/** The head of a log that begins behind `lastLogIndex`. */
 export function snapshot(
   term: Term,
   lastIndex: LogIndex,
   lastTerm: Term,
   configuration: Configuration = { index: 0, members: membersOf([1, 2, 3]) },
 ): RaftMessage {
-  return { type: "installSnapshot", term, round: 1, lastIndex, lastTerm, configuration };
+  return {
+    type: "installSnapshot",
+    term,
+    round: 1,
+    lastIncludedIndex: lastIndex,
+    lastIncludedTerm: lastTerm,
+    configuration,
+  };
 }
 
 /** A leader of three whose no-op is committed, with `entries` more that nobody acknowledged. */
@@ -259,7 +282,7 @@ export function leading(entries = 0): Solo {
   return solo;
 }
 
-/** The follower `from` finds nothing at `prevIndex`. */
+/** The follower `from` finds nothing at `prevLogIndex`. */
 export function conflict(
   solo: Solo,
   from: NodeId,
@@ -269,5 +292,5 @@ export function conflict(
   hintTerm: Term,
 ): void {
   const hint = { hintIndex, hintTerm, durableIndex: hintIndex };
-  solo.ack(from, 0, { result: "conflict", round, prevIndex, ...hint });
+  solo.ack(from, 0, { result: "conflict", round, prevLogIndex: prevIndex, ...hint });
 }

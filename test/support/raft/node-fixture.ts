@@ -13,14 +13,18 @@ import type {
   WriteId,
 } from "../../../src/raft/types.ts";
 import type { CoreEvent } from "../../../src/raft/ready.ts";
-import type { InstallSnapshot, RaftMessage, RecordOutline } from "../../../src/raft/messages.ts";
+import type { RaftMessage, RecordMetadata } from "../../../src/raft/messages.ts";
 
-export interface LogRecord extends RecordOutline {
+export interface LogRecord extends RecordMetadata {
   readonly payload: string;
 }
 
 /** What a log begins behind: the last entry that is gone, and the members in force there. */
-export type Base = Pick<InstallSnapshot, "lastIndex" | "lastTerm" | "configuration">;
+export interface Base {
+  readonly lastIndex: LogIndex;
+  readonly lastTerm: Term;
+  readonly configuration: Configuration;
+}
 
 export interface Envelope {
   readonly from: NodeIdentity;
@@ -44,10 +48,10 @@ export interface ClusterOptions {
 
 export const TIMINGS: RaftTimings = { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 };
 export const LIMITS: RaftLimits = {
-  inflightBytesMax: 1000,
-  appendBytesMax: 400,
-  uncommittedBytesMax: 100_000,
-  uncommittedEntriesMax: 1000,
+  maxInflightBytes: 1000,
+  maxAppendBytes: 400,
+  maxUncommittedBytes: 100_000,
+  maxUncommittedEntries: 1000,
 };
 
 export function identityOf(id: NodeId, incarnation = `i${id}`, bootId = `b${id}`): NodeIdentity {
@@ -69,7 +73,7 @@ export function membersOf(
 }
 
 /** Where the terms of a log begin. */
-export function runsOf(records: readonly RecordOutline[]): readonly TermRun[] {
+export function runsOf(records: readonly RecordMetadata[]): readonly TermRun[] {
   return records
     .filter(({ term }, at) => records[at - 1]?.term !== term)
     .map(({ firstIndex, term }) => ({ firstIndex, term }));
@@ -140,11 +144,11 @@ export class TestNode {
       hardState: this.hard,
       baseIndex,
       baseTerm,
-      runs: runsOf(this.durableLog),
+      termRuns: runsOf(this.durableLog),
       lastIndex: this.durableLog.at(-1)?.lastIndex ?? baseIndex,
       configurations: [configuration, ...configurations],
       commitIndex: baseIndex,
-      voteFromCommitIndex: 0,
+      minCommitIndexToVote: 0,
       timings: TIMINGS,
       limits: LIMITS,
       seed: this.#seed + this.boots,

@@ -7,23 +7,23 @@ export function renderMessage(m: RaftMessage): string {
   const head = `${m.type} t${m.term} r${m.round}`;
   switch (m.type) {
     case "preVote":
-      return `${head} last ${m.lastIndex}/${m.lastTerm}`;
+      return `${head} last ${m.lastLogIndex}/${m.lastLogTerm}`;
     case "vote":
-      return `${head} last ${m.lastIndex}/${m.lastTerm}${m.ordered ? " ordered" : ""}`;
+      return `${head} last ${m.lastLogIndex}/${m.lastLogTerm}${m.isLeadershipTransfer ? " ordered" : ""}`;
     case "preVoteReply":
     case "voteReply":
-      return `${head} ${m.answer}`;
+      return `${head} ${m.result}`;
     case "append": {
       const records = m.records.map(
         (r) => `${r.firstIndex}${r.lastIndex > r.firstIndex ? `-${r.lastIndex}` : ""}/${r.term}`,
       );
-      return `${head} prev ${m.prevIndex}/${m.prevTerm} [${records.join(" ")}] commit ${m.commitIndex}`;
+      return `${head} prev ${m.prevLogIndex}/${m.prevLogTerm} [${records.join(" ")}] commit ${m.leaderCommit}`;
     }
     case "appendReply":
       if (m.result === "matched") return `${head} matched ${m.matchIndex}`;
-      return `${head} ${m.result} at ${m.prevIndex} hint ${m.hintIndex}/${m.hintTerm}`;
+      return `${head} ${m.result} at ${m.prevLogIndex} hint ${m.hintIndex}/${m.hintTerm}`;
     case "heartbeat":
-      return `${head} commit ${m.commitIndex}`;
+      return `${head} commit ${m.leaderCommit}`;
     case "heartbeatReply":
       return `${head} durable ${m.durableIndex} commit ${m.commitIndex}`;
     case "lostData":
@@ -31,6 +31,6 @@ export function renderMessage(m: RaftMessage): string {
     case "timeoutNow":
       return head;
     case "installSnapshot":
-      return `${head} last ${m.lastIndex}/${m.lastTerm}`;
+      return `${head} last ${m.lastIncludedIndex}/${m.lastIncludedTerm}`;
   }
 }

@@ -63,7 +63,14 @@ export class Cluster extends CalmCluster {
       const core = process?.member?.core;
       const end = ended === null ? "" : ` ended: ${JSON.stringify(ended)}`;
       if (core === undefined) return `node ${id} ${running ? "is no member" : "is down"}${end}`;
-      const { role, term, leader, commitIndex, lastIndex, mute } = core.status();
+      const {
+        role,
+        term,
+        leader,
+        commitIndex,
+        lastIndex,
+        votingDisabledReason: mute,
+      } = core.status();
       const says = mute === null ? "" : ` mute: ${mute}`;
       return `node ${id} ${role} term ${term} leader ${leader} commit ${commitIndex}/${lastIndex}${says}`;
     });

@@ -268,7 +268,7 @@ export class Healer {
     const configuration = this.#evidence.committed.tip?.configuration ?? null;
     if (configuration === null) return true;
     const here = this.#members().filter(
-      ({ process }) => process?.member?.core.status().mute === null,
+      ({ process }) => process?.member?.core.status().votingDisabledReason === null,
     );
     const isHere = (member: Member): boolean => here.some(({ id }) => id === member.id);
     const joining = configuration.members.filter(({ role }) => role === "joining");

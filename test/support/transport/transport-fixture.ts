@@ -19,12 +19,12 @@ export function seededEntropy(seed: number): Entropy {
 
 export const heartbeat = (round: number): Frame => ({
   type: "raft",
-  message: { type: "heartbeat", term: 3, round, commitIndex: 9 },
+  message: { type: "heartbeat", term: 3, round, leaderCommit: 9 },
 });
 
 /** Records for a follower, as many bytes as you like. */
 export function append(prevIndex: number, bytes: Uint8Array): Frame {
-  const at = { term: 3, round: 1, prevIndex, prevTerm: 2, commitIndex: 4 };
+  const at = { term: 3, round: 1, prevLogIndex: prevIndex, prevLogTerm: 2, leaderCommit: 4 };
   return { type: "raft", message: { type: "append", ...at, records: [] }, prevChecksum: 77, bytes };
 }
 

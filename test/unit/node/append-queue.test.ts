@@ -236,7 +236,7 @@ function leader(disk = new MemoryDisk(), firstIndex = 1) {
   const { log } = open(disk, LOG_LIMITS);
   const core = {
     commitIndex: Infinity,
-    holdersOf: () => [],
+    persistedOn: () => [],
     propose: (entries: number) => ({ ok: true, firstIndex: log.lastIndex + 1, term: 1, entries }),
   };
   const machines = { isShort: () => false, timeMs: () => 1 };

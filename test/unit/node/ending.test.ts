@@ -83,7 +83,7 @@ const breaks: readonly (readonly [string, Break])[] = [
   [
     "a write ends",
     ({ member }, client) => {
-      Object.assign(member!.core, { writeDone: broken });
+      Object.assign(member!.core, { reportLogWriteDone: broken });
       return client.send("x");
     },
   ],

@@ -28,7 +28,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   const who = { cluster: CLUSTER, id, incarnation, founders: [1, 2, 3] };
   const formation = new Formation({ ...who, record: member ? RECORD : null, member });
   const identity = { founding: null, foundedMs: 0, member, children: [] };
-  const core = { configuration: own, reportLeftOut: () => {} };
+  const core = { configuration: own, reportRemoved: () => {} };
   const parts = {
     options: { key: KEY, timings: DEFAULT_TIMINGS },
     self: who,

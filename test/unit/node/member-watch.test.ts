@@ -175,7 +175,7 @@ it("a disk that lost what its node had acknowledged is told by that node and by 
   const told = { type: "does not vote", peer: { id: 3 }, lostData: true };
   expect(new Stage(1, { peers: [progress(3, 0, "lost data")] }).facts(0)).toMatchObject([told]);
   const mute = "this disk lost entry 5";
-  expect(new Stage(3, { mute, lostData: true }).facts(0)).toMatchObject([
+  expect(new Stage(3, { votingDisabledReason: mute, hasLostData: true }).facts(0)).toMatchObject([
     { ...told, reason: mute },
   ]);
 });

@@ -14,7 +14,7 @@ import {
   NO_CLIENT,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
-import type { AppendOrder } from "../../../src/raft/types.ts";
+import type { AppendAction } from "../../../src/raft/types.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import {
@@ -56,14 +56,14 @@ const chainOf = (bytes: Uint8Array): number =>
 function follower(
   held: readonly Uint8Array[],
   terms: readonly number[],
-  order: AppendOrder | null,
+  order: AppendAction | null,
 ) {
   const stepped: { message: RaftMessage; differsAt: number | null | undefined }[] = [];
   const done: string[] = [];
   const core = {
     lastIndex: held.length,
     commitIndex: held.length,
-    termsKnown: true,
+    areTermsKnown: true,
     termAt: (index: number) => (index === 0 ? 0 : terms[index - 1]),
     step(_: unknown, message: RaftMessage, __: number, differsAt?: number | null) {
       stepped.push({ message, differsAt });
@@ -114,8 +114,8 @@ const first = record(1, 1, "one", SEED);
 const second = record(2, 1, "two", chainOf(first));
 const otherSecond = record(2, 1, "other", chainOf(first));
 const third = record(3, 2, "three", chainOf(second));
-const KEEP_ALL: AppendOrder = { truncateFrom: null, appendFrom: 1, install: false };
-const TRUNCATES: AppendOrder = { truncateFrom: 2, appendFrom: 2, install: false };
+const KEEP_ALL: AppendAction = { truncateFrom: null, appendFrom: 1, installSnapshot: false };
+const TRUNCATES: AppendAction = { truncateFrom: 2, appendFrom: 2, installSnapshot: false };
 
 describe("a follower's append", () => {
   it("hands the core the outline of the records, and a configuration's members", () => {
@@ -180,7 +180,7 @@ describe("a node that remembers wrong terms", () => {
 
   it("truncates all the same while damage hides entries: their terms are a guess", () => {
     const world = follower([first, second, third], [1, 1, 1], TRUNCATES);
-    Object.assign(world.core, { termsKnown: false });
+    Object.assign(world.core, { areTermsKnown: false });
     take(world, append(1, 1, chainOf(first), [second, third]));
     expect(world.done[0]).toBe(`truncate 2 behind ${chainOf(first)}`);
   });
@@ -189,8 +189,8 @@ describe("a node that remembers wrong terms", () => {
     const held = [first, second, third];
     const wrong = (terms: readonly number[], fromIndex: number) => () => {
       const { core, log } = follower(held, terms, null);
-      const leads = Object.assign(core, { role: "leader", term: 2, sent: () => {} });
-      const order = { to: 2, term: 2, round: 7, fromIndex, bytesMax: 1_024, commitIndex: 1 };
+      const leads = Object.assign(core, { role: "leader", term: 2, reportSent: () => {} });
+      const order = { to: 2, term: 2, round: 7, fromIndex, maxBytes: 1_024, commitIndex: 1 };
       const parts = { core: leads, log };
       new Replication(parts as unknown as MemberParts).fulfilSendOrder(order, undefined, 5);
     };
@@ -206,7 +206,7 @@ describe("a node that remembers wrong terms", () => {
 });
 
 describe("a leader's send order", () => {
-  const order = { to: 2, term: 2, round: 7, fromIndex: 2, bytesMax: 1 << 20, commitIndex: 1 };
+  const order = { to: 2, term: 2, round: 7, fromIndex: 2, maxBytes: 1 << 20, commitIndex: 1 };
 
   /** What follows from it: the frames, what the core is told, and what was read of the log. */
   function fulfil(change = {}, { term = 2, datagramBytes = 1_200, isMet = true } = {}) {
@@ -216,7 +216,7 @@ describe("a leader's send order", () => {
         role: "leader",
         term,
         termAt: () => 1,
-        sent: (...sent: unknown[]) => told.push(sent),
+        reportSent: (...sent: unknown[]) => told.push(sent),
       },
       log: {
         lastIndex: 3,
@@ -240,7 +240,7 @@ describe("a leader's send order", () => {
 
   it("becomes one frame, and the core learns what really went out", () => {
     const { told, frames } = fulfil();
-    const message = { prevIndex: 1, prevTerm: 1, round: 7 };
+    const message = { prevLogIndex: 1, prevLogTerm: 1, round: 7 };
     expect(frames).toMatchObject([{ type: "raft", prevChecksum: 9, message, bytes: second }]);
     expect(told).toEqual([[2, 2, 1, 2, second.length, 5]]);
   });
@@ -260,7 +260,7 @@ describe("a leader's send order", () => {
 
   it("beyond the log becomes an empty probe with the chain at prevIndex", () => {
     const { told, frames } = fulfil({ fromIndex: 4 });
-    expect(frames).toMatchObject([{ prevChecksum: 77, message: { prevIndex: 3 } }]);
+    expect(frames).toMatchObject([{ prevChecksum: 77, message: { prevLogIndex: 3 } }]);
     expect(told).toEqual([[2, 2, 3, 3, 0, 5]]);
   });
 
@@ -324,7 +324,7 @@ describe("the comparison of committed chains", () => {
 function ageOf({ frame }: Sent): "old" | "new" | null {
   if (frame.type !== "raft" || frame.message.type !== "append") return null;
   if (frame.bytes?.length === 0) return null;
-  return frame.message.prevIndex < frame.message.commitIndex ? "old" : "new";
+  return frame.message.prevLogIndex < frame.message.leaderCommit ? "old" : "new";
 }
 
 it("sends a follower that is behind its old records last", () => {
@@ -396,7 +396,7 @@ it("a term or a round that no cluster reaches is dropped before anybody counts o
   const world = new MemberWorld(new Rolls(1));
   const { core } = world.part(2).member;
   const termAfter = (term: number, round: number): number => {
-    const message = { type: "heartbeat", term, round, commitIndex: 0 } as const;
+    const message = { type: "heartbeat", term, round, leaderCommit: 0 } as const;
     world.deliver({ from: 1, to: 2, frame: { type: "raft", message } });
     return core.term;
   };

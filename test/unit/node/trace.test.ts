@@ -5,31 +5,31 @@ import { coreEventLine, formatMessage, MessageTrace } from "../../../src/node/tr
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 
 const at = { term: 3, round: 1 } as const;
-const heartbeat = { type: "heartbeat", ...at, commitIndex: 39 } as const;
+const heartbeat = { type: "heartbeat", ...at, leaderCommit: 39 } as const;
 
 describe("formatMessage", () => {
-  const last = { lastIndex: 7, lastTerm: 2 };
-  const indexes = { prevIndex: 9, matchIndex: 8, hintIndex: 4, hintTerm: 1, durableIndex: 5 };
+  const last = { lastLogIndex: 7, lastLogTerm: 2 };
+  const indexes = { prevLogIndex: 9, matchIndex: 8, hintIndex: 4, hintTerm: 1, durableIndex: 5 };
   const reply = { type: "appendReply", ...at, ...indexes } as const;
 
   it.each<[string, RaftMessage]>([
     ["PreVote  term=3 lastLogIndex=7 lastLogTerm=2", { type: "preVote", ...at, ...last }],
     [
       "RequestVote  term=3 lastLogIndex=7 lastLogTerm=2",
-      { type: "vote", ...at, ...last, ordered: false },
+      { type: "vote", ...at, ...last, isLeadershipTransfer: false },
     ],
-    ["RequestVote reply  term=3 voteGranted=true", { type: "voteReply", ...at, answer: "granted" }],
+    ["RequestVote reply  term=3 voteGranted=true", { type: "voteReply", ...at, result: "granted" }],
     [
       "RequestVote reply  term=3 voteGranted=false",
-      { type: "voteReply", ...at, answer: "refused" },
+      { type: "voteReply", ...at, result: "rejected" },
     ],
     [
       "PreVote reply  term=3 voteGranted=false (the voter still has a leader, or is abstaining)",
-      { type: "preVoteReply", ...at, answer: "withheld", askedTerm: 3 },
+      { type: "preVoteReply", ...at, result: "deferred", requestTerm: 3 },
     ],
     [
       "AppendEntries  term=3 prevLogIndex=7 prevLogTerm=2 entries=[] leaderCommit=6",
-      { type: "append", ...at, prevIndex: 7, prevTerm: 2, commitIndex: 6, records: [] },
+      { type: "append", ...at, prevLogIndex: 7, prevLogTerm: 2, leaderCommit: 6, records: [] },
     ],
     ["AppendEntries reply  term=3 success=true matchIndex=8", { ...reply, result: "matched" }],
     [
@@ -38,7 +38,13 @@ describe("formatMessage", () => {
     ],
     [
       "InstallSnapshot  term=3 lastIncludedIndex=7 lastIncludedTerm=2",
-      { type: "installSnapshot", ...at, ...last, configuration: { index: 0, members: [] } },
+      {
+        type: "installSnapshot",
+        ...at,
+        lastIncludedIndex: 7,
+        lastIncludedTerm: 2,
+        configuration: { index: 0, members: [] },
+      },
     ],
     ["TimeoutNow  term=3", { type: "timeoutNow", ...at }],
   ])("uses the names of the paper: %s", (line, message) => {
@@ -58,8 +64,14 @@ describe("MessageTrace", () => {
     expect(trace.line(2, 1, heartbeat)).not.toBeNull();
     expect(trace.line(2, 1, { ...heartbeat, round: 2 })).toBeNull();
     expect(trace.line(2, 3, heartbeat)).not.toBeNull();
-    expect(trace.line(2, 1, { ...heartbeat, commitIndex: 40 })).not.toBeNull();
-    const preVote = { type: "preVote", term: 4, round: 1, lastIndex: 1, lastTerm: 1 } as const;
+    expect(trace.line(2, 1, { ...heartbeat, leaderCommit: 40 })).not.toBeNull();
+    const preVote = {
+      type: "preVote",
+      term: 4,
+      round: 1,
+      lastLogIndex: 1,
+      lastLogTerm: 1,
+    } as const;
     expect(trace.line(2, 1, preVote)).toBe(trace.line(2, 1, preVote));
   });
 });

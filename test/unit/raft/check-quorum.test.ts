@@ -17,7 +17,7 @@ describe("check-quorum", () => {
     const solo = new Solo().lead();
     solo.autoDisk = false;
     solo.core.propose(1, 100);
-    const write = solo.core.writeStarted();
+    const write = solo.core.reportLogWriteStarted();
     const heartbeats = (4 * TIMINGS.electionMaxMs) / TIMINGS.heartbeatMs;
     for (let i = 0; i < heartbeats; i++) {
       expect(solo.core.role).toBe("leader");
@@ -29,7 +29,7 @@ describe("check-quorum", () => {
     expect(reason).toBe("this node's disk has not completed a write for 2400 ms");
     solo.pass(5 * TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("follower");
-    solo.core.writeDone(write, solo.nowMs);
+    solo.core.reportLogWriteDone(write, solo.nowMs);
     solo.pass(1);
     expect(solo.core.role).toBe("pre-candidate");
   });

@@ -29,7 +29,7 @@ describe("§5.4.2 commitment", () => {
     solo.autoDisk = false;
     solo.pass(0);
     const hardWrite = solo.hardWrites.pop();
-    solo.core.hardStateDone(hardWrite?.writeId ?? 0, solo.nowMs);
+    solo.core.reportHardStateWriteDone(hardWrite?.writeId ?? 0, solo.nowMs);
     expect(solo.core.role).toBe("leader");
     return solo;
   }
@@ -37,16 +37,20 @@ describe("§5.4.2 commitment", () => {
   it("a no-op that the node has not appended yet is gone when another leads", () => {
     const { core, nowMs } = justElected();
     core.step(identityOf(2), heartbeat(9, 0), nowMs);
-    expect([core.role, core.lastIndex, core.takeReady().own]).toEqual(["follower", 0, null]);
+    expect([core.role, core.lastIndex, core.takeReady().internalEntry]).toEqual([
+      "follower",
+      0,
+      null,
+    ]);
   });
 
   it("a no-op that the node has not appended yet is not in its batch", () => {
     const solo = justElected();
     expect(solo.core.propose(1, 1)).toMatchObject({ ok: false, reason: "busy" });
-    solo.core.writeDone(solo.core.writeStarted(), solo.nowMs);
+    solo.core.reportLogWriteDone(solo.core.reportLogWriteStarted(), solo.nowMs);
     expect([solo.core.durableIndex, solo.core.commitIndex]).toEqual([0, 0]);
     solo.settle();
-    solo.core.writeDone(solo.core.writeStarted(), solo.nowMs);
+    solo.core.reportLogWriteDone(solo.core.reportLogWriteStarted(), solo.nowMs);
     expect([solo.core.durableIndex, solo.core.commitIndex]).toEqual([1, 1]);
   });
 });
@@ -82,7 +86,7 @@ describe("receipts", () => {
     const solo = new Solo({ learners: [4] }).lead();
     solo.ack(3, 1);
     solo.ack(4, 1);
-    expect(solo.core.holdersOf(1)).toEqual([1, 3]);
+    expect(solo.core.persistedOn(1)).toEqual([1, 3]);
   });
 });
 
@@ -93,7 +97,7 @@ describe("divergence on committed ground", () => {
       { result: "diverged", matchIndex: 2 },
     ]);
     expect(solo.order).toBeNull();
-    expect([solo.core.lastIndex, solo.core.status().mute]).toEqual([
+    expect([solo.core.lastIndex, solo.core.status().votingDisabledReason]).toEqual([
       3,
       expect.stringContaining("index 2"),
     ]);
@@ -108,7 +112,7 @@ describe("divergence on committed ground", () => {
       { result: "diverged", matchIndex: 2 },
     ]);
     solo.nowMs += 1000;
-    expect(solo.step(3, vote(9, 9, 9))).toMatchObject([{ answer: "refused" }]);
+    expect(solo.step(3, vote(9, 9, 9))).toMatchObject([{ result: "rejected" }]);
     const leader = new Solo().lead();
     leader.ack(2, 1, { result: "diverged" });
     expect(leader.core.status().peers[0]?.state).toBe("diverged");

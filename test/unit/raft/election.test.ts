@@ -28,7 +28,7 @@ describe("§5.1 terms", () => {
     ]);
     expect(solo.step(2, heartbeat(3, 0))).toMatchObject([{ type: "heartbeatReply", term: 4 }]);
     expect(solo.step(2, vote(3, 9, 3))).toMatchObject([
-      { type: "voteReply", term: 4, answer: "refused" },
+      { type: "voteReply", term: 4, result: "rejected" },
     ]);
     expect(solo.core.leader).toBeNull();
     expect(solo.core.lastIndex).toBe(0);
@@ -64,13 +64,13 @@ describe("§5.2 leader election", () => {
 describe("§5.4.1 election restriction", () => {
   it.each([
     ["a later last term wins, however short the log", vote(9, 1, 6), "granted"],
-    ["an earlier last term loses, however long the log", vote(9, 99, 4), "refused"],
+    ["an earlier last term loses, however long the log", vote(9, 99, 4), "rejected"],
     ["with equal last terms a longer log wins", vote(9, 4, 5), "granted"],
     ["an equal log wins", vote(9, 3, 5), "granted"],
-    ["with equal last terms a shorter log loses", vote(9, 2, 5), "refused"],
+    ["with equal last terms a shorter log loses", vote(9, 2, 5), "rejected"],
   ])("%s", (_, request, answer) => {
     const solo = new Solo({ log: [1, 5, 5] });
-    expect(solo.step(2, request)).toMatchObject([{ type: "voteReply", answer, term: 9 }]);
+    expect(solo.step(2, request)).toMatchObject([{ type: "voteReply", result: answer, term: 9 }]);
   });
 });
 
@@ -78,11 +78,11 @@ describe("thesis §9.6 pre-vote", () => {
   it("is refused with the own term, which the asker adopts", () => {
     const solo = new Solo({ term: 8 });
     expect(solo.step(2, preVote(6, 0, 0))).toMatchObject([
-      { answer: "refused", term: 8, askedTerm: 6 },
+      { result: "rejected", term: 8, requestTerm: 6 },
     ]);
     const asker = new Solo({ term: 5 });
     asker.pass(TIMINGS.electionMaxMs);
-    asker.step(2, { type: "preVoteReply", term: 8, round: 1, answer: "refused", askedTerm: 6 });
+    asker.step(2, { type: "preVoteReply", term: 8, round: 1, result: "rejected", requestTerm: 6 });
     expect([asker.core.role, asker.core.term]).toEqual(["follower", 8]);
   });
 
@@ -116,18 +116,18 @@ describe("thesis §4.2.3 withheld votes", () => {
   it("while a leader is alive neither vote nor pre-vote is given and no term adopted", () => {
     const solo = new Solo();
     solo.step(2, heartbeat(1, 0));
-    expect(solo.step(3, preVote(2, 9, 9))).toMatchObject([{ answer: "withheld" }]);
-    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ answer: "withheld", term: 1 }]);
+    expect(solo.step(3, preVote(2, 9, 9))).toMatchObject([{ result: "deferred" }]);
+    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ result: "deferred", term: 1 }]);
     expect([solo.core.term, solo.core.leader]).toEqual([1, 2]);
     solo.nowMs += TIMINGS.electionMinMs;
-    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ answer: "granted", term: 2 }]);
+    expect(solo.step(3, vote(2, 9, 9))).toMatchObject([{ result: "granted", term: 2 }]);
   });
 
   it("the leader itself is believed when it campaigns: it leads no more", () => {
     const solo = new Solo();
     solo.step(2, heartbeat(1, 0));
     expect(solo.step(identityOf(2, "i2", "b2-again"), preVote(2, 9, 9))).toMatchObject([
-      { answer: "granted" },
+      { result: "granted" },
     ]);
   });
 });
@@ -135,25 +135,25 @@ describe("thesis §4.2.3 withheld votes", () => {
 describe("who answers and who campaigns", () => {
   it("a learner answers by its term and log, and never campaigns", () => {
     const solo = new Solo({ id: 4, learners: [4] });
-    expect(solo.step(2, vote(1, 0, 0))).toMatchObject([{ answer: "granted" }]);
+    expect(solo.step(2, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
     solo.pass(10 * TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("follower");
   });
 
   it("a candidate that this node's configuration does not know is answered all the same", () => {
-    expect(new Solo().step(9, vote(1, 0, 0))).toMatchObject([{ answer: "granted" }]);
+    expect(new Solo().step(9, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
   });
 
   it("a damaged node follows and acknowledges, but neither votes nor campaigns until the damage is passed", () => {
-    const solo = new Solo({ log: [1, 1], voteFromCommitIndex: 2 });
-    expect(solo.core.status().mute).toMatch(/corrupt/);
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ answer: "refused", term: 2 }]);
+    const solo = new Solo({ log: [1, 1], minCommitIndexToVote: 2 });
+    expect(solo.core.status().votingDisabledReason).toMatch(/corrupt/);
+    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected", term: 2 }]);
     solo.pass(TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("follower");
     expect(solo.step(3, append(3, 2, 1, [3], 3))).toMatchObject([
       { result: "matched", matchIndex: 3 },
     ]);
-    expect(solo.core.status().mute).toBeNull();
+    expect(solo.core.status().votingDisabledReason).toBeNull();
     solo.pass(TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("pre-candidate");
   });
@@ -162,15 +162,21 @@ describe("who answers and who campaigns", () => {
     const founding = { index: 0, members: membersOf([1, 2, 3, 4, 5]) };
     const later = { index: 1, members: membersOf([1, 2, 3, 4]) };
     const configurations = [founding];
-    const solo = new Solo({ configurations, membersKnown: false, runs: [], lastIndex: 1, term: 1 });
+    const solo = new Solo({
+      configurations,
+      isMembershipKnown: false,
+      termRuns: [],
+      lastIndex: 1,
+      term: 1,
+    });
     const { core } = solo;
     solo.pass(TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
-    expect(solo.step(2, vote(2, 9, 2))).toMatchObject([{ answer: "refused", term: 2 }]);
-    core.logRepaired([{ firstIndex: 1, term: 1 }], [founding, later], false);
+    expect(solo.step(2, vote(2, 9, 2))).toMatchObject([{ result: "rejected", term: 2 }]);
+    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [founding, later], false);
     solo.settle();
     expect([core.termAt(1), core.configuration]).toEqual([1, later]);
-    expect(core.status().mute).toBeNull();
+    expect(core.status().votingDisabledReason).toBeNull();
     solo.pass(TIMINGS.electionMaxMs);
     expect(core.role).toBe("pre-candidate");
     expect(solo.lastTo(4, "preVote")).toBeDefined();
@@ -182,12 +188,12 @@ describe("who answers and who campaigns", () => {
     const { core } = solo;
     solo.pass(TIMINGS.electionMaxMs);
     expect(core.role).toBe("pre-candidate");
-    core.logDamaged(true);
+    core.reportLogCorrupt(true);
     expect(core.role).toBe("follower");
     solo.pass(10 * TIMINGS.electionMaxMs);
     expect(core.role).toBe("follower");
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ answer: "refused" }]);
-    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
+    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
+    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
     solo.pass(2 * TIMINGS.electionMaxMs);
     expect(core.role).not.toBe("follower");
   });
@@ -198,19 +204,19 @@ describe("who answers and who campaigns", () => {
       { firstIndex: 1, term: 1 },
       { firstIndex: 4, term: 2 },
     ];
-    const solo = new Solo({ membersKnown: false, runs, lastIndex: 4, term: 2 });
+    const solo = new Solo({ isMembershipKnown: false, termRuns: runs, lastIndex: 4, term: 2 });
     solo.step(2, append(3, 1, 1, [recordOf(2, 1, 4)]));
-    expect(solo.order).toEqual({ truncateFrom: 2, appendFrom: 2, install: false });
+    expect(solo.order).toEqual({ truncateFrom: 2, appendFrom: 2, installSnapshot: false });
     expect([solo.core.termAt(4), solo.core.lastIndex]).toEqual([1, 4]);
   });
 
   it("a damaged node votes again once it is whole, though nobody can tell it a commit index", () => {
-    const solo = new Solo({ log: [1, 1], voteFromCommitIndex: 2 });
+    const solo = new Solo({ log: [1, 1], minCommitIndexToVote: 2 });
     const { core } = solo;
-    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], false);
-    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ answer: "refused" }]);
-    core.logRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
-    expect(solo.step(2, vote(3, 2, 1))).toMatchObject([{ answer: "granted" }]);
+    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], false);
+    expect(solo.step(2, vote(2, 2, 1))).toMatchObject([{ result: "rejected" }]);
+    core.reportLogRepaired([{ firstIndex: 1, term: 1 }], [core.configuration], true);
+    expect(solo.step(2, vote(3, 2, 1))).toMatchObject([{ result: "granted" }]);
   });
 });
 
@@ -225,11 +231,11 @@ describe("the longest silence of a leader", () => {
     ] as const) {
       solo.nowMs += ms;
       solo.step(2, heartbeat(1, 0));
-      expect(solo.core.status().longestSilenceMs).toBe(longestMs);
+      expect(solo.core.status().longestContactGapMs).toBe(longestMs);
     }
     solo.nowMs += 70;
     solo.step(3, heartbeat(2, 0));
-    expect(solo.core.status().longestSilenceMs).toBe(0);
+    expect(solo.core.status().longestContactGapMs).toBe(0);
   });
 
   it("counts one in which an election was tried and not wanted by the others", () => {
@@ -239,6 +245,6 @@ describe("the longest silence of a leader", () => {
     expect(solo.core.role).toBe("pre-candidate");
     solo.pass(20);
     solo.step(2, heartbeat(1, 0));
-    expect(solo.core.status().longestSilenceMs).toBe(TIMINGS.electionMaxMs + 20);
+    expect(solo.core.status().longestContactGapMs).toBe(TIMINGS.electionMaxMs + 20);
   });
 });

@@ -14,9 +14,9 @@ function five(): Inflight {
 
 function takeDue(inflight: Inflight, round: number): number[] {
   const taken: number[] = [];
-  for (let due = inflight.nextDue(); due !== null; due = inflight.nextDue()) {
+  for (let due = inflight.nextLost(); due !== null; due = inflight.nextLost()) {
     taken.push(due.firstIndex);
-    inflight.sentAgain(due.firstIndex, due.firstIndex, due.bytes, round++);
+    inflight.markRetransmitted(due.firstIndex, due.firstIndex, due.bytes, round++);
   }
   return taken;
 }
@@ -25,10 +25,10 @@ describe("what is in flight", () => {
   it("is due again when a gap shows that what an older reply verified is not there", () => {
     const inflight = five();
     // The process before this one had all of it in memory; its reply came late.
-    inflight.heard(15, 5, false);
-    expect(inflight.firstUnknownBytes).toBeNull();
+    inflight.handleReply(15, 5, false);
+    expect(inflight.firstUnconfirmedBytes).toBeNull();
     inflight.push(6, 6, 100, 16);
-    inflight.heard(16, 2, true);
+    inflight.handleReply(16, 2, true);
     expect(takeDue(inflight, 20)).toEqual([3, 4, 5]);
     expect(inflight.bytes).toBe(600);
   });
@@ -45,7 +45,7 @@ describe("what is in flight", () => {
         expect(queue.bytes).toBe(bytesOf(index - 2) + bytesOf(index - 1) + bytesOf(index));
       }
     }
-    inflight.heard(3_000, 2_997, true);
+    inflight.handleReply(3_000, 2_997, true);
     expect(takeDue(inflight, 3_001)).toEqual([2_998, 2_999]);
   });
 
@@ -53,11 +53,11 @@ describe("what is in flight", () => {
     const inflight = new Inflight();
     inflight.pushVerified(1, 4, 10);
     inflight.push(5, 5, 100, 11);
-    inflight.heard(11, 0, true);
-    expect(inflight.nextDue()).toMatchObject({ firstIndex: 1, bytes: 0 });
-    inflight.sentAgain(1, 2, 50, 12);
-    expect(inflight.nextDue()).toMatchObject({ firstIndex: 3, bytes: 0 });
-    inflight.sentAgain(3, 4, 60, 13);
+    inflight.handleReply(11, 0, true);
+    expect(inflight.nextLost()).toMatchObject({ firstIndex: 1, bytes: 0 });
+    inflight.markRetransmitted(1, 2, 50, 12);
+    expect(inflight.nextLost()).toMatchObject({ firstIndex: 3, bytes: 0 });
+    inflight.markRetransmitted(3, 4, 60, 13);
     expect(inflight.bytes).toBe(210);
     inflight.dropThrough(5);
     expect(inflight.bytes).toBe(0);
@@ -65,22 +65,22 @@ describe("what is in flight", () => {
 
   it("is not due once it is acknowledged", () => {
     const inflight = five();
-    inflight.heard(15, 0, true);
+    inflight.handleReply(15, 0, true);
     inflight.dropThrough(3);
     expect(takeDue(inflight, 20)).toEqual([4]);
     inflight.dropThrough(5);
-    expect([inflight.isEmpty, inflight.bytes, inflight.nextDue()]).toEqual([true, 0, null]);
+    expect([inflight.isEmpty, inflight.bytes, inflight.nextLost()]).toEqual([true, 0, null]);
   });
 
   it("that went out in part leaves the rest due", () => {
     const inflight = new Inflight();
     inflight.push(1, 10, 1_000, 1);
-    inflight.retryFirst();
-    inflight.sentAgain(1, 4, 400, 2);
-    expect(inflight.nextDue()).toMatchObject({ firstIndex: 5, bytes: 600 });
-    inflight.sentAgain(5, 10, 600, 3);
-    inflight.heard(4, 4, false);
-    expect(inflight.nextDue()).toMatchObject({ firstIndex: 5, bytes: 600 });
+    inflight.markFirstUnconfirmedLost();
+    inflight.markRetransmitted(1, 4, 400, 2);
+    expect(inflight.nextLost()).toMatchObject({ firstIndex: 5, bytes: 600 });
+    inflight.markRetransmitted(5, 10, 600, 3);
+    inflight.handleReply(4, 4, false);
+    expect(inflight.nextLost()).toMatchObject({ firstIndex: 5, bytes: 600 });
     expect(inflight.bytes).toBe(1_000);
   });
 
@@ -110,7 +110,7 @@ function deliverAll(seed: number, count: number, loss: number, keeps: boolean): 
     if (isGap && keeps) early.add(index);
     if (index === end + 1) end += 1;
     while (early.delete(end + 1)) end += 1;
-    if (random() >= loss) inflight.heard(round, end, isGap);
+    if (random() >= loss) inflight.handleReply(round, end, isGap);
   };
   for (let index = 1; index <= count; index++) {
     inflight.push(index, index, 1, ++round);
@@ -118,12 +118,12 @@ function deliverAll(seed: number, count: number, loss: number, keeps: boolean): 
   }
   for (let turn = 0; turn < 10_000; turn++) {
     if (end === count) return sendings;
-    const due = inflight.nextDue();
+    const due = inflight.nextLost();
     if (due === null) {
-      inflight.retryFirst();
+      inflight.markFirstUnconfirmedLost();
       continue;
     }
-    inflight.sentAgain(due.firstIndex, due.firstIndex, 1, ++round);
+    inflight.markRetransmitted(due.firstIndex, due.firstIndex, 1, ++round);
     deliver(due.firstIndex);
   }
   throw new Error(`seed ${seed}: not delivered`);

@@ -24,7 +24,7 @@ describe("votes and elections", () => {
     expect(solo.finishHardWrite()).toEqual([]);
     expect(solo.hardWrites[0]?.hardState).toMatchObject({ term: 2, votedFor: { id: 3 } });
     expect(solo.finishHardWrite()).toMatchObject([
-      { type: "voteReply", term: 2, answer: "granted" },
+      { type: "voteReply", term: 2, result: "granted" },
     ]);
   });
 
@@ -36,18 +36,18 @@ describe("votes and elections", () => {
     solo.pass(TIMINGS.electionMaxMs);
     solo.answerLast(2, "preVote");
     expect([solo.core.role, solo.core.term]).toEqual(["candidate", 6]);
-    solo.step(2, { type: "voteReply", term: 5, round: old?.round ?? 0, answer: "granted" });
-    solo.step(2, { type: "voteReply", term: 5, round: solo.lastRound(), answer: "granted" });
-    solo.step(2, { type: "voteReply", term: 6, round: old?.round ?? 0, answer: "granted" });
+    solo.step(2, { type: "voteReply", term: 5, round: old?.round ?? 0, result: "granted" });
+    solo.step(2, { type: "voteReply", term: 5, round: solo.lastRound(), result: "granted" });
+    solo.step(2, { type: "voteReply", term: 6, round: old?.round ?? 0, result: "granted" });
     expect(solo.core.role).toBe("candidate");
   });
 
   it("the same candidate may ask again and gets the same answer", () => {
     const solo = new Solo();
     for (let i = 0; i < 3; i++)
-      expect(solo.step(2, vote(1, 0, 0))).toMatchObject([{ answer: "granted" }]);
+      expect(solo.step(2, vote(1, 0, 0))).toMatchObject([{ result: "granted" }]);
     expect(solo.step(identityOf(2, "i2", "other"), vote(1, 0, 0))).toMatchObject([
-      { answer: "refused" },
+      { result: "rejected" },
     ]);
   });
 });
@@ -101,10 +101,16 @@ describe("membership and identity", () => {
     const solo = new Solo({ voters: [1, 2, 3] });
     solo.pass(TIMINGS.electionMaxMs);
     const wiped = identityOf(2, "wiped", "b9");
-    solo.step(wiped, { type: "preVoteReply", term: 1, round: 1, answer: "granted", askedTerm: 1 });
+    solo.step(wiped, {
+      type: "preVoteReply",
+      term: 1,
+      round: 1,
+      result: "granted",
+      requestTerm: 1,
+    });
     expect(solo.core.role).toBe("pre-candidate");
     solo.answerLast(3, "preVote");
-    solo.step(wiped, { type: "voteReply", term: 1, round: 2, answer: "granted" });
+    solo.step(wiped, { type: "voteReply", term: 1, round: 2, result: "granted" });
     expect(solo.core.role).toBe("candidate");
     solo.answerLast(3, "vote");
     solo.ack(wiped, 1);

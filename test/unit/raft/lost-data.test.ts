@@ -49,7 +49,7 @@ describe("the leader", () => {
     solo.ack(2, 2);
     expect(solo.core.commitIndex).toBe(1);
     // Committed, but one disk of three is all that is known to hold it.
-    expect(solo.core.holdersOf(1)).toEqual([]);
+    expect(solo.core.persistedOn(1)).toEqual([]);
   });
 
   it("takes no change of members that would need it", () => {
@@ -113,7 +113,7 @@ describe("the leader", () => {
 
   it("of a later term hears it from the member itself, and tells its next process", () => {
     const solo = leaderWith(0);
-    const reply = { result: "lost data", matchIndex: 7, prevIndex: 0, durableIndex: 0 } as const;
+    const reply = { result: "lost data", matchIndex: 7, prevLogIndex: 0, durableIndex: 0 } as const;
     expect(solo.ack(2, 7, reply)).toEqual([told(7, 1, solo.lastRound())]);
     expect(solo.core.commitIndex).toBe(0);
     const event = { type: "lostData", peer: 2, matchIndex: 7, durableIndex: 0 };
@@ -121,7 +121,7 @@ describe("the leader", () => {
     solo.pass(50);
     const round = solo.lastRound();
     const next = identityOf(2, "i2", "next");
-    solo.core.peerBooted(next, solo.nowMs);
+    solo.core.reportPeerRestarted(next, solo.nowMs);
     expect(solo.step(next, heard(round, 0))).toEqual([told(7, 1, round)]);
     expect(solo.core.status().peers[0]).toMatchObject({ state: "lost data", matchIndex: 0 });
   });
@@ -135,8 +135,8 @@ describe("a member that is told", () => {
     const event = { type: "lostData", peer: 2, matchIndex: 5, durableIndex: 3 };
     expect(solo.events.filter(({ type }) => type === "lostData")).toEqual([event]);
     expect(solo.core.status()).toMatchObject({
-      mute: "its disk lost entries 4 to 5, which it had acknowledged",
-      lostData: true,
+      votingDisabledReason: "its disk lost entries 4 to 5, which it had acknowledged",
+      hasLostData: true,
       lastIndex: 3,
     });
   });
@@ -148,8 +148,8 @@ describe("a member that is told", () => {
     expect(solo.core.role).toBe("follower");
     solo.pass(20 * TIMINGS.electionMaxMs);
     expect([solo.core.role, solo.core.term]).toEqual(["follower", 2]);
-    expect(solo.step(3, preVote(3, 9, 2))).toMatchObject([{ answer: "refused" }]);
-    expect(solo.step(3, vote(3, 9, 2))).toMatchObject([{ answer: "refused" }]);
+    expect(solo.step(3, preVote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
+    expect(solo.step(3, vote(3, 9, 2))).toMatchObject([{ result: "rejected" }]);
     expect(solo.core.status().votedFor).toBe(null);
   });
 
@@ -169,9 +169,9 @@ describe("a member that is told", () => {
     const solo = follower();
     solo.autoDisk = false;
     solo.step(1, append(2, 3, 1, [2]));
-    const write = solo.core.writeStarted();
+    const write = solo.core.reportLogWriteStarted();
     solo.step(1, told(6));
-    solo.core.writeDone(write, solo.nowMs);
+    solo.core.reportLogWriteDone(write, solo.nowMs);
     expect(solo.settle()).toEqual([]);
   });
 
@@ -187,7 +187,7 @@ describe("a member that is told", () => {
 
 describe("a member that is told wrongly", () => {
   function expectHonest(solo: Solo): void {
-    expect(solo.core.status()).toMatchObject({ mute: null, lostData: false });
+    expect(solo.core.status()).toMatchObject({ votingDisabledReason: null, hasLostData: false });
     expect(solo.events.filter(({ type }) => type === "lostData")).toEqual([]);
   }
 
@@ -216,11 +216,11 @@ describe("a member that is told wrongly", () => {
   });
 
   it("goes on when damage hides what it held: it knows that, and votes not before it is healed", () => {
-    for (const damage of [{ voteFromCommitIndex: 5 }, { membersKnown: false }]) {
+    for (const damage of [{ minCommitIndexToVote: 5 }, { isMembershipKnown: false }]) {
       const solo = follower(damage);
       solo.step(1, told(5));
-      expect(solo.core.status()).toMatchObject({ lostData: false });
-      expect(solo.core.status().mute).toMatch(/corrupt/);
+      expect(solo.core.status()).toMatchObject({ hasLostData: false });
+      expect(solo.core.status().votingDisabledReason).toMatch(/corrupt/);
       expect(solo.step(1, append(2, 3, 1, [2]))).toMatchObject([{ result: "matched" }]);
     }
   });
@@ -235,12 +235,12 @@ describe("a cluster", () => {
     cluster.wipe(2, "i2");
     cluster.run(200);
     const mute = /lost entries 1 to 2, which it had acknowledged/;
-    expect(cluster.core(2).status().mute).toMatch(mute);
+    expect(cluster.core(2).status().votingDisabledReason).toMatch(mute);
     cluster.crash(2);
     cluster.restart(2);
-    expect(cluster.core(2).status().mute).toBe(null);
+    expect(cluster.core(2).status().votingDisabledReason).toBe(null);
     cluster.run(200);
-    expect(cluster.core(2).status().mute).toMatch(mute);
+    expect(cluster.core(2).status().votingDisabledReason).toMatch(mute);
     cluster.propose(1);
     cluster.run(200);
     expect([cluster.core(1).commitIndex, cluster.core(2).lastIndex]).toEqual([3, 0]);

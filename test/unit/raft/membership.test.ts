@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import * as fc from "fast-check";
 import { MAX_MEMBERS } from "../../../src/base/limits.ts";
-import { changeMembers, majorityOf, votingPairsChanged } from "../../../src/raft/membership.ts";
+import { changeMembers, majorityOf, countVoterChanges } from "../../../src/raft/membership.ts";
 import type { Configuration, Member, MembershipChange } from "../../../src/raft/types.ts";
 import { Cluster } from "../../support/raft/cluster-fixture.ts";
 import { append, leading, recordOf, Solo } from "../../support/raft/core-fixture.ts";
@@ -91,7 +91,7 @@ describe("changes of a configuration", () => {
         for (const next of changes) {
           const changed = changeMembers({ index: 0, members }, next);
           if ("problem" in changed) continue;
-          expect(votingPairsChanged(members, changed.members)).toBeLessThanOrEqual(1);
+          expect(countVoterChanges(members, changed.members)).toBeLessThanOrEqual(1);
           expect(changed.members.some((member) => member.role === "voter")).toBe(true);
           expect(changed.members.length).toBeLessThanOrEqual(MAX_MEMBERS);
           members = changed.members;
@@ -214,8 +214,8 @@ describe("§6 membership changes in the log", () => {
     const solo = new Solo({ id: 4, voters: [1, 2, 3, 4], log: [1] });
     solo.pass(2 * TIMINGS.electionMaxMs);
     expect(solo.core.role).toBe("pre-candidate");
-    solo.core.reportLeftOut(2);
-    solo.core.reportLeftOut(0);
+    solo.core.reportRemoved(2);
+    solo.core.reportRemoved(0);
     expect(solo.core.role).toBe("follower");
     solo.pass(10 * TIMINGS.electionMaxMs);
     expect([solo.core.role, solo.core.term]).toEqual(["follower", 1]);

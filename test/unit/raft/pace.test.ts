@@ -1,14 +1,14 @@
 /** How fast a follower that is behind catches up while others commit. */
 
 import { describe, expect, it } from "vitest";
-import { CatchUpPace } from "../../../src/raft/catch-up-limiter.ts";
+import { CatchUpLimiter } from "../../../src/raft/catch-up-limiter.ts";
 import { conflict, Solo } from "../../support/raft/core-fixture.ts";
 import { LIMITS } from "../../support/raft/node-fixture.ts";
 
 const ENTRY_BYTES = 100;
 const UNUSED_MS = 64;
 const OLD_ENTRIES = 2_000;
-const MANY = { inflightBytesMax: 1e6, uncommittedBytesMax: 1e6, uncommittedEntriesMax: 10_000 };
+const MANY = { maxInflightBytes: 1e6, maxUncommittedBytes: 1e6, maxUncommittedEntries: 10_000 };
 
 /** A leader of three with old entries that 1 and 2 hold; 3 has none of them and may be sent `rate`
  *  bytes of them in a millisecond. Every order sends one entry. */
@@ -23,7 +23,7 @@ class Stage {
 
   constructor(rate: number) {
     const { solo } = this;
-    for (const id of [2, 3]) solo.core.setPeerWindow(id, 1_000_000, rate);
+    for (const id of [2, 3]) solo.core.setPeerLimits(id, 1_000_000, rate);
     const [probe] = solo.sends.filter(({ to }) => to === 3);
     solo.sendAll();
     solo.ack(2, OLD_ENTRIES + 1);
@@ -131,28 +131,28 @@ describe("a follower that is behind", () => {
 
 describe("an allowance", () => {
   it("what is not used within 64 ms is lost, what the log grew by within a second", () => {
-    const pace = new CatchUpPace();
-    pace.begin(0, 0);
+    const pace = new CatchUpLimiter();
+    pace.reset(0, 0);
     expect(pace.readyAtMs(10, 0, 1_000)).toBe(1_000);
-    pace.sent(641, 10, 0, 1_000);
+    pace.consume(641, 10, 0, 1_000);
     expect(pace.readyAtMs(10, 0, 1_000)).toBeCloseTo(1_000.1);
     expect(pace.readyAtMs(10, 5_640, 1_000)).toBe(1_000);
-    pace.sent(5_000, 10, 5_640, 1_010);
+    pace.consume(5_000, 10, 5_640, 1_010);
     expect(pace.readyAtMs(10, 5_640, 1_010)).toBe(1_010);
     expect(pace.readyAtMs(10, 10_640, 1_010)).toBe(1_010);
-    pace.sent(5_000, 10, 10_640, 2_010);
+    pace.consume(5_000, 10, 10_640, 2_010);
     expect(pace.readyAtMs(10, 10_640, 2_010)).toBeGreaterThan(2_050);
   });
 
   it("a follower that could take little for a minute is not sent all of it at once then", () => {
     const grownAMs = 100_000;
-    const pace = new CatchUpPace();
-    pace.begin(0, 0);
+    const pace = new CatchUpLimiter();
+    pace.reset(0, 0);
     const minuteMs = 60_000;
-    for (let ms = 1; ms <= minuteMs; ms++) pace.sent(grownAMs / 2, 65_536, grownAMs * ms, ms);
+    for (let ms = 1; ms <= minuteMs; ms++) pace.consume(grownAMs / 2, 65_536, grownAMs * ms, ms);
     let bytes = 0;
     while (pace.readyAtMs(65_536, grownAMs * minuteMs, minuteMs) <= minuteMs) {
-      pace.sent(60_000, 65_536, grownAMs * minuteMs, minuteMs);
+      pace.consume(60_000, 65_536, grownAMs * minuteMs, minuteMs);
       bytes += 60_000;
     }
     expect(bytes).toBeGreaterThan(UNUSED_MS * 65_536);
@@ -160,9 +160,9 @@ describe("an allowance", () => {
   });
 
   it("what was sent while there was no bound is made up for within 100 ms", () => {
-    const pace = new CatchUpPace();
-    pace.begin(0, 0);
-    pace.sent(1_000_000, 10, 0, 0);
+    const pace = new CatchUpLimiter();
+    pace.reset(0, 0);
+    pace.consume(1_000_000, 10, 0, 0);
     expect(pace.readyAtMs(10, 0, 0)).toBe(100);
   });
 });

@@ -8,7 +8,7 @@ describe("§5.3 the follower", () => {
   it("skips entries that it has and takes the rest of the message", () => {
     const solo = new Solo({ log: [1, 1, 2] });
     solo.step(2, append(3, 1, 1, [1, 3, 3]));
-    expect(solo.order).toEqual({ truncateFrom: 3, appendFrom: 3, install: false });
+    expect(solo.order).toEqual({ truncateFrom: 3, appendFrom: 3, installSnapshot: false });
     expect(solo.core.lastIndex).toBe(4);
   });
 });
@@ -38,14 +38,14 @@ describe("§5.3 the leader", () => {
       if (index < 10) solo.core.propose(1, 100);
       solo.settle();
     }
-    expect(solo.pass(3)).toMatchObject([{ commitIndex: 10 }, { commitIndex: 10 }]);
+    expect(solo.pass(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
   });
 
   it("a peer of which nothing is known yet is probed where the no-op is, also when it is met anew", () => {
     const solo = new Solo({ log: [1, 1, 1] }).lead();
     solo.sendAll();
     for (const id of [2, 3])
-      solo.core.peerBooted({ id, incarnation: `i${id}`, bootId: "again" }, solo.nowMs);
+      solo.core.reportPeerRestarted({ id, incarnation: `i${id}`, bootId: "again" }, solo.nowMs);
     solo.settle();
     expect(solo.sends).toMatchObject([
       { to: 2, fromIndex: 4 },
@@ -55,13 +55,13 @@ describe("§5.3 the leader", () => {
 
   it("keeps the bytes in flight within the bound and within the peer's window", () => {
     const solo = leading();
-    solo.core.setPeerWindow(2, 500, 1_000);
+    solo.core.setPeerLimits(2, 500, 1_000);
     solo.propose(30);
     let sent = 0;
     for (; solo.sends.some((send) => send.to === 2); sent++) solo.sendAll(100);
     expect(sent).toBe(5);
     solo.ack(2, 3);
-    expect(solo.sends).toMatchObject([{ to: 2, fromIndex: 7, bytesMax: 200 }]);
+    expect(solo.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
   it("asks first where much was sent, and sends it again when the answer tells of nothing", () => {
@@ -92,7 +92,7 @@ describe("§5.3 the leader", () => {
     const order = solo.sends.pop();
     expect(order).toMatchObject({ to: 2, fromIndex: 2 });
     solo.sends = [];
-    solo.core.sent(2, 1, 1, 1, 0, solo.nowMs);
+    solo.core.reportSent(2, 1, 1, 1, 0, solo.nowMs);
     solo.settle();
     expect(solo.sends).toEqual([]);
     solo.pass(250);
@@ -123,7 +123,7 @@ describe("§7 InstallSnapshot", () => {
     const configuration = { index: 4, members: membersOf([1]) };
     const reply = { result: "matched", matchIndex: 10 };
     expect(solo.step(2, snapshot(3, 10, 2, configuration))).toMatchObject([reply]);
-    expect(solo.order).toEqual({ truncateFrom: null, appendFrom: null, install: true });
+    expect(solo.order).toEqual({ truncateFrom: null, appendFrom: null, installSnapshot: true });
     expect([solo.core.lastIndex, solo.core.commitIndex, solo.core.termAt(10)]).toEqual([10, 10, 2]);
     expect(solo.core.configuration).toEqual(configuration);
   });

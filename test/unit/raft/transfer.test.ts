@@ -72,7 +72,7 @@ describe("thesis §3.10 leadership transfer", () => {
     expect(solo.core.role).toBe("follower");
     solo.step(2, { type: "timeoutNow", term: 3, round: 1 });
     expect(solo.core.role).toBe("candidate");
-    expect(solo.lastTo(3, "vote")).toMatchObject({ term: 4, ordered: true });
+    expect(solo.lastTo(3, "vote")).toMatchObject({ term: 4, isLeadershipTransfer: true });
   });
 
   it("a lost TimeoutNow is sent again, a doubled one changes nothing", () => {

@@ -170,7 +170,7 @@ describe("a full table", () => {
     const bytes = encodeSegmentHeader(head);
     const read = decodeSegmentHeader(bytes);
     expect(typeof read === "string" ? read : read.snapshot?.leases).toEqual(names);
-    const at = { term: 1, round: 1, lastIndex: next, lastTerm: 1 };
+    const at = { term: 1, round: 1, lastIncludedIndex: next, lastIncludedTerm: 1 };
     const [configuration] = head.snapshot.configurations;
     const message = { type: "installSnapshot", ...at, configuration: configuration! } as const;
     const frame = encodeFrame({ type: "raft", message, bytes });

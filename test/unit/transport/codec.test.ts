@@ -196,7 +196,7 @@ describe("hostile bytes", () => {
       [5, new Uint8Array(16), 1, [1, [[1, new Uint8Array(16), 3]]]],
       "configuration: members: role: not one of the allowed values",
     ],
-    ["a number for a flag", [1, 2, 1, 1, 1, 1, 1], "ordered: not a boolean"],
+    ["a number for a flag", [1, 2, 1, 1, 1, 1, 1], "isLeadershipTransfer: not a boolean"],
     ["a long reason", [8, "x".repeat(257)], "reason: not a string of the allowed length"],
     ["a frame that is no array", 7, "not an array"],
     [

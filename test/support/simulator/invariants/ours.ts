@@ -25,7 +25,7 @@ export const knownTerms: Invariant = {
     const compare = (machine: Machine, { core, log }: Member): string | null => {
       // Terms that damage hides are guessed until it is healed, and the core hears of that in the
       // turn behind.
-      if (!log.isStateKnown || !core.termsKnown) return null;
+      if (!log.isStateKnown || !core.areTermsKnown) return null;
       seen.add(core);
       const disk = disks.of(machine).log;
       for (let index = log.baseIndex + 1; index <= core.durableIndex; index++) {
@@ -87,7 +87,7 @@ export const boundedMemory: Invariant = {
           [
             "uncommitted entries",
             core.role === "leader" ? core.lastIndex - core.commitIndex : 0,
-            DEFAULT_LIMITS.uncommittedEntriesMax,
+            DEFAULT_LIMITS.maxUncommittedEntries,
           ],
         ];
         const broken = limits.find(([, is, most]) => is > most);

@@ -269,7 +269,9 @@ function readWhole(cluster: Cluster, random: Random, { id, process }: Machine): 
 function isWhole({ process }: Machine): boolean {
   const member = process?.member ?? null;
   return (
-    member !== null && member.log.corruptRanges.length === 0 && member.core.status().mute === null
+    member !== null &&
+    member.log.corruptRanges.length === 0 &&
+    member.core.status().votingDisabledReason === null
   );
 }
 
