@@ -261,7 +261,7 @@ function noAnswer(around: Circumstances, name: string | null = null): RaftError 
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function changes(request: Request): boolean {
   if (request.type === "keep") return request.after !== null;
-  if (request.type === "names") return !["look", "wait"].includes(request.ask.type);
+  if (request.type === "names") return !["get", "wait"].includes(request.ask.type);
   return ["stop", "transfer", "members", "trim"].includes(request.type);
 }
 

@@ -14,10 +14,10 @@ const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
   trim: "trim",
   keep: "retention",
   format: "format",
-  claim: "acquire",
+  acquire: "acquire",
   release: "release",
   done: "done",
-  position: "offset",
+  offset: "offset",
 };
 
 /** One entry: text, or base64 for bytes that are not UTF-8. `kind` only with --all. */
@@ -41,21 +41,21 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
 function changeJson(change: LeaseChange): Record<string, unknown> {
   const common = { type: KIND_NAMES[change.type], name: change.name };
   switch (change.type) {
-    case "claim":
+    case "acquire":
       return {
         ...common,
         kind: publicLeaseKind(change.kind),
         holder: change.holder,
-        ttlMs: change.periodMs,
-        offset: change.position,
-        afterIndex: change.after,
+        ttlMs: change.ttlMs,
+        offset: change.offset,
+        afterIndex: change.afterIndex,
       };
     case "release":
-      return { ...common, token: change.token, deleted: change.forgets };
+      return { ...common, token: change.token, deleted: change.deletes };
     case "done":
       return { ...common, token: change.token, exit: change.exit, tookMs: change.tookMs };
-    case "position":
-      return { ...common, token: change.token, offset: change.position };
+    case "offset":
+      return { ...common, token: change.token, offset: change.offset };
   }
 }
 
@@ -92,7 +92,7 @@ export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
 
 /** Returns the name by which JSON shows a kind of lease. */
 export function publicLeaseKind(kind: LeaseKind): "lock" | "once" | "consumer" {
-  return kind === "reader" ? "consumer" : kind;
+  return kind;
 }
 
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */

@@ -38,7 +38,7 @@ export interface ClaimOptions extends TimeOptions {
   readonly userHost: string;
   /** T: the name is given to nobody else before its holder was silent for so long; 5,000 to
    *  600,000. Where elections take long the row that comes back has more. */
-  readonly periodMs: number;
+  readonly ttlMs: number;
   /** Of a new reader: entries up to it are done. Without it those before its first claim are. */
   readonly position?: LogIndex;
   /** Waits until that token of another is given up, a second at most. */
@@ -56,7 +56,7 @@ export interface Claimed {
 
 export interface HoldsOptions {
   /** Of the row. */
-  readonly periodMs: number;
+  readonly ttlMs: number;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
@@ -83,12 +83,12 @@ export class LockClient {
    *  the claim may count or come to count: ask again until somebody has the name. */
   async claim(name: string, kind: LeaseKind, options: ClaimOptions): Promise<Claimed> {
     if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
-    const { process, periodMs, position = null, waitFor, signal } = options;
+    const { process, ttlMs, position = null, waitFor, signal } = options;
     const waitMs = waitFor === undefined ? 0 : WAIT_MS;
     const endMs = this.endMs(options) + waitMs;
     const holder = { process, userHost: truncateUserHost(options.userHost) };
-    const claim = { type: "claim", name, kind, holder, periodMs, position } as const;
-    const look = { type: "look", name, token: 0 } as const;
+    const claim = { type: "acquire", name, kind, holder, ttlMs, offset: position } as const;
+    const look = { type: "get", name, token: 0 } as const;
     let question: LeaseRequest =
       waitFor === undefined ? look : { type: "wait", name, token: waitFor, waitMs };
     for (; ; question = look) {
@@ -96,7 +96,7 @@ export class LockClient {
       let [row] = seen.rows;
       checkKind(row, kind);
       if (row === undefined || row.holder === null)
-        [row] = (await this.#ask({ ...claim, after: seen.commitIndex }, endMs)).rows;
+        [row] = (await this.#ask({ ...claim, afterIndex: seen.commitIndex }, endMs)).rows;
       // Else somebody's claim or release is not decided yet.
       if (row !== undefined && row.holder !== null)
         return { isYours: row.holder.process === process && row.done === null, row };
@@ -108,9 +108,9 @@ export class LockClient {
    *  for less than the period from the moment before this call: ask every tenth of it, and end what
    *  depends on it in time. False: certainly not. Throws when nobody says either in time. */
   async holds(name: string, token: LogIndex, options: HoldsOptions): Promise<boolean> {
-    const { periodMs, signal } = options;
-    const pace = { everyMs: periodMs / COPIES, signal };
-    const { rows } = await this.#ask({ type: "look", name, token }, this.endMs(options), pace);
+    const { ttlMs, signal } = options;
+    const pace = { everyMs: ttlMs / COPIES, signal };
+    const { rows } = await this.#ask({ type: "get", name, token }, this.endMs(options), pace);
     return isHeldBy(rows[0], token);
   }
 
@@ -118,13 +118,13 @@ export class LockClient {
    *  no more afterwards. */
   async release(name: string, token: LogIndex): Promise<void> {
     // Any answer says that the token has the name no more.
-    await this.#ask({ type: "release", name, token, forgets: false });
+    await this.#ask({ type: "release", name, token, deletes: false });
   }
 
   /** Of a reader: the entries up to `position` are done. It never falls. */
   setPosition(name: string, token: LogIndex, position: LogIndex): Promise<void> {
-    const change = { type: "position", name, token, position } as const;
-    return this.#change(change, (row) => (row.position ?? 0) >= position);
+    const change = { type: "offset", name, token, offset: position } as const;
+    return this.#change(change, (row) => (row.offset ?? 0) >= position);
   }
 
   /** A job has ended: nobody runs it again while it is among the last 10,000. `exit`: 0 to 255. */
@@ -149,13 +149,13 @@ export class LockClient {
    */
   async lookup(name: string, options: TimeOptions = {}): Promise<Lease | undefined> {
     if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
-    const { rows } = await this.#ask({ type: "look", name, token: 0 }, this.endMs(options));
+    const { rows } = await this.#ask({ type: "get", name, token: 0 }, this.endMs(options));
     return rows[0];
   }
 
   /** Everything that is claimed, and readers that nobody runs. */
   async names(kind?: LeaseKind): Promise<readonly Lease[]> {
-    const { rows } = await this.#ask({ type: "look", name: null, token: 0 });
+    const { rows } = await this.#ask({ type: "get", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
 
@@ -163,19 +163,19 @@ export class LockClient {
    *  end. */
   async forget(name: string, kind: LeaseKind): Promise<void> {
     const endMs = this.endMs();
-    const [row] = (await this.#ask({ type: "look", name, token: 0 }, endMs)).rows;
+    const [row] = (await this.#ask({ type: "get", name, token: 0 }, endMs)).rows;
     if (row === undefined)
       throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
     checkKind(row, kind);
     const { token } = row;
-    const [left] = (await this.#ask({ type: "release", name, token, forgets: true }, endMs)).rows;
+    const [left] = (await this.#ask({ type: "release", name, token, deletes: true }, endMs)).rows;
     if (left?.token !== token) return;
     throw notDeleted(left);
   }
 
   /** Again until it is done, as long as the token counts. */
   async #change(
-    change: Exclude<LeaseChange, { type: "claim" }>,
+    change: Exclude<LeaseChange, { type: "acquire" }>,
     isDone: (row: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;

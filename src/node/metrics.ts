@@ -26,8 +26,8 @@ export async function collectMetrics(parts: NodeParts): Promise<NodeMetrics> {
     queueDrops: socket.queueDrops?.() ?? 0,
     corruption: member?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
     lastClientIndex: member?.log.lastUserIndexAt(member.core.commitIndex) ?? 0,
-    consumers: [...(member?.log.names.active ?? [])].flatMap(({ kind, name, position }) =>
-      kind === "reader" ? { name, offset: position ?? 0 } : [],
+    consumers: [...(member?.log.names.active ?? [])].flatMap(({ kind, name, offset: position }) =>
+      kind === "consumer" ? { name, offset: position ?? 0 } : [],
     ),
   };
 }

@@ -73,7 +73,7 @@ function validatedText(maxBytes: number, isValid: (text: string) => boolean): Sc
 }
 
 const name = validatedText(MAX_NAME_BYTES, isLeaseName);
-const kind = choice("lock", "once", "reader");
+const kind = choice("lock", "once", "consumer");
 export type LeaseKind = ValueOf<typeof kind>;
 
 /** The index of the claim by which somebody has a name: it rises with each. */
@@ -85,7 +85,7 @@ const holder = struct({
   userHost: validatedText(MAX_USER_HOST_BYTES, (text) => isPrintable(text, MAX_USER_HOST_BYTES)),
 });
 /** T: nobody else gets the name before its holder was silent for so long. */
-const periodMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
+const ttlMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
 /** Of the command: 128 and more for a signal. */
 const exit = integer(0, 255);
 const tookMs = u32;
@@ -96,11 +96,11 @@ const row = struct({
   kind,
   /** Null: nobody runs this reader. Of a job that is done: who did it. */
   holder: nullable(holder),
-  periodMs,
+  ttlMs,
   /** Of the last claim. */
   token,
   /** Of a reader: entries up to it are done. */
-  position: nullable(uint),
+  offset: nullable(uint),
   /** When it was claimed, or since when nobody runs this reader: the leader's wall clock. */
   sinceMs: uint,
   /** Of a job that is done. */
@@ -109,7 +109,7 @@ const row = struct({
   live: nullable(
     struct({
       /** Since it was last asked by the holder, or since its election, ms. */
-      heardMs: uint,
+      lastContactMs: uint,
       /** How many others wait for the name, in the list of all. */
       waiting: uint,
     }),
@@ -127,7 +127,7 @@ export function isHeldBy(row: Lease | undefined, token: number): row is Lease {
 }
 
 /** What users call each kind of name. */
-export const KIND_NOUNS = { lock: "lock", once: "job", reader: "consumer" } as const;
+export const KIND_NOUNS = { lock: "lock", once: "job", consumer: "consumer" } as const;
 
 /** Returns the kind and the name as messages show them: `consumer "mailer"`. */
 export function formatLease({ kind, name }: Pick<Lease, "kind" | "name">): string {
@@ -142,24 +142,24 @@ export function formatHolder(name: string, row: Lease | undefined): string {
 
 /** What may become of a row. The numbers are the kinds of the records that say so. */
 const CHANGES = {
-  claim: [
+  acquire: [
     5,
     {
       name,
       kind,
       holder,
-      periodMs,
+      ttlMs,
       /** Of a new reader; null: it begins behind its claim. */
-      position: nullable(uint),
+      offset: nullable(uint),
       /** So much was committed when the name was seen to be free: a late copy of a claim that was
        *  given up since claims nothing. */
-      after: uint,
+      afterIndex: uint,
     },
   ],
-  /** `forgets`: what nobody holds, or a job that was begun, goes with all that is known of it. */
-  release: [6, { name, token, forgets: bool }],
+  /** `deletes`: what nobody holds, or a job that was begun, goes with all that is known of it. */
+  release: [6, { name, token, deletes: bool }],
   done: [7, { name, token, exit, tookMs }],
-  position: [8, { name, token, position: uint }],
+  offset: [8, { name, token, offset: uint }],
 } as const;
 
 export const leaseChange = variants(CHANGES);
@@ -168,7 +168,7 @@ export type LeaseChange = ValueOf<typeof leaseChange>;
 /** What clients ask for. */
 export const leaseRequest = variants({
   /** How it is; null: all names. `token`: the asker's, who wants to keep it; 0: it has none. */
-  look: [0, { name: nullable(name), token: uint }],
+  get: [0, { name: nullable(name), token: uint }],
   /** The same for whoever wants what another has: answered when that token is given up, or after
    *  `waitMs`. It keeps nothing for anybody. */
   wait: [1, { name, token, waitMs: uint }],

@@ -35,10 +35,10 @@ export const RECORD_KIND = {
   configuration: 2,
   trim: 3,
   keep: 4,
-  claim: 5,
+  acquire: 5,
   release: 6,
   done: 7,
-  position: 8,
+  offset: 8,
   format: 9,
 } as const;
 

@@ -79,16 +79,16 @@ export class LeaseTable {
   /** What a record at `index` would make of a row; null: it goes. Undefined: it counts for
    *  nothing. */
   preview(change: LeaseChange, index: LogIndex, timeMs: WallMs): Lease | null | undefined {
-    if (change.type === "claim") return this.previewAcquire(change, index, timeMs);
+    if (change.type === "acquire") return this.previewAcquire(change, index, timeMs);
     const row = this.get(change.name);
     // A late copy must not touch what belongs to the next one.
     if (row === undefined || row.token !== change.token || row.done !== null) return undefined;
-    const { kind, holder, position } = row;
+    const { kind, holder, offset: position } = row;
     switch (change.type) {
       case "release": {
         const mustDelete = kind === "once" || holder === null;
-        if (change.forgets !== mustDelete) return undefined;
-        return kind === "reader" && !change.forgets
+        if (change.deletes !== mustDelete) return undefined;
+        return kind === "consumer" && !change.deletes
           ? { ...row, holder: null, sinceMs: timeMs }
           : null;
       }
@@ -96,30 +96,30 @@ export class LeaseTable {
         const { exit, tookMs } = change;
         return kind === "once" ? { ...row, done: { exit, tookMs } } : undefined;
       }
-      case "position": {
-        const advances = position !== null && change.position > position && change.position < index;
-        return advances && holder !== null ? { ...row, position: change.position } : undefined;
+      case "offset": {
+        const advances = position !== null && change.offset > position && change.offset < index;
+        return advances && holder !== null ? { ...row, offset: change.offset } : undefined;
       }
     }
   }
 
   private previewAcquire(
-    change: Extract<LeaseChange, { type: "claim" }>,
+    change: Extract<LeaseChange, { type: "acquire" }>,
     index: LogIndex,
     timeMs: WallMs,
   ): Lease | undefined {
-    const { name, kind, holder, periodMs, after } = change;
+    const { name, kind, holder, ttlMs, afterIndex: after } = change;
     const row = this.get(name);
     const isFree = row === undefined ? !this.isFull(kind) : row.holder === null;
     if (!isFree || (row?.kind ?? kind) !== kind || after < this.maxReleasedToken) return undefined;
-    const position = row?.position ?? Math.min(change.position ?? index, index);
+    const position = row?.offset ?? Math.min(change.offset ?? index, index);
     return {
       name,
       kind,
       holder,
-      periodMs,
+      ttlMs,
       token: index,
-      position: kind === "reader" ? position : null,
+      offset: kind === "consumer" ? position : null,
       sinceMs: timeMs,
       done: null,
       live: null,
@@ -133,7 +133,7 @@ export class LeaseTable {
   seedFromLater(laterLeases: readonly Lease[], index: LogIndex): void {
     for (const row of laterLeases) {
       if (row.token < index) this.put({ ...row, live: null });
-      else if (row.kind === "reader")
+      else if (row.kind === "consumer")
         this.put({ ...row, token: index - 1, holder: null, live: null });
     }
   }

@@ -43,7 +43,7 @@ export function runConsumer(
 ): Promise<SupervisorOutcome> {
   const { client, onEvent } = supervisor.dependencies;
   const request = {
-    kind: "reader",
+    kind: "consumer",
     ttlMs,
     shouldWait: true,
     retryTimeoutMs: Infinity,
@@ -61,7 +61,7 @@ export function runConsumer(
     }
     for (;;) {
       const { row: lease } = await supervisor.acquire(name, request);
-      const startOffset = Math.max(lease.position ?? 0, from === null ? 0 : from - 1);
+      const startOffset = Math.max(lease.offset ?? 0, from === null ? 0 : from - 1);
       onEvent({ type: "consumer started", lease, nextIndex: startOffset + 1 });
       const heldLease = new HeldLease(supervisor, lease);
       const consumer = new ConsumerLoop(supervisor, heldLease, lease, startOffset);
@@ -100,15 +100,15 @@ export async function moveConsumer(
   from: LogIndex,
 ): Promise<MoveConsumerResult> {
   // Check for the consumer first, because acquiring its lease would create it.
-  const consumers = (await client.names("reader")).map((lease) => lease.name);
+  const consumers = (await client.names("consumer")).map((lease) => lease.name);
   if (!consumers.includes(name)) return { type: "not found", consumers };
   const options = {
     process: randomId(systemEntropy),
     userHost: userAtHost(),
-    periodMs: DEFAULT_TTL_MS,
+    ttlMs: DEFAULT_TTL_MS,
   };
-  const { isYours, row: lease } = await client.claim(name, "reader", options);
-  const nextIndex = (lease.position ?? 0) + 1;
+  const { isYours, row: lease } = await client.claim(name, "consumer", options);
+  const nextIndex = (lease.offset ?? 0) + 1;
   try {
     if (nextIndex < from) await client.setPosition(name, lease.token, from - 1);
     return { type: "moved", nextIndex: Math.max(nextIndex, from) };
@@ -145,7 +145,7 @@ class ConsumerLoop {
     this.#dependencies = supervisor.dependencies;
     this.#heldLease = heldLease;
     this.#lease = lease;
-    this.#tracker = new OffsetTracker(lease.position ?? 0);
+    this.#tracker = new OffsetTracker(lease.offset ?? 0);
     this.#tracker.skipTo(startOffset);
     this.#stopping = AbortSignal.any([heldLease.ended, supervisor.stopping]);
   }
@@ -226,7 +226,7 @@ class ConsumerLoop {
   async #maybeAdoptMovedOffset(index: LogIndex): Promise<boolean> {
     const { client, onEvent } = this.#dependencies;
     const { name } = this.#lease;
-    const savedOffset = (await client.lookup(name).catch(ignoreRaftError))?.position ?? 0;
+    const savedOffset = (await client.lookup(name).catch(ignoreRaftError))?.offset ?? 0;
     if (savedOffset < index) return false;
     this.#tracker.skipTo(savedOffset);
     this.#tracker.markSaved(savedOffset);

@@ -34,7 +34,7 @@ export class HeldLease {
    * lease in RAFT_LOCK and RAFT_LOCK_TOKEN, which `raft send` uses to fence its appends.
    */
   async runCommand({ input, environment }: Omit<RunOptions, "ttlMs">): Promise<RunResult> {
-    const { name, token, periodMs: ttlMs } = this.#lease;
+    const { name, token, ttlMs } = this.#lease;
     const variables = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token), ...environment };
     const options = { input, environment: variables, ttlMs };
     const result = await this.#supervisor.runCommand(options, (command) => {
@@ -62,9 +62,9 @@ export class HeldLease {
 
   async #renewPeriodically(): Promise<void> {
     const { client, clock, sinceBootMs, onEvent } = this.#supervisor.dependencies;
-    const { name, kind, token, periodMs: ttlMs } = this.#lease;
+    const { name, kind, token, ttlMs } = this.#lease;
     // A confirmation that arrives later than this timeout is too old to keep a command running.
-    const options = { periodMs: ttlMs, timeoutMs: ttlMs * TERMINATE_FRACTION, signal: this.ended };
+    const options = { ttlMs, timeoutMs: ttlMs * TERMINATE_FRACTION, signal: this.ended };
     while (!this.ended.aborted) {
       const sentMs = sinceBootMs();
       try {
@@ -91,7 +91,7 @@ export class HeldLease {
    */
   #handleExpiring(): void {
     this.#renewalController.abort();
-    const { periodMs: ttlMs } = this.#lease;
+    const { ttlMs } = this.#lease;
     this.#supervisor.dependencies.onEvent({
       type: "lease expiring",
       lease: this.#lease,

@@ -126,14 +126,14 @@ export class Supervisor {
   async acquire(name: string, request: LeaseRequest): Promise<Claimed> {
     const { client, userHost, onEvent } = this.dependencies;
     const { kind, ttlMs, offset, shouldWait, retryTimeoutMs } = request;
-    this.#isConsumer = kind === "reader";
+    this.#isConsumer = kind === "consumer";
     // The cluster recognizes a retry by this ID, even if the first response was lost. Each
     // acquisition has a new ID, so that it cannot get back a fencing token that was given up.
     const holderId = randomId(systemEntropy);
     const options: ClaimOptions = {
       process: holderId,
       userHost,
-      periodMs: ttlMs,
+      ttlMs,
       ...(offset !== undefined && { position: offset }),
     };
     // `lock --no-wait` exits without undoing anything, because its lock expires after the TTL.
@@ -149,7 +149,7 @@ export class Supervisor {
       if (result.isYours || !shouldWait) return result;
       const { row: lease } = result;
       if (lease.token !== waitOptions.waitFor) onEvent({ type: "waiting", lease });
-      if (offset !== undefined && offset > (lease.position ?? 0))
+      if (offset !== undefined && offset > (lease.offset ?? 0))
         await client.setPosition(name, lease.token, offset).catch(ignoreRaftError);
       waitOptions = { waitFor: lease.token, signal: this.stopping };
     }

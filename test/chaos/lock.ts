@@ -56,7 +56,7 @@ export const measure = campaign({
       tally.holders += new Set(written).size;
       let held = 0;
       for await (const entry of client.log({ all: true, timeoutMs: GOES_ON_MS_MAX })) {
-        if (entry.change !== undefined) held = entry.change.type === "claim" ? entry.index : 0;
+        if (entry.change !== undefined) held = entry.change.type === "acquire" ? entry.index : 0;
         const [, token] = /^under (\d+):/.exec(new TextDecoder().decode(entry.bytes)) ?? [];
         if (token === undefined) continue;
         if (Number(token) !== held)

@@ -107,8 +107,8 @@ it("founds a new cluster that goes on far behind the old one, and lets others in
 it("begun after entries have gone knows where readers are, who has a lock, and what is done", async () => {
   const made = await cluster(1);
   const client = await made.client();
-  const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 600_000 };
-  const claim = async (name: string, kind: LeaseKind = "reader") =>
+  const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
+  const claim = async (name: string, kind: LeaseKind = "consumer") =>
     (await client.claim(name, kind, wish)).row.token;
   const [runs, rests, back] = [await claim("runs"), await claim("rests"), await claim("back")];
   await claim("vip", "lock");

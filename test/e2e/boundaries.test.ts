@@ -41,7 +41,7 @@ it("replicates calls that are exactly at each size limit, and rejects one unit m
 it("keeps similar lock names and request IDs apart, also after a restart", async () => {
   const made = await cluster(1);
   const client = await made.client({ timeoutMs });
-  const claimant = { userHost: "ana@lab-07", periodMs: 600_000 };
+  const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
   for (const [at, name] of SIMILAR_NAMES.entries()) {
     const process = at.toString(16).padStart(32, "a");
     expect(await client.claim(name, "lock", { ...claimant, process })).toMatchObject({
@@ -80,7 +80,7 @@ it("tells readers that need the whole log that its start has been trimmed", asyn
   expect(await made.must(["log", "--raw"])).toBe("kept\n");
   await refused(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
   await refused(made, ["consume", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
-  expect(await client.names("reader")).toEqual([]);
+  expect(await client.names("consumer")).toEqual([]);
 
   // A consumer that is past the trimmed entries can be restarted with its original command line.
   for (const from of [index, 1]) {

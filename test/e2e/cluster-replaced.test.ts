@@ -124,8 +124,8 @@ it("counts no entries in the index gap of a restored cluster", async () => {
   const backup = join(made.directory, "backup");
   await made.must(["send", "one", "two"]);
   const client = await made.client({ timeoutMs: 20_000 });
-  const claimant = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
-  const { row } = await client.claim("mailer", "reader", { ...claimant, position: 2 });
+  const claimant = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+  const { row } = await client.claim("mailer", "consumer", { ...claimant, position: 2 });
   await client.release("mailer", row.token);
   await made.must(["backup", backup]);
   await made.node(1).stop();

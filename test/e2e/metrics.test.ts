@@ -55,7 +55,7 @@ describe("the metrics of a healthy cluster", () => {
     await expectSoon(1, { [series]: 0 });
     await consumer.stop();
     const last = await client.send("unread");
-    const lag = last.index - (await client.lookup('mail "x"'))!.position!;
+    const lag = last.index - (await client.lookup('mail "x"'))!.offset!;
     expect(lag).toBeGreaterThan(0);
     for (const id of made.ids) await expectSoon(id, { [series]: lag });
     await made.must([...consume, "--delete"]);

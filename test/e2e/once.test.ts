@@ -7,7 +7,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {
     const made = await cluster(1);
     const client = await made.client({ timeoutMs: 60_000 });
-    const claimant = { process: "ab".repeat(16), userHost: "cron@lab", periodMs: 5_000 };
+    const claimant = { process: "ab".repeat(16), userHost: "cron@lab", ttlMs: 5_000 };
     await client.claim("oldest", "once", claimant);
     const keys = Array.from({ length: 1_023 }, (_, at) => `job ${at}`);
     await Promise.all(keys.map((key) => client.claim(key, "once", claimant)));

@@ -81,7 +81,7 @@ describe("a restored cluster", () => {
     const made = await singleNode();
     const backup = join(made.directory, "backup");
     await made.must(["backup", backup]);
-    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
     const old = await (await made.client({ timeoutMs: 20_000 })).claim("vip", "lock", holder);
     await made.node(1).kill();
     const lostMs = Date.now();
@@ -91,7 +91,7 @@ describe("a restored cluster", () => {
     await made.must(["lock", "vip", "--", "true"]);
     const entries = parseLog(await made.must(["log", "--all", "--json"]));
     const claim = entries.find(({ kind }) => kind === "acquire");
-    expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.periodMs);
+    expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
     expect(claim?.index).toBeGreaterThan(old.row.token);
   });
 });

@@ -82,8 +82,8 @@ describe("retention by age", () => {
     const { stage, client, passMs, read } = await startCluster();
     await stage.settled("a policy", client.keep(RULE));
     const position = await stage.send(client, "processed");
-    const options = { process: "1".repeat(32), userHost: "ann@lab", periodMs: 60_000, position };
-    await stage.settled("a consumer", client.claim("consumer", "reader", options));
+    const options = { process: "1".repeat(32), userHost: "ann@lab", ttlMs: 60_000, position };
+    await stage.settled("a consumer", client.claim("consumer", "consumer", options));
     await passMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
     expect(stage.member(1).log.firstEntry).toBe(position + 1);

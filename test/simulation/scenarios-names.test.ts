@@ -7,8 +7,8 @@ import type { Claimed } from "../../src/client/leases.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 
-const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
-const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08", periodMs: 5_000 };
+const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: 5_000 };
 
 let stage: Stage;
 
@@ -36,12 +36,12 @@ describe("a lock", () => {
     const old = stage.leader()!;
     const ben = await stage.client();
     stage.cluster.part([old], stage.cluster.others(old));
-    const { periodMs, ...holder } = ANA;
-    const rest = { holder, periodMs, position: null, after: 1_000 };
+    const { ttlMs, ...holder } = ANA;
+    const rest = { holder, ttlMs, offset: null, afterIndex: 1_000 };
     const told: Response[] = [];
     const answer = (response: Response): void => void told.push(response);
     const { log } = stage.member(old.id);
-    const ask = { type: "claim", name: "vip", kind: "lock", ...rest } as const;
+    const ask = { type: "acquire", name: "vip", kind: "lock", ...rest } as const;
     stage.member(old.id).offerName(ask, answer, stage.cluster.nowMs);
     expect(log.names.get("vip")?.holder).toEqual(holder);
     await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);

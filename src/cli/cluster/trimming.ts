@@ -48,11 +48,11 @@ async function consumerWarnings(
   lastDeleted: LogIndex,
 ): Promise<readonly string[]> {
   try {
-    const consumers = await client.names("reader");
+    const consumers = await client.names("consumer");
     return consumers
-      .filter(({ position }) => (position ?? 0) < lastDeleted)
+      .filter(({ offset: position }) => (position ?? 0) < lastDeleted)
       .map(
-        ({ name, position }) =>
+        ({ name, offset: position }) =>
           `consumer "${name}" has only processed the log up to index ${position ?? 0}, so entries that it still needs would be deleted`,
       );
   } catch (error) {

@@ -189,10 +189,10 @@ export const eachCommand: RaftCommand = {
   changes: true,
   async run(args, context) {
     const [name, ...command] = args.words;
-    if (name === undefined) return list(args, context, "reader");
+    if (name === undefined) return list(args, context, "consumer");
     const ttlMs = readPeriod(args);
     const from = args.read("from", parseIndex, null);
-    if (args.on("delete")) return forget(args, context, name, "reader");
+    if (args.on("delete")) return forget(args, context, name, "consumer");
     if (command.length > 0 || from === null)
       return withSupervisor(
         args,
@@ -260,7 +260,7 @@ interface Shown {
 const NAME = left<Shown>("NAME", ({ row }) => row.name);
 const HOLDER = left<Shown>("HOLDER", ({ row }) => row.holder?.userHost ?? "-");
 const HEARD = right<Shown>("LAST CONTACT", ({ row: { live } }) =>
-  live ? formatDuration(live.heardMs, "compact") : "-",
+  live ? formatDuration(live.lastContactMs, "compact") : "-",
 );
 
 const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
@@ -279,7 +279,7 @@ const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
     right("DURATION", jobTook),
     left("EXIT CODE", jobEnd),
   ],
-  reader: [
+  consumer: [
     NAME,
     HOLDER,
     HEARD,
@@ -295,12 +295,12 @@ function lagOf(shown: Shown): number {
 
 /** Behind the last entry lie only the cluster's own. */
 function doneUpTo({ row, lastEntry }: Shown): LogIndex {
-  return Math.min(row.position ?? 0, lastEntry || Infinity);
+  return Math.min(row.offset ?? 0, lastEntry || Infinity);
 }
 
 /** Nobody knows how a job ended whose machine has died, or whether it still runs there. */
-function isSilent({ done, live, periodMs }: Lease): boolean {
-  return done === null && (live?.heardMs ?? 0) >= periodMs;
+function isSilent({ done, live, ttlMs }: Lease): boolean {
+  return done === null && (live?.lastContactMs ?? 0) >= ttlMs;
 }
 
 function jobTook({ row, nowMs }: Shown): string {
@@ -313,7 +313,7 @@ function jobEnd({ row, nowMs }: Shown): string {
   if (hasUnknownOutcome(row)) return "unknown";
   if (row.done !== null) return String(row.done.exit);
   if (!isSilent(row)) return "still running";
-  return `no contact since ${momentOf(nowMs - (row.live?.heardMs ?? 0), nowMs)}`;
+  return `no contact since ${momentOf(nowMs - (row.live?.lastContactMs ?? 0), nowMs)}`;
 }
 
 const SILENT_JOBS = `a job marked "no contact" may have stopped partway, or may still be running\nCheck the machine that ran it, because raft does not retry jobs.`;
@@ -321,22 +321,22 @@ const SILENT_JOBS = `a job marked "no contact" may have stopped partway, or may 
 const NOTHING: Readonly<Record<LeaseKind, string>> = {
   lock: "No locks are held.",
   once: "No jobs have run.",
-  reader: "There are no consumers.",
+  consumer: "There are no consumers.",
 };
 
 /** Returns a row with the field names of `--json`, which differ from those on the wire. */
 function leaseJson(row: Lease): object {
-  const { name, kind, holder, periodMs, token, position, sinceMs, done, live } = row;
+  const { name, kind, holder, ttlMs, token, offset: position, sinceMs, done, live } = row;
   return {
     name,
     kind: publicLeaseKind(kind),
     holder,
-    ttlMs: periodMs,
+    ttlMs,
     token,
     offset: position,
     sinceMs,
     done: hasUnknownOutcome(row) ? { exit: null, tookMs: null } : done,
-    lastContactMs: live?.heardMs ?? null,
+    lastContactMs: live?.lastContactMs ?? null,
     waiting: live?.waiting ?? null,
   };
 }
@@ -360,11 +360,11 @@ function list(args: SettingsReader, context: CommandContext, kind: LeaseKind): P
     } else if (names.length === 0) terminal.say(NOTHING[kind]);
     else {
       let lastEntry = 0;
-      if (kind === "reader")
+      if (kind === "consumer")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
       const parent = client.founding?.parent ?? null;
       // Unlike `client.kept`, a status is available even if only a follower is reachable.
-      const reports = kind === "reader" && parent !== null ? (await client.status()).reports : [];
+      const reports = kind === "consumer" && parent !== null ? (await client.status()).reports : [];
       const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
       const now = { nowMs: clock.wallMs(), countFrom, lastEntry, parent };
       const table = renderNames(kind, names, now);

@@ -69,10 +69,10 @@ function entryBody(entry: LogEntry): string {
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
     case "keep":
       return `(retention policy: ${retentionText(entry.keep ?? { bytes: null, ageMs: null })})`;
-    case "claim":
+    case "acquire":
     case "release":
     case "done":
-    case "position":
+    case "offset":
       return `(${entry.change === undefined ? "lease change" : changeText(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
@@ -91,19 +91,19 @@ function membersText(entry: LogEntry): string {
 function changeText(change: LeaseChange): string {
   const name = `"${change.name}"`;
   switch (change.type) {
-    case "claim": {
+    case "acquire": {
       const { userHost } = change.holder;
       if (change.kind === "lock") return `lock ${name} acquired by ${userHost}`;
       return `${change.kind === "once" ? "run-once job" : "consumer"} ${name} started by ${userHost}`;
     }
     case "release":
-      return `lease ${name} ${change.forgets ? "deleted" : "released"}, fencing token ${change.token}`;
+      return `lease ${name} ${change.deletes ? "deleted" : "released"}, fencing token ${change.token}`;
     case "done":
       return change.tookMs === UNKNOWN_OUTCOME.tookMs
         ? `run-once job ${name} closed with an unknown outcome`
         : `run-once job ${name} finished with exit code ${change.exit}`;
-    case "position":
-      return `consumer ${name} saved offset ${change.position}`;
+    case "offset":
+      return `consumer ${name} saved offset ${change.offset}`;
   }
 }
 

@@ -86,13 +86,13 @@ export class Names {
     if (ask.type === "wait") {
       const { name, token, waitMs } = ask;
       if (!isHeldBy(this.#committed(name), token) || this.#waiting.size >= WAITING_MAX)
-        return this.offer({ type: "look", name, token: 0 }, answer, nowMs);
+        return this.offer({ type: "get", name, token: 0 }, answer, nowMs);
       const untilMs = nowMs + Math.min(waitMs, WAIT_MS_MAX);
       this.#waiting.add({ name, token, answer, untilMs });
       this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + AGAIN_MS);
       return null;
     }
-    const pending = ask.type === "look" ? null : this.#change(ask, nowMs);
+    const pending = ask.type === "get" ? null : this.#change(ask, nowMs);
     if (pending !== null) return pending;
     const token = "token" in ask ? ask.token : 0;
     if (ask.name !== null && this.#parts.log.names.isHeld({ name: ask.name, token }))
@@ -116,13 +116,13 @@ export class Names {
   look(nowMs: MonotonicMs): void {
     const heardMs = new Map<LogIndex, MonotonicMs>();
     this.#lookAtMs = Infinity;
-    for (const { name, kind, holder, periodMs, token } of [...this.#parts.log.names.active]) {
+    for (const { name, kind, holder, ttlMs, token } of [...this.#parts.log.names.active]) {
       if (holder === null) continue;
       const lastMs = this.#heardAtMs(token);
       heardMs.set(token, lastMs);
       if (kind === "once") continue;
-      const overMs = lastMs + periodMs;
-      if (overMs <= nowMs) this.#change({ type: "release", name, token, forgets: false }, nowMs);
+      const overMs = lastMs + ttlMs;
+      if (overMs <= nowMs) this.#change({ type: "release", name, token, deletes: false }, nowMs);
       this.#lookAtMs = Math.min(this.#lookAtMs, overMs > nowMs ? overMs : nowMs + AGAIN_MS);
     }
     this.#heardMs = heardMs;
@@ -160,29 +160,29 @@ export class Names {
     const { options, log, clock, append } = this.#parts;
     const change = outlasting(asked, options.timings.electionMaxMs);
     const row = log.names.get(change.name);
-    if (change.type === "position" && change.position > log.lastIndex) {
-      const text = `the consumer cannot continue at index ${change.position + 1}, because the log ends at index ${log.lastIndex}; choose an index of at most ${log.lastIndex + 1}`;
+    if (change.type === "offset" && change.offset > log.lastIndex) {
+      const text = `the consumer cannot continue at index ${change.offset + 1}, because the log ends at index ${log.lastIndex}; choose an index of at most ${log.lastIndex + 1}`;
       return refusal("bad request", text);
     }
-    const isNewJob = change.type === "claim" && change.kind === "once" && row === undefined;
+    const isNewJob = change.type === "acquire" && change.kind === "once" && row === undefined;
     if (isNewJob && log.names.isFull("once")) {
       this.#endLongestSilentJob(nowMs);
       if (log.names.isFull("once")) return refusal(log.acceptsEntries ? "busy" : "disk full");
     }
     if (log.names.preview(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
-      const isNew = change.type === "claim" && row === undefined;
+      const isNew = change.type === "acquire" && row === undefined;
       const isFull = isNew && log.names.isFull(change.kind);
       return isFull ? refusal("bad request", TOO_MANY_NAMES) : null;
     }
-    if (change.type === "claim" && this.#mayBeHeldInPredecessor(change))
+    if (change.type === "acquire" && this.#mayBeHeldInPredecessor(change))
       return refusal("busy", PREDECESSOR_MAY_HOLD);
     if (!log.acceptsEntries) return refusal("disk full");
     const index = append(RECORD_KIND[change.type], encode(leaseChange, change));
     if (index === null) return refusal("busy");
     if (change.type === "release") this.#releases.push(index);
-    if (change.type === "claim") {
+    if (change.type === "acquire") {
       this.#heardMs.set(index, nowMs);
-      this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + change.periodMs);
+      this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + change.ttlMs);
     }
     return { index, response: this.#told([log.names.get(change.name)]) };
   }
@@ -208,10 +208,10 @@ export class Names {
    * This uses the wall clock, because the delay must not start again after a restart. The absolute
    * value bounds the delay if the clock is behind.
    */
-  #mayBeHeldInPredecessor({ kind, periodMs }: Extract<LeaseChange, { type: "claim" }>): boolean {
+  #mayBeHeldInPredecessor({ kind, ttlMs }: Extract<LeaseChange, { type: "acquire" }>): boolean {
     const { founding, foundedMs } = this.#parts.directory.identity;
     if (kind === "once" || (founding?.parent ?? null) === null || foundedMs === null) return false;
-    return Math.abs(this.#parts.clock.wallMs() - foundedMs) < periodMs;
+    return Math.abs(this.#parts.clock.wallMs() - foundedMs) < ttlMs;
   }
 
   /** As they are committed. Null while the asker's release is in the log and not committed: it may
@@ -238,7 +238,7 @@ export class Names {
       const { holder, done, token } = row;
       if (holder === null || done !== null) return row;
       const heardMs = Math.round(nowMs - this.#heardAtMs(token));
-      return { ...row, live: { heardMs, waiting: waiting.get(token)?.length ?? 0 } };
+      return { ...row, live: { lastContactMs: heardMs, waiting: waiting.get(token)?.length ?? 0 } };
     });
     return { type: "names", rows: told, commitIndex: core.commitIndex };
   }
@@ -246,7 +246,7 @@ export class Names {
 
 /** With long election timeouts the usual period would be over before another leader is elected. */
 function outlasting(change: LeaseChange, electionMaxMs: number): LeaseChange {
-  if (change.type !== "claim") return change;
+  if (change.type !== "acquire") return change;
   const leastMs = Math.min(Math.ceil(PERIOD_ELECTIONS * electionMaxMs), MAX_TTL_MS);
-  return { ...change, periodMs: Math.max(change.periodMs, leastMs) };
+  return { ...change, ttlMs: Math.max(change.ttlMs, leastMs) };
 }

@@ -126,9 +126,8 @@ export class Keeping {
   #isWorthTrimming(firstEntry: LogIndex): boolean {
     const expired = this.#parts.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
     return (
-      expired.some(
-        ({ firstIndex, lastClientIndex: lastClientIndex }) => lastClientIndex >= firstIndex,
-      ) || expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
+      expired.some(({ firstIndex, lastClientIndex }) => lastClientIndex >= firstIndex) ||
+      expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
     );
   }
 
@@ -139,7 +138,7 @@ export class Keeping {
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
     const offsetMin = Math.max(last.lastClientIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
-    const offsets = [...names.active].flatMap(({ position }) => position ?? []);
+    const offsets = [...names.active].flatMap(({ offset: position }) => position ?? []);
     return Math.min(
       firstEntry,
       ...offsets.filter((offset) => offset >= offsetMin).map((at) => at + 1),

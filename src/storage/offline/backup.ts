@@ -202,7 +202,7 @@ export class OfflineLog {
     const { leases: names, ...head } = derived.snapshotBefore(firstIndex, firstIndex);
     // A backup that was cut short may know later positions, and a child has those indexes again.
     const rows = names.rows.map((row) =>
-      (row.position ?? 0) > this.lastIndex ? { ...row, position: this.lastIndex } : row,
+      (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
     );
     return { ...head, leases: { ...names, rows } };
   }

@@ -12,7 +12,7 @@ export const idle: Scenario = {
   name: "idle",
   about: "CPU use per node, in percent of one core, of a cluster without clients",
   main: false,
-  settings: { warmUpMs: WARM_UP_MS, periodMs: PERIOD_MS },
+  settings: { warmUpMs: WARM_UP_MS, ttlMs: PERIOD_MS },
   async run(bench) {
     const { pids } = await bench.cluster();
     const cpuSeconds = (): number => pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0);

@@ -145,7 +145,7 @@ const append = {
   payloads: bytes,
 } as const;
 export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
-const row = { name: "vip", holder, periodMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
 export const requests: readonly Request[] = [
   append,
   { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
@@ -165,24 +165,24 @@ export const requests: readonly Request[] = [
   { type: "keep", after: 3, rule: { bytes: 30_000_000_000, ageMs: null } },
   { type: "keep", after: null, rule: { bytes: null, ageMs: 5 } },
   { type: "trim", firstEntry: index },
-  { type: "names", ask: { type: "look", name: null, token: 0 } },
-  { type: "names", ask: { type: "look", name: "vip", token: index } },
+  { type: "names", ask: { type: "get", name: null, token: 0 } },
+  { type: "names", ask: { type: "get", name: "vip", token: index } },
   { type: "names", ask: { type: "wait", name: "vip", token: index, waitMs: 300 } },
   {
     type: "names",
     ask: {
-      type: "claim",
+      type: "acquire",
       name: "vip",
-      kind: "reader",
+      kind: "consumer",
       holder,
-      periodMs: 5_000,
-      position: 4,
-      after: 5,
+      ttlMs: 5_000,
+      offset: 4,
+      afterIndex: 5,
     },
   },
-  { type: "names", ask: { type: "release", name: "vip", token: index, forgets: true } },
+  { type: "names", ask: { type: "release", name: "vip", token: index, deletes: true } },
   { type: "names", ask: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 } },
-  { type: "names", ask: { type: "position", name: "vip", token: index, position: 300 } },
+  { type: "names", ask: { type: "offset", name: "vip", token: index, offset: 300 } },
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "readEntries", indexes: [5, index] },
@@ -217,8 +217,14 @@ export const responses: readonly Response[] = [
   {
     type: "names",
     rows: [
-      { ...row, kind: "reader", position: 300, done: null, live: { heardMs: 400, waiting: 1 } },
-      { ...row, kind: "once", position: null, done: { exit: 3, tookMs: 41_000 }, live: null },
+      {
+        ...row,
+        kind: "consumer",
+        offset: 300,
+        done: null,
+        live: { lastContactMs: 400, waiting: 1 },
+      },
+      { ...row, kind: "once", offset: null, done: { exit: 3, tookMs: 41_000 }, live: null },
     ],
     commitIndex: 5,
   },

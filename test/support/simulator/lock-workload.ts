@@ -40,7 +40,7 @@ export class LockUsers {
   readonly #operations: Operation[];
   readonly #random: Random;
   readonly #untilMs: MonotonicMs;
-  readonly #periodMs: number;
+  readonly #ttlMs: number;
   readonly #somebody: SimClient;
   readonly #commands = new Map<string, Command>();
   /** Who ran a job. */
@@ -56,7 +56,7 @@ export class LockUsers {
     this.#operations = operations;
     this.#random = cluster.stream("lock users");
     this.#untilMs = untilMs;
-    this.#periodMs = Math.max(DEFAULT_TTL_MS, PERIOD_ELECTIONS * cluster.electionMs);
+    this.#ttlMs = Math.max(DEFAULT_TTL_MS, PERIOD_ELECTIONS * cluster.electionMs);
     this.#somebody = cluster.addClient();
   }
 
@@ -103,7 +103,7 @@ export class LockUsers {
       simClient.life.setRate(rate);
       const client = await simClient.connect();
       this.#mind(this.#use(simClient, client, rate));
-      await this.#somebody.sleep(this.#periodMs * between(this.#random, 1, 6));
+      await this.#somebody.sleep(this.#ttlMs * between(this.#random, 1, 6));
       simClient.end();
     }
   }
@@ -119,7 +119,7 @@ export class LockUsers {
       if (claimed?.isYours === true) await this.#hold(simClient, client, claimed.row, rate);
       another = claimed?.isYours === false ? claimed : null;
       await this.#runJob(simClient, client, process);
-      await simClient.sleep(this.#periodMs * this.#random() * 0.3);
+      await simClient.sleep(this.#ttlMs * this.#random() * 0.3);
     }
   }
 
@@ -135,7 +135,7 @@ export class LockUsers {
     who: Pick<ClaimOptions, "process" | "waitFor">,
   ): Promise<Claimed | null> {
     const timeoutMs = this.#cluster.electionMs * pick(this.#random, [0.3, 2, 8]);
-    const rest = { userHost: host, periodMs: this.#periodMs, timeoutMs };
+    const rest = { userHost: host, ttlMs: this.#ttlMs, timeoutMs };
     return told(client.claim(name, kind, { ...who, ...rest }));
   }
 
@@ -148,19 +148,19 @@ export class LockUsers {
   ): Promise<void> {
     const { name, token } = lock;
     const { clock } = simClient.life;
-    const endMs = clock.monotonicMs() + this.#periodMs * this.#random() * 4;
+    const endMs = clock.monotonicMs() + this.#ttlMs * this.#random() * 4;
     let confirmedMs = -Infinity;
     let command: Command | null = null;
     for (let askedMs = clock.monotonicMs(); askedMs < endMs; askedMs = clock.monotonicMs()) {
-      const timeoutMs = this.#periodMs / 2;
-      const holds = await told(client.holds(name, token, { periodMs: this.#periodMs, timeoutMs }));
+      const timeoutMs = this.#ttlMs / 2;
+      const holds = await told(client.holds(name, token, { ttlMs: this.#ttlMs, timeoutMs }));
       if (holds === true) confirmedMs = askedMs;
       const nowMs = clock.monotonicMs();
-      if (holds === false || nowMs - confirmedMs > this.#periodMs / 2) break;
+      if (holds === false || nowMs - confirmedMs > this.#ttlMs / 2) break;
       command ??= this.#begin(name, { by: simClient.host, token, untilMs: 0 });
-      command.untilMs = this.#cluster.nowMs + (confirmedMs + 0.9 * this.#periodMs - nowMs) / rate;
+      command.untilMs = this.#cluster.nowMs + (confirmedMs + 0.9 * this.#ttlMs - nowMs) / rate;
       if (this.#random() < 0.2) await this.#send(client, lock);
-      await simClient.sleep(this.#periodMs / 10);
+      await simClient.sleep(this.#ttlMs / 10);
     }
     // It was told to end, and some take their time: until then the token is not given back.
     const restMs = (command?.untilMs ?? 0) - this.#cluster.nowMs;
@@ -197,7 +197,7 @@ export class LockUsers {
 
   /** All run the same one, as by the same line in each machine's crontab. */
   async #runJob(simClient: SimClient, client: RaftClient, process: string): Promise<void> {
-    const job = `job ${Math.floor(this.#cluster.nowMs / this.#periodMs)}`;
+    const job = `job ${Math.floor(this.#cluster.nowMs / this.#ttlMs)}`;
     const claimed = await this.#claim(simClient, client, job, "once", { process });
     if (claimed?.isYours !== true || this.#jobs.get(job) === simClient.host) return;
     const other = this.#jobs.get(job);
@@ -205,7 +205,7 @@ export class LockUsers {
       this.#contradictions.push(`${job} was run by ${other}, and by ${simClient.host}`);
     this.#jobs.set(job, simClient.host);
     this.begun += 1;
-    await simClient.sleep(this.#periodMs * this.#random() * 0.5);
+    await simClient.sleep(this.#ttlMs * this.#random() * 0.5);
     await told(client.done(job, claimed.row.token, { exit: 0, tookMs: 1 }));
   }
 }

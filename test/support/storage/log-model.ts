@@ -166,12 +166,12 @@ export class Model {
     const { lastIndex } = this.log;
     const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
     const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
-    const rest = { periodMs: 5_000, position: null, after: lastIndex };
+    const rest = { ttlMs: 5_000, offset: null, afterIndex: lastIndex };
     const token = this.log.names.get(name)?.token ?? 1;
     const change: LeaseChange =
       this.random() < 0.5
-        ? { type: "claim", name, kind: "reader", holder, ...rest }
-        : { type: "release", name, token, forgets: this.random() < 0.5 };
+        ? { type: "acquire", name, kind: "consumer", holder, ...rest }
+        : { type: "release", name, token, deletes: this.random() < 0.5 };
     return { kind: RECORD_KIND[change.type], payload: encode(leaseChange, change) };
   }
 

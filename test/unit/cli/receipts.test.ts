@@ -53,18 +53,18 @@ describe("an entry of raft log", () => {
 
   const holder = { process: "0".repeat(32), userHost: "ana@lab-07" };
   const claim = {
-    type: "claim",
+    type: "acquire",
     name: "x",
     holder,
-    periodMs: 5_000,
-    position: 3,
-    after: 6,
+    ttlMs: 5_000,
+    offset: 3,
+    afterIndex: 6,
   } as const;
   const lease = { name: "x", token: 4 };
 
   it.each<[LeaseChange, string, object]>([
     [
-      { ...claim, kind: "reader" },
+      { ...claim, kind: "consumer" },
       'consumer "x" started by ana@lab-07',
       {
         type: "acquire",
@@ -77,7 +77,7 @@ describe("an entry of raft log", () => {
       },
     ],
     [
-      { ...claim, kind: "lock", position: null },
+      { ...claim, kind: "lock", offset: null },
       'lock "x" acquired by ana@lab-07',
       {
         type: "acquire",
@@ -90,7 +90,7 @@ describe("an entry of raft log", () => {
       },
     ],
     [
-      { type: "release", ...lease, forgets: true },
+      { type: "release", ...lease, deletes: true },
       'lease "x" deleted, fencing token 4',
       { type: "release", ...lease, deleted: true },
     ],
@@ -100,7 +100,7 @@ describe("an entry of raft log", () => {
       { type: "done", ...lease, exit: 3, tookMs: 5 },
     ],
     [
-      { type: "position", ...lease, position: 9 },
+      { type: "offset", ...lease, offset: 9 },
       'consumer "x" saved offset 9',
       { type: "offset", ...lease, offset: 9 },
     ],

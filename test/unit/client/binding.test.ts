@@ -17,7 +17,7 @@ import {
 const OLD = "5f".repeat(16);
 const NEW = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
-const CLAIM = { process: "ab".repeat(16), userHost: "ana@lab-07", periodMs: 5_000 };
+const CLAIM = { process: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
 /** Stops all nodes and starts those with the given IDs as another cluster. */
 function replace(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
@@ -48,7 +48,7 @@ const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> 
   stop: (client) => client.stop(1),
   keep: (client) => client.keep({ bytes: 1e6, ageMs: null }),
   claim: (client) => client.claim("vip", "lock", CLAIM),
-  holds: (client) => client.holds("vip", 2, { periodMs: 5_000, timeoutMs: 2_500 }),
+  holds: (client) => client.holds("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
 };
 
 describe.each([

@@ -11,8 +11,8 @@ import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
 const T = 5_000;
 const STEP_MS = 5;
 const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-const rest = { periodMs: T, position: null, after: 1_000 };
-const claim = { type: "claim", name: "vip", kind: "lock", holder, ...rest } as const;
+const rest = { ttlMs: T, offset: null, afterIndex: 1_000 };
+const claim = { type: "acquire", name: "vip", kind: "lock", holder, ...rest } as const;
 
 /** Three members, one of which leads and has given the lock to Ana. */
 class Lab {
@@ -54,7 +54,7 @@ it("1: a leader confirms nobody before an entry of its own term is committed", (
   const lab = new Lab();
   lab.cutOffLeader();
   lab.until(() => lab.leader !== undefined);
-  const told = lab.ask({ type: "look", name: "vip", token: lab.token });
+  const told = lab.ask({ type: "get", name: "vip", token: lab.token });
   const { world } = lab;
   for (let ms = 0; ms < 200; ms += STEP_MS) {
     world.arrive();
@@ -95,7 +95,7 @@ it("2: a token that was released is nobody's, though its release is trimmed", ()
   lab.until(() => core.commitIndex === log.lastIndex);
   lab.leader!.offerKeep({ type: "trim", firstEntry: core.commitIndex }, () => {});
   lab.until(() => log.firstEntry > lab.token);
-  const told = lab.ask({ type: "look", name: "vip", token: lab.token });
+  const told = lab.ask({ type: "get", name: "vip", token: lab.token });
   lab.until(() => told.length > 0);
   expect(told).toMatchObject([{ type: "names", rows: [] }]);
 });

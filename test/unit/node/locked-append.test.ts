@@ -14,12 +14,12 @@ class ReleasedLock extends QueueStage {
     super();
     this.claim(ANA);
     this.commit();
-    this.#change({ type: "release", name: "vip", token: 1, forgets: false });
+    this.#change({ type: "release", name: "vip", token: 1, deletes: false });
   }
 
   claim(holder: typeof ANA): void {
-    const rest = { periodMs: 5_000, position: null, after: this.leader.lastIndex };
-    this.#change({ type: "claim", name: "vip", kind: "lock", holder, ...rest });
+    const rest = { ttlMs: 5_000, offset: null, afterIndex: this.leader.lastIndex };
+    this.#change({ type: "acquire", name: "vip", kind: "lock", holder, ...rest });
   }
 
   /** Puts a record into the log. */

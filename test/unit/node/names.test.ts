@@ -27,11 +27,11 @@ const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
 function claim(holder: typeof ANA, kind: LeaseKind = "lock"): LeaseRequest {
-  const rest = { name: "vip", periodMs: T, position: null, after: 1_000_000 };
-  return { type: "claim", kind, holder, ...rest };
+  const rest = { name: "vip", ttlMs: T, offset: null, afterIndex: 1_000_000 };
+  return { type: "acquire", kind, holder, ...rest };
 }
 
-const look = (token: number): LeaseRequest => ({ type: "look", name: "vip", token });
+const look = (token: number): LeaseRequest => ({ type: "get", name: "vip", token });
 
 /** A leader since the time 0, of whose log nothing is committed but by `commit`. */
 class Leader {
@@ -123,15 +123,15 @@ describe("a lock is given to another", () => {
   it.each([
     ["T after its claim, if nobody asks for it", 400, T],
     ["later where another election would take as long", 1_000, 12_000],
-  ])("%s, whatever the wall clock says", (_, electionMaxMs, periodMs) => {
+  ])("%s, whatever the wall clock says", (_, electionMaxMs, ttlMs) => {
     const leader = new Leader();
     leader.timings.electionMaxMs = electionMaxMs;
     leader.claim(ANA);
     leader.wallMs += HOUR_MS;
-    leader.pass(periodMs - 1);
+    leader.pass(ttlMs - 1);
     expect(leader.holder).toBe("ana@lab-07");
     leader.wallMs = 0;
-    leader.pass(periodMs);
+    leader.pass(ttlMs);
     expect(leader.holder).toBeUndefined();
   });
 
@@ -219,7 +219,7 @@ describe("a question", () => {
     const token = leader.claim(ANA);
     expect(leader.ask(claim(BEN))).toMatchObject({ rows: [] });
     leader.commit();
-    const row = { holder: ANA, token, live: { heardMs: 0, waiting: 0 } };
+    const row = { holder: ANA, token, live: { lastContactMs: 0, waiting: 0 } };
     expect(leader.ask(claim(BEN))).toMatchObject({ rows: [row], commitIndex: token });
   });
 
@@ -232,12 +232,12 @@ describe("a question", () => {
     ask();
     leader.pass(999);
     expect(told).toEqual([]);
-    const seen = { rows: [{ live: { heardMs: 999, waiting: 1 } }] };
-    expect(leader.ask({ type: "look", name: null, token: 0 })).toMatchObject(seen);
+    const seen = { rows: [{ live: { lastContactMs: 999, waiting: 1 } }] };
+    expect(leader.ask({ type: "get", name: null, token: 0 })).toMatchObject(seen);
     leader.pass(1_000);
     expect(told).toMatchObject([{ rows: [{ holder: ANA }] }]);
     ask();
-    leader.names.offer({ type: "release", name: "vip", token, forgets: false }, () => {}, 1_000);
+    leader.names.offer({ type: "release", name: "vip", token, deletes: false }, () => {}, 1_000);
     leader.pass(1_001);
     expect(told.length).toBe(1);
     leader.commit();
@@ -264,10 +264,10 @@ describe("a question", () => {
     const leader = new Leader();
     leader.claim(ANA);
     leader.commit();
-    const release = { type: "release", name: "vip", token: 11, forgets: false } as const;
+    const release = { type: "release", name: "vip", token: 11, deletes: false } as const;
     leader.append(RECORD_KIND.release, encode(leaseChange, release));
     expect(leader.holder).toBeUndefined();
-    expect(leader.ask({ type: "look", name: null, token: 0 })).toMatchObject({ rows: [{}] });
+    expect(leader.ask({ type: "get", name: null, token: 0 })).toMatchObject({ rows: [{}] });
   });
 });
 
@@ -279,7 +279,7 @@ describe("the leader of a restored cluster", () => {
     return leader;
   }
 
-  it.each(["lock", "reader"] as const)("grants no %s until one TTL has passed", (kind) => {
+  it.each(["lock", "consumer"] as const)("grants no %s until one TTL has passed", (kind) => {
     expect(restoredLeader(T - 1).claim(ANA, kind)).toBe(0);
     expect(restoredLeader(T).claim(ANA, kind)).toBe(11);
   });
@@ -308,7 +308,7 @@ describe("a leader with 1,024 unfinished jobs", () => {
     const leader = leaderWithFullTable();
     const { names } = leader.log;
     leader.pass(T);
-    leader.ask({ type: "look", name: "job 0", token: names.get("job 0")!.token });
+    leader.ask({ type: "get", name: "job 0", token: names.get("job 0")!.token });
 
     startJob(leader, "new");
 

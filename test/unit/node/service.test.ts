@@ -123,12 +123,12 @@ it("whoever may send may use locks", () => {
   const append = { clientId: "c1".repeat(16), firstSequence: 1, count: 1, bornAt: 0, ifLast: null };
   const payloads = new Uint8Array(7);
   const requests: readonly Request[] = [
-    { type: "names", ask: { type: "look", ...lock } },
+    { type: "names", ask: { type: "get", ...lock } },
     { type: "lockedAppend", ...append, payloads, lock },
   ];
   const peers = { mayOperate: () => false };
   for (const request of requests) expect(answerTo(request, { member, peers })).toBeNull();
-  expect(asked).toEqual(["look", "lockedAppend"]);
+  expect(asked).toEqual(["get", "lockedAppend"]);
 });
 
 it.each([

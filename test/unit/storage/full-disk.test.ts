@@ -142,9 +142,15 @@ it("what is kept free of a disk is for what the cluster says to itself, with all
   }
   // A lock takes nothing of it either.
   const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-  const times = { periodMs: 5_000, position: null, after: 20 };
-  const claim = encode(leaseChange, { type: "claim", name: "vip", kind: "lock", holder, ...times });
-  log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.claim }));
+  const times = { ttlMs: 5_000, offset: null, afterIndex: 20 };
+  const claim = encode(leaseChange, {
+    type: "acquire",
+    name: "vip",
+    kind: "lock",
+    holder,
+    ...times,
+  });
+  log.append(nextRecord(log, 1, [claim], { kind: RECORD_KIND.acquire }));
   await pass();
   expect([log.acceptsEntries, log.isFlushing]).toEqual([false, true]);
   const rule = encodeRetention({ bytes: 5, ageMs: null });

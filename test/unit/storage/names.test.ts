@@ -20,28 +20,28 @@ import { CLUSTER_ID, FOUNDING } from "../../support/storage/log-fixture.ts";
 const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07" };
 const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08" };
 
-type Claim = Extract<LeaseChange, { type: "claim" }>;
+type Claim = Extract<LeaseChange, { type: "acquire" }>;
 
 function claim(kind: LeaseKind, holder = ANA, more: Partial<Claim> = {}): Claim {
-  const usual = { name: "vip", periodMs: 5_000, position: null, after: 1_000 };
-  return { type: "claim", kind, holder, ...usual, ...more };
+  const usual = { name: "vip", ttlMs: 5_000, offset: null, afterIndex: 1_000 };
+  return { type: "acquire", kind, holder, ...usual, ...more };
 }
 
-const release = { type: "release", name: "vip", forgets: false } as const;
-const forget = { ...release, forgets: true } as const;
+const release = { type: "release", name: "vip", deletes: false } as const;
+const forget = { ...release, deletes: true } as const;
 const done = { type: "done", name: "vip", exit: 3, tookMs: 41_000 } as const;
-const position = { type: "position", name: "vip" } as const;
+const position = { type: "offset", name: "vip" } as const;
 
-/** "ana lock", "ben reader from 5", "release", "position 7": the latter by who claimed at index
+/** "ana lock", "ben consumer from 5", "release", "position 7": the latter by who claimed at index
  *  11. */
 function changeOf(text: string): LeaseChange {
   const [what = "", kind = "", how = "", number] = text.split(" ");
   if (what === "ana" || what === "ben") {
-    const more = { ...(how === "from" && { position: Number(number) }) };
-    const late = { ...(how === "after" && { after: Number(number) }) };
+    const more = { ...(how === "from" && { offset: Number(number) }) };
+    const late = { ...(how === "after" && { afterIndex: Number(number) }) };
     return claim(kind as LeaseKind, what === "ana" ? ANA : BEN, { ...more, ...late });
   }
-  if (what === "position") return { ...position, token: 11, position: Number(kind) };
+  if (what === "position") return { ...position, token: 11, offset: Number(kind) };
   return { ...{ release, forget, done }[what as "done"], token: 11 };
 }
 
@@ -63,25 +63,25 @@ it.each<[string, string, object | undefined]>([
     "ana lock after 10, release, ana lock after 10",
     undefined,
   ],
-  ["... of another kind is not taken", "ana reader, ben lock", { kind: "reader" }],
-  ["... nor when nobody runs that reader", "ana reader, release, ben lock", { holder: null }],
-  ["a reader begins behind its first claim", "ana reader", { position: 11 }],
-  ["... or where it was told to", "ana reader from 0", { position: 0 }],
-  ["... but not behind what is there", "ana reader from 99", { position: 11 }],
+  ["... of another kind is not taken", "ana consumer, ben lock", { kind: "consumer" }],
+  ["... nor when nobody runs that reader", "ana consumer, release, ben lock", { holder: null }],
+  ["a reader begins behind its first claim", "ana consumer", { offset: 11 }],
+  ["... or where it was told to", "ana consumer from 0", { offset: 0 }],
+  ["... but not behind what is there", "ana consumer from 99", { offset: 11 }],
   [
     "... goes on where it was, whoever runs it",
-    "ana reader from 2, position 7, release, ben reader from 0",
-    { position: 7 },
+    "ana consumer from 2, position 7, release, ben consumer from 0",
+    { offset: 7 },
   ],
-  ["... never goes back", "ana reader from 2, position 7, position 5", { position: 7 }],
-  ["... has not done what is not there", "ana reader, position 99", { position: 11 }],
+  ["... never goes back", "ana consumer from 2, position 7, position 5", { offset: 7 }],
+  ["... has not done what is not there", "ana consumer, position 99", { offset: 11 }],
   [
     "24: ... has lost a position that was written after its release",
-    "ana reader from 2, release, position 7",
-    { position: 2 },
+    "ana consumer from 2, release, position 7",
+    { offset: 2 },
   ],
-  ["... is not forgotten while somebody runs it", "ana reader, forget", { position: 11 }],
-  ["... is forgotten when nobody does", "ana reader, release, forget", undefined],
+  ["... is not forgotten while somebody runs it", "ana consumer, forget", { offset: 11 }],
+  ["... is forgotten when nobody does", "ana consumer, release, forget", undefined],
   [
     "a job is done once, by whoever had it first",
     "ana once, done, ben once",
@@ -108,7 +108,7 @@ it.each<[string, string, object | undefined]>([
 function longClaim(kind: LeaseKind, at: number, index: number): Claim {
   const name = `${kind} ${at} `.padEnd(64, "x");
   const userHost = "somebody@a-machine-with-a-long-name.local".slice(0, 40);
-  return claim(kind, { ...ANA, userHost }, { name, periodMs: 600_000, after: index });
+  return claim(kind, { ...ANA, userHost }, { name, ttlMs: 600_000, afterIndex: index });
 }
 
 /** 1,024 readers, as many jobs that run, and 10,000 that are done. */
@@ -124,7 +124,7 @@ function fullTable(): { readonly table: LeaseTable; readonly next: number } {
   };
   for (let at = 0; at < 10_000; at++) add("once", at);
   for (let at = 10_000; at < 11_024; at++) add("once", at);
-  for (let at = 10_000; at < 11_024; at++) add("reader", at);
+  for (let at = 10_000; at < 11_024; at++) add("consumer", at);
   return { table, next: index + 1 };
 }
 
@@ -132,7 +132,7 @@ describe("a full table", () => {
   const { table, next } = fullTable();
 
   it("22: refuses one more, and pushes nobody out who is at work", () => {
-    for (const kind of ["once", "reader", "lock"] as const)
+    for (const kind of ["once", "consumer", "lock"] as const)
       expect(table.preview(longClaim(kind, 99_999, next), next, 1)).toBeUndefined();
     expect([...table.active]).toHaveLength(2_048);
   });
@@ -180,28 +180,28 @@ describe("a full table", () => {
 
 it("a start takes in a segment full of positions, of which it does not know what is settled", () => {
   const table = new LeaseTable(NO_LEASES);
-  table.apply(claim("reader", ANA, { position: 0 }), 1, 1);
+  table.apply(claim("consumer", ANA, { offset: 0 }), 1, 1);
   // A look at all of them for each takes minutes.
   const count = 300_000;
   for (let index = 2; index <= count; index++)
-    table.apply({ ...position, token: 1, position: index - 1 }, index, 1);
-  expect(table.get("vip", count - 1)?.position).toBe(count - 2);
+    table.apply({ ...position, token: 1, offset: index - 1 }, index, 1);
+  expect(table.get("vip", count - 1)?.offset).toBe(count - 2);
   table.settle(count);
-  expect(table.get("vip")?.position).toBe(count - 1);
+  expect(table.get("vip")?.offset).toBe(count - 1);
 });
 
 /** Anything that may be asked of three names. */
 function anyChange(rolls: Rolls, index: number): LeaseChange {
   const name = rolls.pick(["a", "b", "c"]);
-  const kind = rolls.pick(["lock", "reader", "once"] as const);
+  const kind = rolls.pick(["lock", "consumer", "once"] as const);
   const after = index - 1 - rolls.below(8);
   const token = Math.max(1, index - 1 - rolls.below(8));
   return rolls.pick<LeaseChange>([
-    claim(kind, rolls.pick([ANA, BEN]), { name, after }),
+    claim(kind, rolls.pick([ANA, BEN]), { name, afterIndex: after }),
     { ...release, name, token },
     { ...forget, name, token },
     { ...done, name, token },
-    { ...position, name, token, position: index - rolls.below(4) },
+    { ...position, name, token, offset: index - rolls.below(4) },
   ]);
 }
 

@@ -203,9 +203,9 @@ describe("a log that is restored", () => {
     const { disk } = await parent();
     const { log } = open(disk);
     const holder = { process: "a1".repeat(16), userHost: "ana@lab-07" };
-    const wish = { name: "list", holder, periodMs: 5_000, position: 20, after: 31 };
-    const claim = encode(leaseChange, { type: "claim", kind: "reader", ...wish });
-    log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.claim }));
+    const wish = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
+    const claim = encode(leaseChange, { type: "acquire", kind: "consumer", ...wish });
+    log.append(nextRecord(log, 3, [claim], { kind: RECORD_KIND.acquire }));
     await written(log, 3, ["another client's"], { clientId: "5".repeat(32) });
     await written(log, 3, ["stays"], { clientId: "6".repeat(32) });
     log.markCommitted(34);
@@ -213,7 +213,7 @@ describe("a log that is restored", () => {
     await written(log, 3, ["stays too"]);
     const target = new MemoryDisk();
     const child = opened(optionsOf(target, runToCompletion(restore(offline(disk), target, CHILD))));
-    expect([child.firstEntry, child.names.get("list")?.position]).toEqual([34, 20]);
+    expect([child.firstEntry, child.names.get("list")?.offset]).toEqual([34, 20]);
     expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
@@ -221,14 +221,14 @@ describe("a log that is restored", () => {
     const source = offline((await parent()).disk);
     const [copied, target] = [new MemoryDisk(), new MemoryDisk()];
     const copy = BackupWriter.open(copied, FOUNDING) as BackupWriter;
-    const reader = { name: "list", kind: "reader", periodMs: 5_000, sinceMs: 0 } as const;
-    const far = { token: GAP_END + 5, position: GAP_END + 500 };
+    const reader = { name: "list", kind: "consumer", ttlMs: 5_000, sinceMs: 0 } as const;
+    const far = { token: GAP_END + 5, offset: GAP_END + 500 };
     copy.add(source.read(20, 0), [{ ...reader, ...far, holder: null, done: null, live: null }]);
     copy.close();
     const child = opened(
       optionsOf(target, runToCompletion(restore(offline(copied), target, CHILD))),
     );
-    expect(child.names.get("list")).toMatchObject({ token: 19, position: copy.lastIndex });
+    expect(child.names.get("list")).toMatchObject({ token: 19, offset: copy.lastIndex });
   });
 
   it("is none of a node that had more before damage was found, as a recovered one is", async () => {

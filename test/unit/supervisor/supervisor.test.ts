@@ -115,9 +115,9 @@ function row(changes: Partial<Lease> = {}): Lease {
     name: "vip",
     kind: "lock",
     holder: { process: "0".repeat(32), userHost: "ben@lab-08" },
-    periodMs: T,
+    ttlMs: T,
     token: 4802,
-    position: null,
+    offset: null,
     sinceMs: at(14, 2),
     done: null,
     live: null,
@@ -153,7 +153,7 @@ describe("raft lock", () => {
         // As the leader has it: for a second, as long as that token has the name.
         if (waitFor === 4711) await new Promise<void>((resolve) => void time.after(1_000, resolve));
         return time.nowMs < 6_000
-          ? { isYours: false, row: { ...anas, live: { heardMs: time.nowMs, waiting: 0 } } }
+          ? { isYours: false, row: { ...anas, live: { lastContactMs: time.nowMs, waiting: 0 } } }
           : { isYours: true, row: row() };
       },
     });
@@ -182,7 +182,7 @@ describe("raft lock", () => {
   });
 
   it("keeps to the period that the leader has made of it", async () => {
-    const longer = row({ periodMs: 4 * T });
+    const longer = row({ ttlMs: 4 * T });
     const { time, runs, count, holder } = stage({
       claim: async () => ({ isYours: true, row: longer }),
     });
@@ -364,7 +364,7 @@ describe("raft consume", () => {
     kind: index === 4_804 ? "noop" : "entry",
     bytes: new TextEncoder().encode(`entry ${index}`),
   }));
-  const reader = row({ kind: "reader", name: "mailer", position: 4_800 });
+  const reader = row({ kind: "consumer", name: "mailer", offset: 4_800 });
   const claim: LeaseClient["claim"] = async () => ({ isYours: true, row: reader });
   const reading = (answers: Partial<LeaseClient> = {}) => stage({ claim, ...answers }, entries);
   const each = (holder: Supervisor) =>
@@ -449,7 +449,9 @@ describe("raft consume", () => {
 
   it("goes on behind an entry that somebody leaves out", async () => {
     let position = 4_800;
-    const { time, runs, holder } = reading({ lookup: async () => ({ ...reader, position }) });
+    const { time, runs, holder } = reading({
+      lookup: async () => ({ ...reader, offset: position }),
+    });
     void each(holder);
     // After six failures, the next attempt is 32 s away.
     for (let failures = 0; failures < 6; failures++) {
@@ -478,13 +480,13 @@ describe("the list of", () => {
     renderNames(kind, rows, { nowMs: at(14, 10), countFrom: 1, lastEntry, parent: null }).split(
       "\n",
     );
-  const live = { heardMs: 400, waiting: 1 };
+  const live = { lastContactMs: 400, waiting: 1 };
 
   it("jobs tells which ones run, and which nobody can tell of any more", () => {
     const jobs = [
       row({ name: "backup 1", sinceMs: at(3, 0), done: { exit: 3, tookMs: 41_000 } }),
       row({ name: "backup 2", live }),
-      row({ name: "backup 3", live: { ...live, heardMs: 7_200_000 } }),
+      row({ name: "backup 3", live: { ...live, lastContactMs: 7_200_000 } }),
     ];
     expect(list("once", jobs)).toEqual([
       "KEY       RUN BY           STARTED  DURATION  EXIT CODE",
@@ -496,15 +498,15 @@ describe("the list of", () => {
 
   it("readers tells who is behind", () => {
     const readers = [
-      row({ name: "mailer", position: 4_106, live }),
-      row({ name: "index", position: 4_120, holder: null }),
+      row({ name: "mailer", offset: 4_106, live }),
+      row({ name: "index", offset: 4_120, holder: null }),
     ];
-    expect(list("reader", readers)).toEqual([
+    expect(list("consumer", readers)).toEqual([
       "NAME    HOLDER      LAST CONTACT  OFFSET  LAG",
       "mailer  ben@lab-08         400ms    4106    6",
       "index   -                      -    4112    0",
     ]);
     // Nothing is kept any more.
-    expect(list("reader", readers, 0)[1]).toBe("mailer  ben@lab-08         400ms    4106    0");
+    expect(list("consumer", readers, 0)[1]).toBe("mailer  ben@lab-08         400ms    4106    0");
   });
 });

@@ -88,12 +88,12 @@ const identity: Identity = {
   lastUsedMs: 1_700_000_000_001,
 };
 
-const lock = { name: "vip", kind: "lock", holder, periodMs: 10_000 } as const;
+const lock = { name: "vip", kind: "lock", holder, ttlMs: 10_000 } as const;
 const changes: readonly LeaseChange[] = [
-  { type: "claim", ...lock, position: 7, after: 8 },
-  { type: "release", name: "vip", token: 9, forgets: true },
+  { type: "acquire", ...lock, offset: 7, afterIndex: 8 },
+  { type: "release", name: "vip", token: 9, deletes: true },
   { type: "done", name: "backup", token: 9, exit: 3, tookMs: 41_000 },
-  { type: "position", name: "mail", token: 9, position: 7 },
+  { type: "offset", name: "mail", token: 9, offset: 7 },
 ];
 
 /** What each kind of record has for payloads, and what that decides. */
@@ -132,7 +132,7 @@ const segmentHead: Omit<SegmentHeader, "headerBytes"> = {
     configurations: [configuration],
     sessions: new Uint8Array(32).fill(0xc1),
     leases: {
-      rows: [{ ...lock, token: 9, position: null, sinceMs: 5, done: null, live: null }],
+      rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, live: null }],
       maxReleasedToken: 8,
     },
   },
@@ -176,7 +176,9 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
     held: payloads,
     decided: decides,
   };
-  return { name: `record ${name}`, value, written, read };
+  // The golden file labels two kinds by their earlier names.
+  const label = name === "acquire" ? "claim" : name === "offset" ? "position" : name;
+  return { name: `record ${label}`, value, written, read };
 }
 
 const none = (count: number): Uint8Array => new Uint8Array(count);
