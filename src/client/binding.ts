@@ -13,12 +13,11 @@ import { type PeerName, peerText, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../protocol/requests.ts";
 import { whichIsSuccessor } from "../storage/directory/successor.ts";
-import type { Connection, NodeConnection } from "../transport/types.ts";
+import type { NodeConnection } from "../transport/types.ts";
 import { RaftError } from "./errors.ts";
+import { isUnresponsive } from "./failure-detector.ts";
 import type { ClientWire } from "./network.ts";
 
-/** A node acknowledges a datagram within half of this time (WIRE.md, rule 9). */
-const ACK_TIMEOUT_MS = 100;
 /** Time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
 /** Time that the client's own nodes have to discover a successor that the client has found. */
@@ -99,7 +98,7 @@ export class ClusterBinding {
     // A node that was last heard long before the other cluster appeared must respond first.
     const sinceMs = this.#contestedSinceMs - REPLACEMENT_GRACE_MS;
     const responsive = this.#activeNodes().filter(
-      (node) => node.lastContactMs >= sinceMs && !isSilent(node, nowMs),
+      (node) => node.lastContactMs >= sinceMs && !isUnresponsive(node, nowMs),
     );
     const one = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (one === undefined) return null;
@@ -152,14 +151,6 @@ export class ClusterBinding {
       "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then connect a new client.";
     return new RaftError("CLUSTER_REPLACED", what, { advice });
   }
-}
-
-/** Reports whether a node has failed to acknowledge a datagram in time. */
-export function isSilent(
-  { unansweredSinceMs: unansweredMs, rttMs }: Connection,
-  nowMs: MonotonicMs,
-): boolean {
-  return nowMs - unansweredMs >= ACK_TIMEOUT_MS + (rttMs ?? 0);
 }
 
 /** Whether the node waits because a successor of its cluster has been restored or recovered. */

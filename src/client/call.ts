@@ -85,8 +85,6 @@ export abstract class Call<R extends Request = Request> {
   /** Its age says how much is asked around for it. */
   startedMs: MonotonicMs = 0;
   refusals = 0;
-  /** Attempts in a row without a way to the target. */
-  wayless = 0;
   lastCopy = 0;
   /** Who was sent the oldest of its open copies, or has refused it; null: none has left. */
   node: NodeId | null = null;

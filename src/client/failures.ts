@@ -11,7 +11,7 @@ import { formatDiskFull, formatTrimmedRead } from "../diagnostics/request-failur
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { RejectionCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
-import { isSilent } from "./binding.ts";
+import { isUnresponsive } from "./failure-detector.ts";
 import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import {
   reworded,
@@ -339,7 +339,7 @@ function unknown(
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < HASTY_MS) return told(`did not respond within ${time}`);
   const holder = finder.connection(call.node ?? 0);
-  if (holder === undefined || isSilent(holder, nowMs))
+  if (holder === undefined || isUnresponsive(holder, nowMs))
     return told(`stopped responding (waited ${time})`);
   if (call.lastRefusal?.code === "expected")
     return told(`cannot continue because ${AFTER_GAP}\n${RETRY_IN_ORDER}`);

@@ -9,8 +9,7 @@
  *  Every copy bears its own request id, so that the fate of each is known; nodes tell of a new
  *  leader unasked, under number 0. */
 
-import { type Random, seededRandom } from "../base/random.ts";
-import { RttEstimator } from "../base/rtt-estimator.ts";
+import { seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
@@ -26,47 +25,27 @@ import {
 import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
-import { ClusterBinding, isSilent, isSuperseded } from "./binding.ts";
+import { ClusterBinding, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { callFailure, changes, type Circumstances } from "./failures.ts";
+import { isUnresponsive, FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
 import { Finder, type NodeFilter } from "./leader-tracker.ts";
 import type { ClientWire, ClientEnvironment } from "./network.ts";
 import type { ClientOptions } from "./options.ts";
+import { longPollMs, MIN_RETRY_DELAY_MS, RetryPolicy } from "./retry-policy.ts";
 
 /** No new copy leaves so shortly before the deadline when all earlier ones were refused. */
 const LAST_COPY_MS = 50;
-/** If the leader cannot be met for so long, another node is asked to pass the request on. */
-const MEET_LEADER_MS = 300;
 /** Unanswered copies to the leader before another node is asked to pass it on. */
 const UNANSWERED_MAX = 3;
-/** Nodes are asked who leads no more often than this. */
-const ASK_EVERY_MS = 10;
-/** For so long a silent node is only sent copies: no election is over sooner, and thousands of
- *  clients that ask around at each late answer keep the nodes from ever catching up. */
-const PATIENT_MS = 200;
-/** Then it is looked for on the network, which everybody hears. */
-const LOOK_MS = 500;
 /** Nodes are asked what they know no more often, for the sake of error messages: twice before a
  *  call's time is over, and once when it has found no way for so long. */
 const ASK_STATUS_MS = 750;
-/** A call does nothing again before half of its age has passed, or this: those that wait must leave
- *  the nodes time to recover. Whoever is told of a leader goes on at once. */
-const AGED_MS_MAX = 500;
 /** Nodes forget who was silent for a minute. */
 const KEEP_MET_MS = 20_000;
 /** How often all nodes are polled while the client is connected to more than one cluster. */
 const CONTESTED_POLL_INTERVAL_MS = 500;
-/** While a large request is on its way, a node that was not heard for so long is taken for gone. */
-const HEARD_MS = 1_000;
-/** A node that has been silent for this long must answer a probe before it is sent a new write. */
-const PROBE_AFTER_SILENCE_MS = 1_000;
-/** A node answers whatever reaches it within 50 ms, if only that it did: one that is silent for so
- *  long has not got a long poll. */
-const ARRIVED_MS = 250;
-/** Doublings of the pause between questions for the leader: 80 ms, so that a hand-over is noticed
- *  soon. */
-const WAYLESS_MAX = 2;
 
 interface Copy {
   readonly call: Call;
@@ -91,13 +70,12 @@ export class Calls {
   readonly #wire: ClientWire;
   /** The name under which nodes log administrative requests. */
   readonly #userHost: string | null;
-  readonly #retryTimes: RetryTimes;
+  readonly #retryPolicy: RetryPolicy;
   /** In the order of the calls: those of one session are redelivered in the order of their
    *  sequences. */
   readonly #calls = new Set<Call>();
   readonly #copies = new Map<number, Copy>();
-  /** Connections to processes that have said goodbye. */
-  readonly #stopped = new WeakSet<NodeConnection>();
+  readonly #detector = new FailureDetector();
   /** Connections that have been sent a probe in place of a write, and have not responded since. */
   readonly #probed = new WeakSet<NodeConnection>();
   /** Who answered last what any node may: whoever reads on finds it where it was. */
@@ -117,7 +95,7 @@ export class Calls {
     const { key, clusterId = null } = options;
     this.clock = clock;
     // Each draw of entropy asks the system, so it gives the seed only.
-    this.#retryTimes = new RetryTimes(seededRandom(readU32(entropy(4), 0)));
+    this.#retryPolicy = new RetryPolicy(seededRandom(readU32(entropy(4), 0)));
     this.#wire = wire;
     this.#userHost = options.userHost ?? null;
     this.#binding = new ClusterBinding(wire, key.cluster, clusterId);
@@ -260,7 +238,7 @@ export class Calls {
       return this.#refused(copy, frame.requestId, response, nowMs);
     }
     if (!call.isAnsweredBy(response)) return;
-    if (holdMsOf(call.request) === 0) this.#retryTimes.measured(call.request, nowMs - copy.sentMs);
+    this.#retryPolicy.recordResponseTime(call.request, nowMs - copy.sentMs);
     if (call.target === "any") this.#served = copy.to;
     this.cancel(call);
     call.ended(response.type === "records" ? ownPage(response) : response, nowMs);
@@ -269,7 +247,7 @@ export class Calls {
   /** A process that was told to stop is gone, and its answer may be lost. */
   #handleBye(from: NodeConnection, text: string, nowMs: MonotonicMs): void {
     const { bootId } = from.remote.identity;
-    this.#stopped.add(from);
+    this.#detector.handleShutdown(from);
     for (const call of this.#calls) {
       if (call.request.type !== "stop" || call.request.bootId !== bootId) continue;
       this.cancel(call);
@@ -300,7 +278,7 @@ export class Calls {
     const { leader } = finder;
     if (leader !== null && leader.term > call.followedTerm && leader.id !== from)
       return this.#attempt(call, nowMs);
-    this.#rest(call, nowMs, this.#retryTimes.restMs(call.refusals++));
+    this.#rest(call, nowMs, call.refusals++);
   }
 
   /** Sends a copy if there is a way, else asks for one. */
@@ -317,21 +295,23 @@ export class Calls {
     const route = conflict === null ? this.#route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(finder.sessionStart);
     this.#search(call, call.body === null ? undefined : route?.to, nowMs);
-    if (route === null || call.body === null) {
-      const attempt = Math.min(call.wayless++, WAYLESS_MAX);
-      return this.#rest(call, nowMs, this.#retryTimes.restMs(attempt));
-    }
+    if (route === null || call.body === null) return this.#rest(call, nowMs);
     // A last copy that cannot be answered in time would only turn "safe to retry" into
     // "unknown".
-    const answerMs = Math.min(
+    const responseTimeoutMs = Math.min(
       LAST_COPY_MS,
-      this.#retryTimes.answerMs(call.request) ?? LAST_COPY_MS,
+      this.#retryPolicy.responseTimeoutMs(call.request) ?? LAST_COPY_MS,
     );
-    if (call.node !== null && call.verdict === "safe" && call.deadlineMs - nowMs < answerMs)
-      return this.#rest(call, nowMs, answerMs);
+    if (
+      call.node !== null &&
+      call.verdict === "safe" &&
+      call.deadlineMs - nowMs < responseTimeoutMs
+    )
+      return this.#rest(call, nowMs);
     const { to, hops } = route;
     // A write that is sent to a dead node has an unknown outcome; one that is withheld has none.
-    if (isUnsentWrite(call) && this.#isPresumedDown(to, nowMs)) return this.#probe(call, to, nowMs);
+    if (isUnsentWrite(call) && this.#detector.isDown(to, nowMs))
+      return this.#probe(call, to, nowMs);
     // A moment's silence changes the route, and is no reason to begin a large request anew.
     const last = call.unanswered > 0 ? this.#copies.get(call.lastCopy)?.to : undefined;
     if (this.#stillTravels(call, last ?? to, nowMs))
@@ -342,35 +322,30 @@ export class Calls {
     call.followedTerm = Math.max(call.followedTerm, finder.leader?.term ?? 0);
     call.sent(requestId, to.remote.identity.id);
     call.unanswered++;
-    call.wayless = 0;
     this.#copies.set(requestId, { call, sentMs: nowMs, to, remote: to.remote });
     if (this.#userHost !== null && isAdminRequest(call.request))
       this.#wire.send(to, callerFrame({ requestId, userHost: this.#userHost, address: null }));
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
     call.travels =
       call.body.length > MAX_INITIAL_WINDOW_BYTES && this.#wire.isSending(to, requestId);
-    const arrivedMs = Math.min(ARRIVED_MS, holdMsOf(call.request));
+    const arrivedMs = Math.min(SUSPICION_MS.suspect, longPollMs(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to, nowMs) + arrivedMs);
-  }
-
-  #isPresumedDown(node: NodeConnection, nowMs: MonotonicMs): boolean {
-    return this.#stopped.has(node) || isSilent(node, nowMs - PROBE_AFTER_SILENCE_MS);
   }
 
   /** Sends a harmless request in place of the call, which continues when the node responds. */
   #probe(call: Call, to: NodeConnection, nowMs: MonotonicMs): void {
-    if (!this.#stopped.has(to)) this.#probed.add(to);
+    if (!this.#detector.hasStopped(to)) this.#probed.add(to);
     this.#askAll([to], { type: "leader" });
-    this.#rest(call, nowMs, this.#retryTimes.restMs(Math.min(call.wayless++, WAYLESS_MAX)));
+    this.#rest(call, nowMs);
   }
 
   /** A long poll that has arrived may be held there. */
   #heldUntilMs({ request, lastCopy }: Call, to: NodeConnection): MonotonicMs {
-    const holdMs = holdMsOf(request);
+    const holdMs = longPollMs(request);
     const copy = this.#copies.get(lastCopy);
     if (holdMs === 0 || copy === undefined || !wentTo(copy, to)) return -Infinity;
     if (to.lastContactMs <= copy.sentMs) return -Infinity;
-    return copy.sentMs + holdMs + ARRIVED_MS;
+    return copy.sentMs + holdMs + SUSPICION_MS.suspect;
   }
 
   /** Whether to wait instead of sending a copy: the last one waits for its turn, or came in since
@@ -378,15 +353,26 @@ export class Calls {
   #stillTravels(call: Call, to: NodeConnection, nowMs: MonotonicMs): boolean {
     const before = call.travels;
     const isOpen =
-      this.#copies.get(call.lastCopy)?.to === to && nowMs - to.lastContactMs < HEARD_MS;
+      this.#copies.get(call.lastCopy)?.to === to && nowMs - to.lastContactMs < SUSPICION_MS.down;
     call.travels = isOpen && this.#wire.isSending(to, call.lastCopy);
     return isOpen && (call.travels || before);
   }
 
-  #resendMs(call: Call, { rttMs }: NodeConnection, nowMs: MonotonicMs): number {
-    const { request, body, everyMs, unanswered } = call;
-    const measuredMs = this.#retryTimes.resendMs(request, body?.length ?? 0, unanswered, rttMs);
-    return everyMs ?? Math.max(measuredMs, agedMs(call, nowMs));
+  #resendMs(
+    { request, body, everyMs, startedMs, unanswered }: Call,
+    { rttMs }: NodeConnection,
+    nowMs: MonotonicMs,
+  ): number {
+    return (
+      everyMs ??
+      this.#retryPolicy.retransmitDelayMs(
+        request,
+        unanswered - 1,
+        nowMs - startedMs,
+        body?.length ?? 0,
+        rttMs,
+      )
+    );
   }
 
   #route(
@@ -411,20 +397,19 @@ export class Calls {
     const direct = finder.connection(leader.id, this.#isOwn);
     // One that falls silent under this call gets its copies: to pass them on burdens two nodes.
     const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
-    const isMissed =
-      direct !== undefined && (this.#stopped.has(direct) || isSilent(direct, sinceMs));
+    const isMissed = direct !== undefined && !this.#detector.isAvailable(direct, sinceMs);
     const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
     const others = finder
       .nodes(this.#isOwn)
-      .filter((node) => node !== direct && !this.#stopped.has(node) && !isSilent(node, nowMs));
+      .filter((node) => node !== direct && this.#detector.isAvailable(node, nowMs));
     // One that refused or brings nothing does not reach the leader either: the next one may.
     const turn = call.refusals + ((call.unanswered + 1) >> 1);
     const other = others[turn % Math.max(1, others.length)];
     if (other === undefined) return direct === undefined ? null : { to: direct, hops: 0 };
     const lost =
-      silent || leader.address === null || nowMs - finder.leaderSinceMs >= MEET_LEADER_MS;
+      silent || leader.address === null || nowMs - finder.leaderSinceMs >= SUSPICION_MS.suspect;
     return lost ? { to: other, hops: 1 } : null;
   }
 
@@ -432,7 +417,8 @@ export class Calls {
    *  binds an unbound client, so a superseded node gets one only if discovery finds no other. */
   #eligibleFor({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
     if (request.type !== "read") return undefined;
-    const isDiscovering = this.#binding.clusterId === null && nowMs - startedMs < LOOK_MS;
+    const isDiscovering =
+      this.#binding.clusterId === null && nowMs - startedMs < SUSPICION_MS.missing;
     return (node) => !this.#binding.isForeign(node) && !(isDiscovering && isSuperseded(node));
   }
 
@@ -469,17 +455,17 @@ export class Calls {
     const isStuck = to === undefined && ageMs >= ASK_STATUS_MS;
     if (mayFail || (isStuck && this.finder.heardSince(call.startedMs).length === 0)) this.askWhy();
     const missedMs = nowMs - this.#missedSinceMs(call, to);
-    if (to !== undefined && missedMs < PATIENT_MS) return;
-    const isServed = to !== undefined && !isSilent(to, nowMs) && call.refusals === 0;
+    if (to !== undefined && missedMs < SUSPICION_MS.suspect) return;
+    const isServed = to !== undefined && !isUnresponsive(to, nowMs) && call.refusals === 0;
     if (isServed && nowMs - this.#askedMs < missedMs / 4) return;
-    if (missedMs >= LOOK_MS || this.finder.all().length === 0) this.finder.look(nowMs);
+    if (missedMs >= SUSPICION_MS.missing || this.finder.all().length === 0) this.finder.look(nowMs);
     this.#askWhoLeads(nowMs);
   }
 
   /** One node each time, in turn, of those that answer. The finder learns it. */
   #askWhoLeads(nowMs: MonotonicMs): void {
-    const heard = this.finder.nodes().filter((node) => !isSilent(node, nowMs));
-    if (heard.length === 0 || nowMs - this.#askedMs < ASK_EVERY_MS) return;
+    const heard = this.finder.nodes().filter((node) => !isUnresponsive(node, nowMs));
+    if (heard.length === 0 || nowMs - this.#askedMs < MIN_RETRY_DELAY_MS) return;
     this.#askedMs = nowMs;
     this.#askAll([heard[this.#questions++ % heard.length]!], { type: "leader" });
   }
@@ -501,11 +487,9 @@ export class Calls {
   }
 
   /** Waits after a refusal or for a way. */
-  #rest(call: Call, nowMs: MonotonicMs, delayMs: number): void {
-    this.#arm(
-      call,
-      nowMs + Math.min(Math.max(delayMs, agedMs(call, nowMs)), call.everyMs ?? Infinity),
-    );
+  #rest(call: Call, nowMs: MonotonicMs, retries = 1): void {
+    const delayMs = this.#retryPolicy.backoffMs(call.request, retries, nowMs - call.startedMs);
+    this.#arm(call, nowMs + Math.min(delayMs, call.everyMs ?? Infinity));
     call.resting = true;
   }
 
@@ -591,67 +575,4 @@ function wentTo({ remote }: Copy, met: NodeConnection): boolean {
   return remote === met.remote;
 }
 
-/** A long poll does not age while it may be held. */
-function agedMs({ startedMs, request }: Call, nowMs: MonotonicMs): number {
-  return Math.min(AGED_MS_MAX, (nowMs - startedMs - holdMsOf(request)) / 2);
-}
-
 function nothing(): void {}
-
-/** The receiver may hold its answer this long (a long poll). */
-function holdMsOf(request: Request): number {
-  if (request.type === "names") return request.ask.type === "wait" ? request.ask.waitMs : 0;
-  return request.type === "read" ? request.waitMs : 0;
-}
-
-// ---------------------------------------------------------------------------------------------
-// When a copy is sent again: adapts to measured answers, doubles, with jitter.
-
-const RETRY_FLOOR_MS = 10;
-const RETRY_CEILING_MS = 250;
-/** Before the first answer was timed. */
-const FIRST_RESEND_MS = 100;
-/** A large body gets the time that it needs on a slow link, and behind others: 2 MB/s. */
-const BYTES_PER_MS = 2_000;
-
-class RetryTimes {
-  readonly #fraction: Random;
-  /** An append is answered when it is committed, anything else sooner. */
-  readonly #append = new RttEstimator();
-  readonly #other = new RttEstimator();
-
-  /** `fraction` draws from [0, 1). */
-  constructor(fraction: Random) {
-    this.#fraction = fraction;
-  }
-
-  measured(request: Request, ms: number): void {
-    this.#of(request).addSample(ms);
-  }
-
-  /** How long an answer may take, ms; null before the first. */
-  answerMs(request: Request): number | null {
-    // The margin is twice that of RFC 6298, because event loops can stall.
-    return this.#of(request).timeoutMs(8, 2 * RETRY_FLOOR_MS);
-  }
-
-  /** After a refusal: full jitter between the floor and a ceiling that doubles. */
-  restMs(attempt: number): number {
-    const ceilingMs = Math.min(RETRY_CEILING_MS, RETRY_FLOOR_MS * 2 ** Math.min(attempt + 1, 8));
-    return RETRY_FLOOR_MS + this.#fraction() * (ceilingMs - RETRY_FLOOR_MS);
-  }
-
-  /** After a copy: when to send the next if nothing comes back. `unanswered` counts that copy
-   *  too. */
-  resendMs(request: Request, bodyBytes: number, unanswered: number, rttMs: number | null): number {
-    // A long poll has the time to arrive besides.
-    const firstMs = holdMsOf(request) > 0 ? 2 * RETRY_FLOOR_MS : FIRST_RESEND_MS;
-    const measuredMs = this.answerMs(request) ?? Math.max(firstMs, 3 * (rttMs ?? 0));
-    const doubled = measuredMs * 2 ** Math.min(unanswered - 1, 5) * (1 + 0.5 * this.#fraction());
-    return Math.min(RETRY_CEILING_MS, Math.max(RETRY_FLOOR_MS, doubled)) + bodyBytes / BYTES_PER_MS;
-  }
-
-  #of(request: Request): RttEstimator {
-    return "payloads" in request ? this.#append : this.#other;
-  }
-}

@@ -1,0 +1,70 @@
+/** Tests the delays between the attempts of a call. */
+
+import { describe, expect, it } from "vitest";
+import { RetryPolicy } from "../../../src/client/retry-policy.ts";
+import { appendRequest } from "../../../src/client/unknown-calls.ts";
+import type { ReadRequest, Request } from "../../../src/protocol/requests.ts";
+
+const QUERY: Request = { type: "leader" };
+const POSITION = { clientId: "0".repeat(32), firstSequence: 1, bornAt: 1 };
+const APPEND = appendRequest(POSITION, [new Uint8Array(1)], null, null);
+const LONG_POLL: ReadRequest = {
+  type: "read",
+  from: 1,
+  bytesMax: 1_000,
+  consistency: "stale",
+  waitMs: 1_000,
+};
+
+function withoutJitter(): RetryPolicy {
+  return new RetryPolicy(() => 0);
+}
+
+describe("RetryPolicy", () => {
+  it("doubles the backoff from 10 ms up to 250 ms", () => {
+    const policy = withoutJitter();
+    const delaysMs = [0, 1, 2, 4, 5, 5_000].map((retries) => policy.backoffMs(QUERY, retries, 0));
+    expect(delaysMs).toEqual([10, 20, 40, 160, 250, 250]);
+  });
+
+  it("adds up to 50% of jitter to the backoff", () => {
+    expect(new RetryPolicy(() => 0.999).backoffMs(QUERY, 2, 0)).toBeCloseTo(60, 1);
+  });
+
+  it("waits for half of the age of an old call, up to 500 ms", () => {
+    const policy = withoutJitter();
+    const delaysMs = [100, 800, 60_000].map((ageMs) => policy.backoffMs(QUERY, 0, ageMs));
+    expect(delaysMs).toEqual([50, 400, 500]);
+  });
+
+  it("does not count the wait time of a long poll as age or as response time", () => {
+    const policy = withoutJitter();
+    expect(policy.backoffMs(LONG_POLL, 0, 1_100)).toBe(50);
+    policy.recordResponseTime(LONG_POLL, 1_000);
+    expect(policy.responseTimeoutMs(LONG_POLL)).toBeNull();
+  });
+
+  it("retransmits after 100 ms or three round trips until it has measured a response", () => {
+    const policy = withoutJitter();
+    expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, null)).toBe(100);
+    expect(policy.retransmitDelayMs(QUERY, 0, 0, 0, 60)).toBe(180);
+  });
+
+  it("retransmits after the measured response time plus a margin, and then doubles", () => {
+    const policy = withoutJitter();
+    policy.recordResponseTime(QUERY, 2);
+    const delaysMs = [0, 1].map((retries) => policy.retransmitDelayMs(QUERY, retries, 0, 0, 1));
+    expect(delaysMs).toEqual([22, 44]);
+  });
+
+  it("measures appends separately from other requests", () => {
+    const policy = withoutJitter();
+    policy.recordResponseTime(APPEND, 40);
+    expect(policy.responseTimeoutMs(APPEND)).toBe(200);
+    expect(policy.responseTimeoutMs(QUERY)).toBeNull();
+  });
+
+  it("gives a large request additional time to arrive", () => {
+    expect(withoutJitter().retransmitDelayMs(APPEND, 0, 0, 1_000_000, null)).toBe(600);
+  });
+});
