@@ -2,7 +2,7 @@
 
 import type { RaftCommand } from "./command.ts";
 
-type Load = () => Promise<RaftCommand>;
+type CommandLoader = () => Promise<RaftCommand>;
 
 /**
  * All commands, in the groups and order of `raft --help`. A command's code is loaded only when it
@@ -11,7 +11,7 @@ type Load = () => Promise<RaftCommand>;
  * This table replaces citty's `subCommands`, which would parse the whole command line once more for
  * the parent command, discard the exit code, and load every command after a typo.
  */
-const GROUPS: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
+const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> = {
   "Basic commands": {
     up: async () => (await import("./commands/up.ts")).upCommand,
     send: async () => (await import("./commands/send.ts")).sendCommand,
@@ -46,7 +46,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
     bench: async () => (await import("./commands/bench.ts")).benchCommand,
     simulate: async () => (await import("./commands/simulate.ts")).simulateCommand,
     completion: async () =>
-      (await import("./commands/completion.ts")).createCompletionCommand(allCommands),
+      (await import("./commands/completion.ts")).createCompletionCommand(loadAllCommands),
     version: async () => (await import("./commands/version.ts")).versionCommand,
   },
 };
@@ -65,15 +65,15 @@ const ALIASES: Readonly<Record<string, string>> = { down: "stop" };
 export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()];
 
 /** Names and aliases: what may be typed. */
-export const TYPED_NAMES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
+export const NAMES_AND_ALIASES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
 
 /** The command of that name or alias, or null. */
-export async function loadCommand(typed: string): Promise<RaftCommand | null> {
-  const name = Object.hasOwn(ALIASES, typed) ? ALIASES[typed] : typed;
+export async function loadCommand(nameOrAlias: string): Promise<RaftCommand | null> {
+  const name = Object.hasOwn(ALIASES, nameOrAlias) ? ALIASES[nameOrAlias] : nameOrAlias;
   return (await COMMANDS.get(name ?? "")?.()) ?? null;
 }
 
 /** All of them, for help and for shells. */
-export async function allCommands(): Promise<readonly RaftCommand[]> {
+export async function loadAllCommands(): Promise<readonly RaftCommand[]> {
   return Promise.all([...COMMANDS.values()].map((load) => load()));
 }

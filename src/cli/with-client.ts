@@ -22,21 +22,21 @@ import {
 import { DEFAULT_TIMINGS, timingFlags } from "../node/types.ts";
 import { sleep } from "../os/clock.ts";
 import { userAtHost } from "../os/host.ts";
-import type { SettingsReader } from "./args/argument-reader.ts";
-import { CLIENT_TIMEOUT_MS, DEFAULT_CLUSTER, flagsOf, LOCAL_CLUSTER } from "./args/options.ts";
+import type { ArgumentReader } from "./args/argument-reader.ts";
+import { CLIENT_TIMEOUT_MS, DEFAULT_CLUSTER, pickFlags, LOCAL_CLUSTER } from "./args/options.ts";
 import { parsePeers } from "./args/values.ts";
 import { inheritedClusterId } from "./cluster/inherited-cluster.ts";
-import { readTarget, type Target } from "./cluster/target.ts";
+import { readTarget, type ClusterTarget } from "./cluster/target.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandError, type ExitCode, exitCodeOf } from "./exit-codes.ts";
 import {
-  dataOf,
-  foundersIn,
+  tryInspect,
+  readInitialVoters,
   type NodeHere,
-  nodesNear,
-  nodesSeen,
-  rememberedAddresses,
-  suspendedHere,
+  findLocalNodes,
+  listDefaultNodes,
+  savedPeerAddresses,
+  describeSuspendedNodes,
 } from "./host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "./output/client-errors.ts";
 import { factLines, togetherHints } from "./output/status-table.ts";
@@ -53,7 +53,7 @@ const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([
 const LONG_MS = 1_200;
 
 /** The flags of every command that asks a cluster. */
-export const CLIENT_FLAGS = flagsOf("cluster", "key-file", "verbose", "peers", "timeout");
+export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
 
 export interface ClientSession {
   readonly client: RaftClient;
@@ -91,7 +91,7 @@ interface ClientUse {
 /** Opens a client as the flags say, lets `use` work with it, closes it. A failure of the cluster
  *  becomes a CommandError. */
 export async function withClient<Code extends number = ExitCode>(
-  args: SettingsReader,
+  args: ArgumentReader,
   context: CommandContext,
   use: (session: ClientSession) => Promise<Code>,
   {
@@ -118,7 +118,10 @@ export async function withClient<Code extends number = ExitCode>(
     reloadKey: target.reloadKey,
     clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
     peers,
-    remembered: rememberedAddresses(nodesSeen(context.machine), ofAllClusters ? null : cluster),
+    remembered: savedPeerAddresses(
+      listDefaultNodes(context.machine),
+      ofAllClusters ? null : cluster,
+    ),
     timeoutMs,
     multicastPort,
     loopbackOnly: args.loopbackOnly(),
@@ -167,7 +170,7 @@ function tellLongWait(
 function explained(
   error: unknown,
   context: CommandContext,
-  { cluster, hints }: Target,
+  { cluster, hints }: ClusterTarget,
   wanted: NodeId | null,
   isAdvised: boolean,
 ): unknown {
@@ -175,12 +178,12 @@ function explained(
   const told = (text: string): CommandError =>
     new CommandError(text, exitCodeOf(error), failureJson(error));
 
-  const near = nodesNear(context.machine);
+  const near = findLocalNodes(context.machine);
   const text = isAdvised ? formatClientError(error, hints) : formatErrorSummary(error, hints);
   if (error.code === "UNREACHABLE") {
     const nobody = error.details;
     const here = localNodes(nodesMeant(near, nobody.cluster), hints);
-    return told(`${text}\n${nobodyAnswersText(nobody, here, context.typed, hints)}`);
+    return told(`${text}\n${nobodyAnswersText(nobody, here, context.argv, hints)}`);
   }
   const lines = [text];
   if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
@@ -190,7 +193,7 @@ function explained(
   if (error.isRetryable) {
     const isLeaderless = error.code === "NO_LEADER" || error.code === "NOT_BOOTSTRAPPED";
     const status = isLeaderless ? error.details.status : null;
-    const suspended = suspendedHere(near, cluster);
+    const suspended = describeSuspendedNodes(near, cluster);
     const own = wanted === null ? undefined : suspended.get(wanted);
     if (own !== undefined) lines.push(asParagraph(`node ${wanted} is ${own}`));
     else if (status !== null) {
@@ -213,18 +216,20 @@ function nodesMeant(near: readonly NodeHere[], asked: string): readonly NodeHere
 /** What they hold and how they are started; all are of one cluster. One that was never founded with
  *  others holds nothing, and nobody misses it. */
 export function localNodes(nodes: readonly NodeHere[], hints: Hints): readonly LocalNode[] {
-  const founders = nodes.map(({ directory }) => foundersIn(directory)).find((ids) => ids !== null);
+  const founders = nodes
+    .map(({ directory }) => readInitialVoters(directory))
+    .find((ids) => ids !== null);
   const [{ cluster } = { cluster: "" }] = nodes;
   const together = togetherHints(cluster, founders ?? [], nodes, hints);
-  const suspended = suspendedHere(nodes, cluster);
+  const suspended = describeSuspendedNodes(nodes, cluster);
   return nodes.flatMap((node): LocalNode | [] => {
-    const { id, held, directory, dataDir } = node;
+    const { id, lock: held, directory, dataDir } = node;
     const name = `node ${id} of cluster "${cluster}" is`;
     if (held !== null) {
       const state = suspended.get(id) ?? "running on this machine, but does not respond";
       return { text: `${name} ${state}`, start: null, isSuspended: suspended.has(id) };
     }
-    const data = dataOf(directory);
+    const data = tryInspect(directory);
     if (data === null || (data.identity?.foundedMs ?? null) === null) return [];
     const { entries, lastUsedMs } = data;
     const where = dataDir === null ? "" : ` ${shellQuote(dataDir)}`;

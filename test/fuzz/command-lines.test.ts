@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { SettingsReader } from "../../src/cli/args/argument-reader.ts";
+import { ArgumentReader } from "../../src/cli/args/argument-reader.ts";
 import { CommandError } from "../../src/cli/exit-codes.ts";
 import { readLogSettings } from "../../src/cli/output/logger.ts";
 import { readUpSettings } from "../../src/cli/up/node-options.ts";
@@ -34,7 +34,7 @@ it("a command line is taken, or refused in sentences", async () => {
     }
     if (command.name !== "up") return;
     try {
-      const reader = new SettingsReader(args, {});
+      const reader = new ArgumentReader(args, {});
       readUpSettings(reader, readLogSettings(reader), commandContext(linuxMachine(), [], []));
     } catch (error) {
       if (!(error instanceof CommandError) || error.exitCode === 1) throw error;

@@ -34,7 +34,7 @@ async function problemsOf([name = "", ...rest]: string[], isComplete = true): Pr
   if (command === null) return [`unknown command ${name}`];
   const inspection = inspectOptions(rest, command, "raft");
   if (inspection.wantsHelp) return [];
-  if (!isComplete) return inspection.hasUnknown ? [...inspection.problems] : [];
+  if (!isComplete) return inspection.hasUnknownOption ? [...inspection.problems] : [];
   return runStrictly(command, inspection, "raft", async () => []).catch((error) => [String(error)]);
 }
 

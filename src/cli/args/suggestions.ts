@@ -5,7 +5,7 @@
  */
 
 import { formatList } from "../../base/lists.ts";
-import type { Syntax } from "./syntax.ts";
+import type { CommandSyntax } from "./syntax.ts";
 
 /** Suggestions, each with the inputs (separated by commas) for which it is made. */
 type Guesses = Readonly<Record<string, string>>;
@@ -96,7 +96,7 @@ const OPTION_ADVICE: Guesses = {
 };
 
 /** Returns advice for an unknown option that has no direct equivalent, or null. */
-export function optionAdvice(option: string, { name }: Syntax): string | null {
+export function optionAdvice(option: string, { name }: CommandSyntax): string | null {
   return lookUp(OPTION_ADVICE, `${name} ${option}`)[0] ?? null;
 }
 
@@ -130,18 +130,18 @@ export function suggestTopic(word: string, known: readonly string[]): readonly s
 /** Returns the command lines that the user may have meant by an unknown subcommand. */
 export function suggestSubcommand(
   word: string,
-  { name, words }: Syntax,
+  { name, positionals: words }: CommandSyntax,
   executable: string,
 ): readonly string[] {
   const guesses = lookUp(COMMAND_GUESSES, `${name} ${word}`);
-  const typos = nearestWords(word, words.firstOf ?? []).map((near) => `${name} ${near}`);
+  const typos = nearestWords(word, words.choices ?? []).map((match) => `${name} ${match}`);
   return (guesses.length > 0 ? guesses : typos).map((line) => `${executable} ${line}`);
 }
 
 /** Returns the options or command lines that the user may have meant by an unknown option. */
 export function suggestOption(
   option: string,
-  { name, args }: Syntax,
+  { name, args }: CommandSyntax,
   executable: string,
 ): readonly string[] {
   const commands = lookUp(COMMAND_GUESSES, `${name} ${option}`);
@@ -157,8 +157,8 @@ export function suggestOption(
 }
 
 function lookUp(guesses: Guesses, input: string): readonly string[] {
-  const wanted = input.toLowerCase();
-  return Object.keys(guesses).filter((guess) => guesses[guess]?.split(", ").includes(wanted));
+  const key = input.toLowerCase();
+  return Object.keys(guesses).filter((guess) => guesses[guess]?.split(", ").includes(key));
 }
 
 function nearestWords(typed: string, known: readonly string[]): readonly string[] {
@@ -173,20 +173,29 @@ function nearestWords(typed: string, known: readonly string[]): readonly string[
 export function nearestWord(typed: string, known: readonly string[]): string | null {
   const word = typed.toLowerCase();
   const [nearest] = known
-    .map((each) => ({ each, letters: lettersBetween(word, each) }))
-    .filter(({ each, letters }) => letters <= 2 && letters < Math.max(word.length, each.length))
+    .map((candidate) => ({ each: candidate, letters: differingLength(word, candidate) }))
+    .filter(
+      ({ each: candidate, letters }) =>
+        letters <= 2 && letters < Math.max(word.length, candidate.length),
+    )
     .toSorted((a, b) => a.letters - b.letters);
   if (nearest !== undefined) return nearest.each;
-  const [only, another] = known.filter((each) => word.length >= 2 && each.startsWith(word));
-  return another === undefined ? (only ?? null) : null;
+  const [firstMatch, secondMatch] = known.filter(
+    (candidate) => word.length >= 2 && candidate.startsWith(word),
+  );
+  return secondMatch === undefined ? (firstMatch ?? null) : null;
 }
 
 /** Returns the length of the longer word without the prefix and suffix that both words share. */
-function lettersBetween(a: string, b: string): number {
+function differingLength(a: string, b: string): number {
   const shorter = Math.min(a.length, b.length);
-  let first = 0;
-  while (first < shorter && a[first] === b[first]) first += 1;
-  let last = 0;
-  while (last < shorter - first && a.at(-1 - last) === b.at(-1 - last)) last += 1;
-  return Math.max(a.length, b.length) - first - last;
+  let prefixLength = 0;
+  while (prefixLength < shorter && a[prefixLength] === b[prefixLength]) prefixLength += 1;
+  let suffixLength = 0;
+  while (
+    suffixLength < shorter - prefixLength &&
+    a.at(-1 - suffixLength) === b.at(-1 - suffixLength)
+  )
+    suffixLength += 1;
+  return Math.max(a.length, b.length) - prefixLength - suffixLength;
 }

@@ -3,30 +3,30 @@
 import type { FlagDefinition } from "./options.ts";
 
 /** The positional arguments that a command accepts. */
-export interface WordsExpected {
+export interface PositionalSyntax {
   /** The arguments as the usage line shows them: "ENTRY... | -". */
-  readonly hint: string;
+  readonly usage: string;
   readonly min: number;
   readonly max: number;
   /** The allowed values of the first argument, which is usually a subcommand. */
-  readonly firstOf?: readonly string[];
+  readonly choices?: readonly string[];
   /** Returns what the user probably meant by an unexpected argument, or null. */
-  readonly meantBy?: (word: string) => string | null;
+  readonly suggestFor?: (argument: string) => string | null;
   /** Present if the arguments are log entries, which may be any text. */
   readonly freeText?: {
     /** The option that replaces all arguments. */
-    readonly insteadOf: string;
+    readonly alternativeOption: string;
     /** A sentence that is added to the error if there are no arguments. */
-    readonly missing: string;
+    readonly missingAdvice: string;
   };
   /** The name of the first argument ("KEY") if the second one is a program to run. Everything from
    *  the program on belongs to the program, with or without `--`. */
-  readonly programFor?: string;
+  readonly programAfter?: string;
 }
 
 /** The part of a command's declaration that determines which command lines are valid. */
-export interface Syntax {
+export interface CommandSyntax {
   readonly name: string;
   readonly args: Readonly<Record<string, FlagDefinition>>;
-  readonly words: WordsExpected;
+  readonly positionals: PositionalSyntax;
 }

@@ -17,23 +17,23 @@ export function parseIndex(text: string): Parsed<LogIndex> {
 }
 
 /** A node's id, or one of these words. */
-export function parseIdOr<Word extends string>(
-  ...words: readonly Word[]
+export function parseNodeIdOr<Word extends string>(
+  ...keywords: readonly Word[]
 ): (text: string) => Parsed<NodeId | Word> {
   return (text) => {
-    const word = words.find((each) => each === text);
-    if (word !== undefined) return { ok: true, value: word };
+    const keyword = keywords.find((candidate) => candidate === text);
+    if (keyword !== undefined) return { ok: true, value: keyword };
     const id = parseNodeId(text);
     return id.ok
       ? id
       : parseFailure(
-          `expected ${formatList([`a node ID from 1 to ${MAX_NODE_ID}`, ...words.map(quoted)], "or")}`,
+          `expected ${formatList([`a node ID from 1 to ${MAX_NODE_ID}`, ...keywords.map(quoted)], "or")}`,
         );
   };
 }
 
 /** `10%` or `0.1`: 0 to 1. */
-export function parsePart(text: string): Parsed<number> {
+export function parseFraction(text: string): Parsed<number> {
   const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(text);
   const part = match === null ? Number.NaN : Number(match[1]) / (match[2] === "%" ? 100 : 1);
   if (part >= 0 && part <= 1) return { ok: true, value: part };
@@ -77,16 +77,16 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
     .split(",")
     .map((peer) => peer.trim())
     .filter((peer) => peer !== "");
-  const other = peers.find((peer) => parsePeer(peer) === null);
-  return other === undefined
+  const invalidPeer = peers.find((peer) => parsePeer(peer) === null);
+  return invalidPeer === undefined
     ? { ok: true, value: peers }
-    : parseFailure(`${quoted(other)} is not ${PEER_SYNTAX}`);
+    : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
 }
 
 /** `PORT` (loopback) or `HOST:PORT`. */
-export function parseHttp(text: string): Parsed<Address> {
-  const typed = text.includes(":") ? text : `localhost:${text}`;
-  const address = parseAddress(typed.replace(/^localhost:/, "127.0.0.1:"));
+export function parseHttpAddress(text: string): Parsed<Address> {
+  const hostAndPort = text.includes(":") ? text : `localhost:${text}`;
+  const address = parseAddress(hostAndPort.replace(/^localhost:/, "127.0.0.1:"));
   if (address !== null) return { ok: true, value: address };
   if (text.startsWith(":") && parseAddress(`0.0.0.0${text}`) !== null)
     return parseFailure(

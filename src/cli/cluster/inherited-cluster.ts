@@ -9,9 +9,9 @@
 
 import type { ClusterId } from "../../base/types.ts";
 import { UsageError } from "../exit-codes.ts";
-import type { Machine } from "../host/paths.ts";
+import type { HostEnvironment } from "../host/paths.ts";
 
-type Environment = Machine["environment"];
+type Environment = HostEnvironment["environment"];
 
 /** Returns the variables that bind raft commands to the given cluster. */
 export function clusterVariables(

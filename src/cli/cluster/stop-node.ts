@@ -7,14 +7,20 @@ import { suspendedText } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { hasEnded, heldBy, identityOf, type NodeHere, signalNode } from "../host/local-nodes.ts";
+import {
+  waitForNodeExit,
+  readLockState,
+  readLocalIdentity,
+  type NodeHere,
+  signalNode,
+} from "../host/local-nodes.ts";
 import type { ClientSession } from "../with-client.ts";
 
-interface StopAround {
+interface StopNodeOptions {
   readonly session: ClientSession;
-  readonly before: ClusterStatus | null;
+  readonly status: ClusterStatus | null;
   /** The nodes of the cluster that run on this machine. */
-  readonly here: readonly NodeHere[];
+  readonly localNodes: readonly NodeHere[];
   readonly context: CommandContext;
 }
 
@@ -23,23 +29,24 @@ interface StopAround {
 export async function stopNode(
   target: NodeId | "leader",
   kill: boolean,
-  { session: { client, timeoutMs }, before, here, context }: StopAround,
+  { session: { client, timeoutMs }, status: before, localNodes: here, context }: StopNodeOptions,
 ): Promise<NodeId> {
   // The node that responds under this ID may be another one, for example of a restored cluster.
   const identities = here
     .filter((node) => node.id === target)
-    .flatMap((node) => identityOf(node.directory) ?? []);
-  const answers = (before?.reports ?? []).some(
+    .flatMap((node) => readLocalIdentity(node.directory) ?? []);
+  const isResponding = (before?.reports ?? []).some(
     ({ id, incarnation }) =>
       id === target &&
-      (identities.length === 0 || identities.some((one) => one.incarnation === incarnation)),
+      (identities.length === 0 ||
+        identities.some((identity) => identity.incarnation === incarnation)),
   );
-  const silent = answers ? undefined : here.find((node) => node.id === target);
-  if (silent !== undefined) {
-    const suspended = kill ? null : suspendedText(silent.held?.holder ?? null);
+  const unresponsiveNode = isResponding ? undefined : here.find((node) => node.id === target);
+  if (unresponsiveNode !== undefined) {
+    const suspended = kill ? null : suspendedText(unresponsiveNode.lock?.holder ?? null);
     if (suspended !== null)
       throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
-    signalNode(silent, kill);
+    signalNode(unresponsiveNode, kill);
   } else if (target !== "leader") {
     await client.stop(target, { kill }).catch((error: unknown) => {
       // A second cluster of the same name may be discovered only after `before` was fetched.
@@ -50,9 +57,9 @@ export async function stopNode(
     });
   }
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
-  const node = here.find((each) => each.id === id);
-  if (node === undefined || (await hasEnded(node, timeoutMs, context.signal))) return id;
-  const pid = heldBy(node.directory)?.holder?.pid ?? null;
+  const node = here.find((candidate) => candidate.id === id);
+  if (node === undefined || (await waitForNodeExit(node, timeoutMs, context.signal))) return id;
+  const pid = readLockState(node.directory)?.holder?.pid ?? null;
   const heading = `node ${id} was asked to stop, but its process is still running`;
   const message =
     pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);

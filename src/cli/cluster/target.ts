@@ -7,19 +7,19 @@ import { shellQuote } from "../../diagnostics/format.ts";
 import { orNull } from "../../os/disk.ts";
 import { checkAccess, isReadable } from "../../os/file-system.ts";
 import { unauthenticatedKey, type ClusterKey } from "../../transport/key.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { DEFAULT_CLUSTER, flagsOf, LOCAL_CLUSTER } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { DEFAULT_CLUSTER, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { UsageError } from "../exit-codes.ts";
 import { type FoundKey, findKey, serviceKeyPath, installedClusters } from "../host/key-file.ts";
-import { nodesSeen } from "../host/local-nodes.ts";
-import type { Machine } from "../host/paths.ts";
+import { listDefaultNodes } from "../host/local-nodes.ts";
+import type { HostEnvironment } from "../host/paths.ts";
 
 /** The flags of every command that needs a cluster. */
-export const TARGET_FLAGS = flagsOf("cluster", "key-file", "verbose");
+export const TARGET_FLAGS = pickFlags("cluster", "key-file", "verbose");
 
-export interface Target {
+export interface ClusterTarget {
   readonly cluster: string;
   readonly key: ClusterKey;
   /** The key file in use; null for an open cluster. */
@@ -29,34 +29,41 @@ export interface Target {
   readonly hints: Hints;
 }
 
-/** The nodes that run here are a clue to the cluster. `instead`: the names that count in their
+/** The nodes that run here are a clue to the cluster. `candidates`: the names that count in their
  *  place: for `up`, which starts a node, and for commands about every cluster. The latter set
  *  `isKeyOptional`, because they work without a service's key that this user may not read. */
 export function readTarget(
-  args: SettingsReader,
+  args: ArgumentReader,
   context: CommandContext,
-  instead?: readonly string[],
+  candidates?: readonly string[],
   isKeyOptional = false,
-): Target {
+): ClusterTarget {
   const named = args.read("cluster", parseClusterName, null);
-  args.check();
+  args.throwIfInvalid();
   const { machine, executable } = context;
-  const search = { named, typedPath: args.text("key-file"), running: instead, isKeyOptional };
+  const search = {
+    specifiedCluster: named,
+    specifiedPath: args.text("key-file"),
+    candidates,
+    isKeyOptional,
+  };
   const { cluster, found } = findClusterKey(search, machine);
-  const fromKeyFile = found?.key.cluster ?? null;
+  const keyFileCluster = found?.key.cluster ?? null;
   const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
   // What nobody typed other commands find as this one did, the nodes of --local in the usual place.
-  const isUsual = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
-  const isElsewhere = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
-  const isFound = cluster === fromKeyFile || (named === null && isUsual && !isElsewhere);
+  const isDefaultName = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
+  const hasCustomDataDir = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
+  const isImplied =
+    cluster === keyFileCluster || (named === null && isDefaultName && !hasCustomDataDir);
   const keyFile = found === null ? "raft.key" : shellQuote(found.path);
   const flags = [
-    isFound ? "" : ` --cluster ${cluster}`,
+    isImplied ? "" : ` --cluster ${cluster}`,
     args.typed("key-file") ? ` --key-file ${keyFile}` : "",
   ];
   const reloadKey = (): ClusterKey | null => {
     // A file that is missing or half written must not downgrade a client to an open cluster.
-    const latest = orNull(() => findClusterKey({ ...search, named: cluster }, machine))?.found?.key;
+    const latest = orNull(() => findClusterKey({ ...search, specifiedCluster: cluster }, machine))
+      ?.found?.key;
     return latest === undefined ? null : { ...latest, cluster };
   };
   const hints = new Hints(executable, flags.join("")).with({ keyFile });
@@ -65,19 +72,21 @@ export function readTarget(
 
 /** The cluster that was typed, or the key file's; null when nothing was said. For commands about
  *  data. */
-export function readNamedCluster(args: SettingsReader, context: CommandContext): string | null {
+export function readSpecifiedCluster(args: ArgumentReader, context: CommandContext): string | null {
   const named = args.read("cluster", parseClusterName, null);
-  args.check();
+  args.throwIfInvalid();
   return named ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
 }
 
-function clustersRunning(machine: Machine): readonly string[] {
-  return nodesSeen(machine).flatMap(({ held, cluster }) => (held === null ? [] : cluster));
+function listRunningClusters(machine: HostEnvironment): readonly string[] {
+  return listDefaultNodes(machine).flatMap(({ lock: held, cluster }) =>
+    held === null ? [] : cluster,
+  );
 }
 
 /** What is meant where neither a flag nor a key file names a cluster: the only one of which nodes
  *  are here, else `raft`. Two: a UsageError with both names. */
-export function onlyCluster(running: readonly string[]): string {
+export function chooseOnlyCluster(running: readonly string[]): string {
   const names = [...new Set(running)].toSorted();
   if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
   throw new UsageError(
@@ -92,11 +101,11 @@ export function onlyCluster(running: readonly string[]): string {
 /** What a command knows before it looks for its cluster and key. */
 export interface KeySearch {
   /** The value of --cluster, or null. */
-  readonly named: string | null;
+  readonly specifiedCluster: string | null;
   /** The value of --key-file, or null. */
-  readonly typedPath: string | null;
+  readonly specifiedPath: string | null;
   /** The clusters to choose from if nothing names one. Default: those with a running node here. */
-  readonly running?: readonly string[] | undefined;
+  readonly candidates?: readonly string[] | undefined;
   /** Whether to continue without a key if this user may not read the service's. */
   readonly isKeyOptional?: boolean;
 }
@@ -110,26 +119,33 @@ export interface KeySearch {
  *   not read.
  */
 export function findClusterKey(
-  { named, typedPath, running, isKeyOptional = false }: KeySearch,
-  machine: Machine,
+  {
+    specifiedCluster: named,
+    specifiedPath: typedPath,
+    candidates: running,
+    isKeyOptional = false,
+  }: KeySearch,
+  machine: HostEnvironment,
 ): { readonly cluster: string; readonly found: FoundKey | null } {
   const readServiceKey = (cluster: string): FoundKey | null => {
     const path = typedPath === null ? serviceKeyPath(machine, cluster) : null;
     return path !== null && isReadable(path) ? findKey(path, machine) : null;
   };
-  const first = (named === null ? null : readServiceKey(named)) ?? findKey(typedPath, machine);
+  const initialKey = (named === null ? null : readServiceKey(named)) ?? findKey(typedPath, machine);
   const cluster =
-    named ?? first?.key.cluster ?? defaultCluster(running ?? clustersRunning(machine), machine);
-  const found = (named === null ? readServiceKey(cluster) : null) ?? first;
-  const hidden = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
+    named ??
+    initialKey?.key.cluster ??
+    defaultCluster(running ?? listRunningClusters(machine), machine);
+  const found = (named === null ? readServiceKey(cluster) : null) ?? initialKey;
+  const unreadablePath = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
   // The error names the file's owner, and advises sudo.
-  if (hidden !== null) checkAccess(hidden, false);
+  if (unreadablePath !== null) checkAccess(unreadablePath, false);
   return { cluster, found };
 }
 
 /** Returns the only cluster that runs here or, if none runs, the only one with a service. */
-export function defaultCluster(running: readonly string[], machine: Machine): string {
-  if (running.length > 0) return onlyCluster(running);
+export function defaultCluster(running: readonly string[], machine: HostEnvironment): string {
+  if (running.length > 0) return chooseOnlyCluster(running);
   const installed = installedClusters(machine);
-  return onlyCluster(installed.length === 1 ? installed : []);
+  return chooseOnlyCluster(installed.length === 1 ? installed : []);
 }

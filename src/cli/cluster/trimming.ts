@@ -7,7 +7,7 @@ import type { LogOptions } from "../../client/options.ts";
 import type { KeptLog } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
-import { agrees } from "../confirmation.ts";
+import { confirmAction } from "../confirmation.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import {
   type Retained,
@@ -28,18 +28,20 @@ export async function confirmTrim(
   isConfirmed: boolean,
   context: CommandContext,
 ): Promise<"deletes" | "deletes nothing" | "declined"> {
-  const oldest = await entryFrom(client, current.firstIndex);
+  const oldest = await readFirstEntryFrom(client, current.firstIndex);
   // `current.lastIndex` is no bound, because the log grows and a new leader may report too little.
   if (oldest === null || oldest.index >= firstIndex) return "deletes nothing";
   if (isConfirmed) return "deletes";
   const to = firstIndex - 1;
-  const newest = (await firstEntryOf(client, { to, last: 1 }, to)) ?? oldest;
+  const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
   context.terminal.say(
     `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
   );
   for (const warning of await consumerWarnings(client, newest.index))
     context.terminal.say(labeled("warning", warning));
-  return (await agrees("Continue?", "Nothing was changed.", context)) ? "deletes" : "declined";
+  return (await confirmAction("Continue?", "Nothing was changed.", context))
+    ? "deletes"
+    : "declined";
 }
 
 /** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */
@@ -66,13 +68,16 @@ async function consumerWarnings(
 
 /** Returns the first user entry at or after `from`, or null if there is none. A corrupt entry is
  *  not an error, because trimming is the remedy if no member has an intact copy. */
-export function entryFrom(client: Pick<RaftClient, "log">, from: LogIndex): Promise<Dated | null> {
-  return firstEntryOf(client, { from }, from);
+export function readFirstEntryFrom(
+  client: Pick<RaftClient, "log">,
+  from: LogIndex,
+): Promise<Dated | null> {
+  return readFirstEntry(client, { from }, from);
 }
 
 /** Returns the first user entry of a range, or null if it has none. If the range is corrupt,
  *  returns `fallbackIndex` without a time. */
-async function firstEntryOf(
+async function readFirstEntry(
   client: Pick<RaftClient, "log">,
   range: LogOptions,
   fallbackIndex: LogIndex,
@@ -94,7 +99,7 @@ export async function formatAfterChange(
   log: Retained,
 ): Promise<string> {
   try {
-    return formatRetained(log, await entryFrom(client, log.firstIndex));
+    return formatRetained(log, await readFirstEntryFrom(client, log.firstIndex));
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
     return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${formatErrorSummary(error)}`;

@@ -8,7 +8,7 @@ import { isLeaseName, LEASE_NAME_RULE } from "../../protocol/leases.ts";
 import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
 import { Supervisor } from "../../supervisor/supervisor.ts";
 import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import { silenceTeller } from "../output/availability.ts";
@@ -34,13 +34,13 @@ export interface SupervisedProgram extends Program {
  *   cluster fails, or the outcome is a failure.
  */
 export async function withSupervisor(
-  args: SettingsReader,
+  args: ArgumentReader,
   context: CommandContext,
   program: SupervisedProgram,
   task: (supervisor: Supervisor) => Promise<SupervisorOutcome>,
 ): Promise<number> {
   const { machine, terminal, clock } = context;
-  args.check();
+  args.throwIfInvalid();
   const file = checkProgram(program, context);
   // Look up the program first, so that a misspelled name fails before the lease is acquired.
   const runner = createRunner(program, file, context);
@@ -48,7 +48,7 @@ export async function withSupervisor(
   terminal.neverBlock();
   const peers = args.text("peers");
   // cron mails all output, so `raft once` reports progress only to a terminal.
-  const isQuiet = !program.isBoundToLease && !terminal.talkIsTerminal && !args.on("verbose");
+  const isQuiet = !program.isBoundToLease && !terminal.talkIsTerminal && !args.isEnabled("verbose");
   const printProgress = isQuiet ? () => {} : (line: string) => terminal.say(line);
   const supervise = async (session: ClientSession): Promise<number> => {
     const { client, cluster, hints } = session;
@@ -71,7 +71,7 @@ export async function withSupervisor(
       startCommand: (options) =>
         runner.start({ ...options, environment: { ...environment(), ...options.environment } }),
       catchSignals(handler) {
-        context.takeSignals(() => {});
+        context.interceptSignals(() => {});
         runner.catchSignals(handler);
       },
       onEvent: (event) => printProgress(formatLeaseEvent(event, file, hints)),
@@ -89,7 +89,7 @@ export async function withSupervisor(
 /** Checks that `program` can be supervised on this platform, and returns its file name. */
 function checkProgram(
   { name, argv: [file] }: SupervisedProgram,
-  { executable, typed, machine }: CommandContext,
+  { executable, argv: typed, machine }: CommandContext,
 ): string {
   if (file === undefined)
     throw new UsageError(

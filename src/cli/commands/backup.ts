@@ -24,7 +24,7 @@ import {
 import { FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { BACKUP_MENDED } from "../host/offline-log.ts";
+import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
 import { formatRange } from "../output/retained-log.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
@@ -50,7 +50,7 @@ export const backupCommand: RaftCommand = {
     "To back up every night at 03:00, add this line to a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
     "In a scheduled backup, add --cluster NAME if this machine may also run a node of another cluster, for example to test a restore. Without --cluster, the backup fails while nodes of two clusters are running, because raft cannot tell which cluster to back up.",
   ],
-  words: { hint: "DIR", min: 1, max: 1 },
+  positionals: { usage: "DIR", min: 1, max: 1 },
   args: {
     quiet: {
       ...FLAGS.quiet,
@@ -74,15 +74,15 @@ export const backupCommand: RaftCommand = {
     ["backup /mnt/nas/raft", "Create a backup, or add the new entries to it"],
     ["backup -q /mnt/nas/raft", "Back up and print only errors (for cron)"],
   ],
-  exits: [3, 4, 7, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 7, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const directory = absolutePath(context.machine, args.words[0] ?? "");
+    const directory = absolutePath(context.machine, args.positionals[0] ?? "");
     return withClient(args, context, async (session) => {
       const result = await addTo(directory, session, context);
-      if (args.on("json"))
+      if (args.isEnabled("json"))
         await context.terminal.out(`${formatJson(session.cluster, directory, result)}\n`);
-      else if (!args.on("quiet")) await context.terminal.out(`${formatResult(result)}\n`);
+      else if (!args.isEnabled("quiet")) await context.terminal.out(`${formatResult(result)}\n`);
       return 0;
     });
   },
@@ -294,7 +294,7 @@ function explained(thrown: unknown, directory: string): unknown {
     );
   if (thrown instanceof CorruptionError) {
     const corruption = corruptionText(directory, thrown, thrown.message);
-    return new CommandError(`cannot extend the backup: ${corruption}\n${BACKUP_MENDED}`, 7);
+    return new CommandError(`cannot extend the backup: ${corruption}\n${CORRUPT_BACKUP_ADVICE}`, 7);
   }
   if (thrown instanceof ConcurrentBackup)
     return new CommandError(

@@ -8,11 +8,11 @@ import { formatLatency } from "../../diagnostics/durations.ts";
 import { capitalized, countText, entriesText, sizeText } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/clock.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, flagsOf } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { agrees } from "../confirmation.ts";
+import { confirmAction } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { type Column, renderTable, right } from "../output/table.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
@@ -27,9 +27,9 @@ export const benchCommand: RaftCommand = {
     "The measurement starts after a warm-up of one second, or half of --seconds if that is shorter. At the end, the benchmark reads the log and verifies that each acknowledged entry is there exactly once, intact and at its acknowledged index. Other clients may append at the same time.",
     "The benchmark stops early after 50 million entries or on Ctrl-C, and still verifies and prints its results. A second Ctrl-C exits immediately.",
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
-    ...flagsOf("outstanding", "entry-size", "seconds", "clients", "rate", "yes", "json"),
+    ...pickFlags("outstanding", "entry-size", "seconds", "clients", "rate", "yes", "json"),
     ...CLIENT_FLAGS,
     timeout: ENTRY_TIMEOUT_FLAG,
   },
@@ -63,36 +63,36 @@ export const benchCommand: RaftCommand = {
     ["bench --clients 1000", "Use 1,000 clients with one entry in flight each"],
     ["bench --rate 5000 --seconds 30", "Append 5,000 entries per second for 30 seconds"],
   ],
-  endsItself: true,
-  exits: [3, 4, 5, 7, 8, 130],
-  changes: true,
+  handlesShutdown: true,
+  exitCodes: [3, 4, 5, 7, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const wish = readWish(args);
     return withClient(args, context, (session) => bench(session, wish, args, context), {
-      usualTimeoutMs: BENCH.entryTimeoutMs,
+      usualTimeoutMs: BENCH.defaultEntryTimeoutMs,
     });
   },
 };
 
 /** Reads the options of `raft bench` and applies their defaults. */
-export function readWish(args: SettingsReader): BenchWish {
-  const clients = args.whole("clients", "the number of clients", 1, BENCH.clientsMax) ?? 1;
-  const outstanding = args.whole(
+export function readWish(args: ArgumentReader): BenchWish {
+  const clients = args.readInteger("clients", "the number of clients", 1, BENCH.maxClients) ?? 1;
+  const outstanding = args.readInteger(
     "outstanding",
     "the number of entries in flight",
     1,
-    BENCH.outstandingMax,
+    BENCH.maxOutstanding,
   );
   const size =
-    args.whole("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES) ??
-    BENCH.entryBytes;
-  const rate = args.whole("rate", "the number of entries per second", 1, BENCH.rateMax);
+    args.readInteger("entry-size", "the entry size in bytes", ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES) ??
+    BENCH.defaultEntryBytes;
+  const rate = args.readInteger("rate", "the number of entries per second", 1, BENCH.maxRate);
   const seconds = args.read(
     "seconds",
-    (text) => parseSeconds(text, BENCH.secondsMin, BENCH.secondsMax),
-    BENCH.seconds,
+    (text) => parseSeconds(text, BENCH.minSeconds, BENCH.maxSeconds),
+    BENCH.defaultSeconds,
   );
-  const underWay = outstanding ?? Math.max(BENCH.outstanding, clients);
+  const underWay = outstanding ?? Math.max(BENCH.defaultOutstanding, clients);
   if (rate !== null && outstanding !== null)
     args.problems.push(
       "--outstanding and --rate cannot be combined, because they are alternative ways to set the load",
@@ -101,9 +101,9 @@ export function readWish(args: SettingsReader): BenchWish {
     args.problems.push(
       `--outstanding ${underWay} is too low, because each of the ${clients} clients needs at least one entry in flight`,
     );
-  if (rate === null && underWay * size > BENCH.outstandingBytesMax)
+  if (rate === null && underWay * size > BENCH.maxOutstandingBytes)
     args.problems.push(
-      `${underWay} entries of ${size} bytes exceed the limit of ${BENCH.outstandingBytesMax >> 20} MiB in flight; reduce --outstanding or --entry-size`,
+      `${underWay} entries of ${size} bytes exceed the limit of ${BENCH.maxOutstandingBytes >> 20} MiB in flight; reduce --outstanding or --entry-size`,
     );
   return { outstanding: rate === null ? underWay : null, rate, size, seconds, clients };
 }
@@ -111,18 +111,20 @@ export function readWish(args: SettingsReader): BenchWish {
 async function bench(
   session: ClientSession,
   wish: BenchWish,
-  args: SettingsReader,
+  args: ArgumentReader,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { client, cluster } = session;
   const { terminal, clock } = context;
   const lastIndex = await lastEntry(session);
   // Whoever sits before a terminal is asked before a log that is in use is filled for good.
-  if (lastIndex > 0 && !args.on("yes") && terminal.inputIsTerminal) {
+  if (lastIndex > 0 && !args.isEnabled("yes") && terminal.inputIsTerminal) {
     terminal.say(
       `Cluster "${cluster}" already has entries (up to index ${lastIndex}). The entries that the benchmark appends will remain in its log until the log is trimmed.`,
     );
-    if (!(await agrees("Run the benchmark?", "Canceled. No entries were appended.", context)))
+    if (
+      !(await confirmAction("Run the benchmark?", "Canceled. No entries were appended.", context))
+    )
       return 4;
   }
   const load = new Load({
@@ -168,7 +170,7 @@ async function run(
   signal.addEventListener("abort", stop, { once: true });
   if (signal.aborted) clock.defer(stop);
   return rate === null
-    ? load.closed({ outstanding: outstanding ?? BENCH.outstanding, seconds })
+    ? load.closed({ outstanding: outstanding ?? BENCH.defaultOutstanding, seconds })
     : load.open({ rate, seconds });
 }
 
@@ -186,12 +188,12 @@ async function conclude(
   wish: BenchWish,
   result: BenchResult,
   failure: unknown,
-  args: SettingsReader,
+  args: ArgumentReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
   const { verdict } = result;
   const json = benchJson(wish, result, signal.aborted);
-  const isJson = args.on("json");
+  const isJson = args.isEnabled("json");
   const broken = verdict === null || verdict.problemCount === 0 ? null : formatProblems(verdict);
   if (!isJson) await terminal.out(`${renderBench(wish, result)}\n`);
   if (broken !== null) throw new CommandError(broken, 7, json);

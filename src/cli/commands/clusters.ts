@@ -6,7 +6,7 @@ import type { HeardCluster } from "../../client/types.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
-import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
+import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
@@ -24,11 +24,11 @@ export const clustersCommand: RaftCommand = {
     "The list includes other people's clusters, and clusters for which you have no key.",
     "If several clusters have the same name and key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
     json: FLAGS.json,
     ...CLIENT_FLAGS,
-    cluster: flagFor(
+    cluster: customFlag(
       "cluster",
       "Name of your own cluster, which selects the key to use. Other clusters are still listed",
       `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, "${DEFAULT_CLUSTER}"`,
@@ -52,7 +52,7 @@ export const clustersCommand: RaftCommand = {
     ],
   },
   examples: [["clusters", "Show the name, leader and nodes of each cluster"]],
-  exits: [3, 130],
+  exitCodes: [3, 130],
   async run(args, context) {
     const show = async (session: ClientSession): Promise<ExitCode> => {
       const heard = await session.client.clusters();
@@ -74,7 +74,7 @@ export const clustersCommand: RaftCommand = {
       const advice = conflicts.map((one) =>
         labeled("warning", formatNameConflict(one.name, one.clusters, one.hints)),
       );
-      const text = args.on("json")
+      const text = args.isEnabled("json")
         ? JSON.stringify({ clusters })
         : [renderTable(COLUMNS, byName), ...advice].join("\n\n");
       await context.terminal.out(`${text}\n`);

@@ -8,7 +8,7 @@ import { GUIDE_NAMES } from "../help/guides.ts";
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
 /** What is completed of a command. */
-type Completed = Pick<RaftCommand, "name" | "summary" | "words" | "args">;
+type Completed = Pick<RaftCommand, "name" | "summary" | "positionals" | "args">;
 
 /**
  * Creates the declaration of `raft completion`.
@@ -28,26 +28,26 @@ export function createCompletionCommand(
       "For zsh, add this line to ~/.zshrc, after compinit: `source <(raft completion zsh)`",
       "For fish, run this once: `raft completion fish > ~/.config/fish/completions/raft.fish`",
     ],
-    words: { hint: SHELLS.join(" | "), min: 1, max: 1, firstOf: SHELLS },
+    positionals: { usage: SHELLS.join(" | "), min: 1, max: 1, choices: SHELLS },
     args: {},
     examples: [
       ["completion bash", "Print the script for bash"],
       ["completion zsh", "Print the script for zsh"],
       ["completion fish", "Print the script for fish"],
     ],
-    exits: [],
+    exitCodes: [],
     async run(args, { terminal }: CommandContext): Promise<ExitCode> {
       const all = await loadAllCommands();
       const topics = [...new Set([...GUIDE_NAMES, ...all.map(({ name }) => name)])];
-      const words = { hint: "", min: 0, max: 1, firstOf: topics };
+      const positionals = { usage: "", min: 0, max: 1, choices: topics };
       const help = {
         name: "help",
         summary: "Show a guide or the help for a command",
-        words,
+        positionals,
         args: {},
       };
       const commands: readonly Completed[] = [help, ...all];
-      const [shell] = args.words;
+      const [shell] = args.positionals;
       await terminal.out(shell === "fish" ? forFish(commands) : forBash(commands, shell === "zsh"));
       return 0;
     },
@@ -83,7 +83,7 @@ function forFish(commands: readonly Completed[]): string {
     const isTyped = `__fish_seen_subcommand_from ${command.name}`;
     return [
       `complete -c raft -n __fish_use_subcommand -f -a ${command.name} -d ${quote(command.summary)}`,
-      ...(command.words.firstOf ?? []).map(
+      ...(command.positionals.choices ?? []).map(
         (word) => `complete -c raft -n ${quote(isTyped)} -a ${word}`,
       ),
       ...Object.entries(command.args).map(([name, { alias, type, description }]) => {
@@ -96,6 +96,6 @@ function forFish(commands: readonly Completed[]): string {
   return `${lines.join("\n")}\n`;
 }
 
-function wordsAfter({ args, words }: Completed): readonly string[] {
-  return [...(words.firstOf ?? []), ...Object.keys(args).map((name) => `--${name}`), "--help"];
+function wordsAfter({ args, positionals: words }: Completed): readonly string[] {
+  return [...(words.choices ?? []), ...Object.keys(args).map((name) => `--${name}`), "--help"];
 }

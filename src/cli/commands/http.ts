@@ -12,8 +12,8 @@ import {
   openGateway,
 } from "../../http/gateway.ts";
 import { localHosts } from "../../os/host.ts";
-import { CLIENT_TIMEOUT_MS, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
-import { parseHttp } from "../args/values.ts";
+import { CLIENT_TIMEOUT_MS, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { parseHttpAddress } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
@@ -30,9 +30,9 @@ export const httpCommand: RaftCommand = {
     "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if the cluster has a key.",
     "Run `raft help http` for the API reference.",
   ],
-  words: { hint: "[HOST:]PORT", min: 1, max: 1 },
+  positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
   args: {
-    ...flagsOf("http-token-file", "log-level", "log-format"),
+    ...pickFlags("http-token-file", "log-level", "log-format"),
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
@@ -43,15 +43,15 @@ export const httpCommand: RaftCommand = {
       "Serve the log to any machine that sends the token",
     ],
   ],
-  exits: [8, 130],
-  changes: true,
-  endsItself: true,
+  exitCodes: [8, 130],
+  hasSideEffects: true,
+  handlesShutdown: true,
   async run(args, context) {
     const logging = readLogSettings(args);
     // A program that reads JSON must also be able to read why the gateway did not start.
     if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
-    const address = args.word(args.words[0], parseHttp);
-    args.check();
+    const address = args.readPositional(args.positionals[0], parseHttpAddress);
+    args.throwIfInvalid();
     if (address === null) return 2;
     const { signal, version, clock, machine } = context;
     const tokenFile = readTokenFile(args, machine);

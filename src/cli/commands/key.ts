@@ -20,21 +20,21 @@ import {
   withPreviousKey,
   type ClusterKey,
 } from "../../transport/key.ts";
-import { flagFor } from "../args/options.ts";
+import { customFlag } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import { defaultCluster, findClusterKey, type KeySearch, TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { agrees } from "../confirmation.ts";
+import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
 import {
   type FoundKey,
-  KEY_FILE_BYTES_MAX,
-  readNamedFile,
+  MAX_KEY_FILE_BYTES,
+  readUserFile,
   serviceKeyPath,
-  usualKeyPaths,
+  defaultKeyPaths,
 } from "../host/key-file.ts";
-import { nodesNear } from "../host/local-nodes.ts";
-import { absolutePath, type Machine, pathRules, SERVICE_USER } from "../host/paths.ts";
+import { findLocalNodes } from "../host/local-nodes.ts";
+import { absolutePath, type HostEnvironment, platformPath, SERVICE_USER } from "../host/paths.ts";
 
 /** Beside the cluster's own. */
 const CLIENTS_FILE_NAME = "client.key";
@@ -56,19 +56,19 @@ export const keyCommand: RaftCommand = {
     "Some file systems, such as FAT on a USB stick, have no file permissions. Anyone who can open a directory there can read a key file in it.",
     "raft refuses to use a raft.key that belongs to another user and is in a directory that other users can write to, because someone could have planted it there. If you trust such a file, pass its path with --key-file.",
   ],
-  words: {
-    hint: "new | rotate | client | show",
+  positionals: {
+    usage: "new | rotate | client | show",
     min: 1,
     max: 1,
-    firstOf: ["new", "rotate", "client", "show"],
+    choices: ["new", "rotate", "client", "show"],
   },
   args: {
-    yes: flagFor(
+    yes: customFlag(
       "yes",
       "Do not ask for confirmation before creating a key while nodes on this machine are running without a key",
     ),
     ...TARGET_FLAGS,
-    "key-file": flagFor(
+    "key-file": customFlag(
       "key-file",
       "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable, or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
       "the key file in use, which `key show` prints",
@@ -84,25 +84,30 @@ export const keyCommand: RaftCommand = {
     ["key client", "Create a client key, which can only append and read"],
     ["key show", "Show which key file is in use"],
   ],
-  exits: [4, 8, 130],
-  changes: true,
+  exitCodes: [4, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const { machine, terminal, executable } = context;
     const named = args.read("cluster", parseClusterName, null);
-    const [action] = args.words;
-    args.check();
+    const [action] = args.positionals;
+    args.throwIfInvalid();
     const typedPath = args.text("key-file");
     const keyInUse = (): FoundKey | null =>
-      findClusterKey({ named, typedPath, running: [] }, machine).found;
+      findClusterKey({ specifiedCluster: named, specifiedPath: typedPath, candidates: [] }, machine)
+        .found;
     if (action === "show") return show(keyInUse(), context);
     if (action === "client") return createClients(keyInUse(), context);
-    const running = nodesNear(machine).filter(({ held }) => held !== null);
+    const running = findLocalNodes(machine).filter(({ lock: held }) => held !== null);
     const clusters = running.map((node) => node.cluster);
-    if (action === "rotate") return rotateKey({ named, typedPath, running: clusters }, context);
+    if (action === "rotate")
+      return rotateKey(
+        { specifiedCluster: named, specifiedPath: typedPath, candidates: clusters },
+        context,
+      );
     const cluster = named ?? defaultCluster(clusters, machine);
     // A file elsewhere changes nothing until somebody names it.
     const isUsed = typedPath === null && keyInUse() === null;
-    if (isUsed && running.length > 0 && !args.on("yes")) {
+    if (isUsed && running.length > 0 && !args.isEnabled("yes")) {
       const nodes = formatList(
         [...groupBy(running, (node) => node.cluster)].map(
           ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
@@ -113,7 +118,8 @@ export const keyCommand: RaftCommand = {
         `${executable} key rotate${named === null ? "" : ` --cluster ${named}`}`,
       );
       terminal.say(labeled("warning", warning));
-      if (!(await agrees("Create the key anyway?", "No key was created.", context))) return 4;
+      if (!(await confirmAction("Create the key anyway?", "No key was created.", context)))
+        return 4;
     }
     const path = newPath(typedPath, cluster, machine);
     const key = generateKey(cluster, systemEntropy);
@@ -131,9 +137,9 @@ export const keyCommand: RaftCommand = {
 };
 
 /** Where a new key file goes. */
-function newPath(typed: string | null, cluster: string, machine: Machine): string {
+function newPath(typed: string | null, cluster: string, machine: HostEnvironment): string {
   if (typed !== null) return absolutePath(machine, typed);
-  const path = serviceKeyPath(machine, cluster) ?? usualKeyPaths(machine)[0];
+  const path = serviceKeyPath(machine, cluster) ?? defaultKeyPaths(machine)[0];
   if (path !== undefined) return path;
   throw new UsageError(
     "there is no default location for the key file on this machine\nChoose a path with --key-file FILE.",
@@ -147,10 +153,13 @@ async function rotateKey(
   search: KeySearch,
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
-  const typed = search.typedPath === null ? null : absolutePath(machine, search.typedPath);
+  const typed = search.specifiedPath === null ? null : absolutePath(machine, search.specifiedPath);
   const isNew = typed !== null && fileSize(typed) === 0;
   const { cluster, found } = isNew
-    ? { cluster: search.named ?? defaultCluster(search.running ?? [], machine), found: null }
+    ? {
+        cluster: search.specifiedCluster ?? defaultCluster(search.candidates ?? [], machine),
+        found: null,
+      }
     : findClusterKey(search, machine);
   const former = found?.key ?? unauthenticatedKey(cluster);
   const path = found?.path ?? newPath(typed, cluster, machine);
@@ -247,10 +256,10 @@ async function createClients(
       `${found.path} is already a client key\nCopy that file to the client machines.`,
       8,
     );
-  const { dirname, join } = pathRules(machine);
+  const { dirname, join } = platformPath(machine);
   const path = join(dirname(found.path), CLIENTS_FILE_NAME);
   const key = toClientKey(found.key);
-  const there = readNamedFile(CLIENTS_FILE_NAME, path, KEY_FILE_BYTES_MAX);
+  const there = readUserFile(CLIENTS_FILE_NAME, path, MAX_KEY_FILE_BYTES);
   const holds = (source: ClusterKey | null): boolean =>
     source !== null &&
     new TextDecoder().decode(there?.bytes) === formatKeyFile(toClientKey(source));
@@ -297,7 +306,7 @@ async function show(
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
   if (found === null) {
-    const paths = usualKeyPaths(machine);
+    const paths = defaultKeyPaths(machine);
     terminal.say(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );

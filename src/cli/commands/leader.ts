@@ -5,7 +5,7 @@ import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/text.ts";
 import { leaderJson } from "../../client/json.ts";
 import type { LeaderAnswer } from "../../client/types.ts";
-import { CLIENT_TIMEOUT_MS, flagFor, FLAGS } from "../args/options.ts";
+import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
@@ -21,12 +21,12 @@ export const leaderCommand: RaftCommand = {
     "The output is the leader's node ID, followed by its term and address. Leadership can change at any time, so the result may already be out of date when you use it. Each new leader has a higher term than the previous one.",
     "If the cluster has no leader, the command exits with code 4. Use --wait to wait until a leader is elected.",
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
     wait: FLAGS.wait,
     json: FLAGS.json,
     ...CLIENT_FLAGS,
-    timeout: flagFor(
+    timeout: customFlag(
       "timeout",
       "Time to wait for the leader",
       `${FLAGS.timeout.defaultText}, or no limit with --wait`,
@@ -47,12 +47,12 @@ export const leaderCommand: RaftCommand = {
     ],
     ["leader --json", "Print the leader as JSON"],
   ],
-  exits: [3, 4, 130],
+  exitCodes: [3, 4, 130],
   async run(args, context) {
     const { terminal, clock, signal } = context;
-    const waits = args.on("wait");
+    const waits = args.isEnabled("wait");
     const endMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
-    args.check();
+    args.throwIfInvalid();
     // On a busy machine the first one may be too short.
     for (let tryMs = CLIENT_TIMEOUT_MS; ; tryMs = Math.min(2 * tryMs, TRY_MS_MAX)) {
       const leftMs = endMs - clock.monotonicMs();
@@ -62,7 +62,9 @@ export const leaderCommand: RaftCommand = {
       const saysWait = tryMs === CLIENT_TIMEOUT_MS;
       const show = async ({ client }: ClientSession): Promise<ExitCode> => {
         const leader = await client.leader(waits ? { wait: true, timeoutMs } : {});
-        const text = args.on("json") ? JSON.stringify(leaderJson(leader)) : renderLeader(leader);
+        const text = args.isEnabled("json")
+          ? JSON.stringify(leaderJson(leader))
+          : renderLeader(leader);
         await terminal.out(`${text}\n`);
         return 0;
       };
@@ -86,16 +88,16 @@ export const transferCommand: RaftCommand = {
     "Without an ID, the leader chooses the reachable voter whose log is most up to date. Appends wait briefly during the transfer, and no entries are lost.",
     "The command returns when the new leader has been elected, and prints its node ID, term and address.",
   ],
-  words: { hint: "[ID]", min: 0, max: 1 },
+  positionals: { usage: "[ID]", min: 0, max: 1 },
   args: CLIENT_FLAGS,
   examples: [
     ["transfer-leader", "Move leadership to another voter, for example before maintenance"],
     ["transfer-leader 3", "Make node 3 the leader"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const to = args.word(args.words[0], parseNodeId);
+    const to = args.readPositional(args.positionals[0], parseNodeId);
     return withClient(args, context, async ({ client }) => {
       const leader = await client.transfer(to);
       const when = leader.wasAlreadyLeader ? "already" : "now";

@@ -18,8 +18,8 @@ import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import { moveConsumer, runConsumer } from "../../supervisor/consumer.ts";
 import { runWithLock } from "../../supervisor/lock.ts";
 import { runOnce } from "../../supervisor/once.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { flagFor, FLAGS } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
@@ -53,7 +53,7 @@ const JSON_FIELDS: JsonHelp = {
   ],
 };
 
-const REQUEST_TIMEOUT_FLAG = flagFor(
+const REQUEST_TIMEOUT_FLAG = customFlag(
   "timeout",
   "Time to wait for the cluster to respond to each request. It limits neither the wait before COMMAND starts nor the time for which COMMAND runs",
 );
@@ -68,12 +68,12 @@ export const lockCommand: RaftCommand = {
     "If COMMAND starts background processes, the lock is held until they have exited too.",
     "`raft lock` exits with the exit code of COMMAND, or with 125 if the lock was lost. With --restart, it does not exit after losing the lock, but waits to acquire the lock again and restarts COMMAND. Use this for a long-running service. For details, see `raft help locks`.",
   ],
-  words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
+  positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {
     restart: FLAGS.restart,
     "no-wait": FLAGS["no-wait"],
     ttl: FLAGS.ttl,
-    json: flagFor("json", "Print the list of locks, or an error, as one JSON object"),
+    json: customFlag("json", "Print the list of locks, or an error, as one JSON object"),
     ...CLIENT_FLAGS,
     timeout: REQUEST_TIMEOUT_FLAG,
   },
@@ -82,14 +82,14 @@ export const lockCommand: RaftCommand = {
     ["lock api --restart -- python3 service.py", "Run a service on only one machine at a time"],
     ["lock", "List the locks and their holders"],
   ],
-  exits: [3, 4, 124, 125, 126, 127, 130],
-  changes: true,
+  exitCodes: [3, 4, 124, 125, 126, 127, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const [name, ...command] = args.words;
+    const [name, ...command] = args.positionals;
     if (name === undefined) return list(args, context, "lock");
     const ttlMs = readPeriod(args);
-    const shouldWait = !args.on("no-wait");
-    const shouldRestart = args.on("restart");
+    const shouldWait = !args.isEnabled("no-wait");
+    const shouldRestart = args.isEnabled("restart");
     if (shouldRestart && !shouldWait)
       throw new UsageError("--restart waits for the lock, so it cannot be combined with --no-wait");
     return withSupervisor(
@@ -112,17 +112,17 @@ export const onceCommand: RaftCommand = {
     "If the cluster has no leader, `raft once` waits up to ten minutes for one to be elected.",
     "`raft once` prints progress messages only if standard error is a terminal or you add -v. Under cron, it therefore prints only errors and the output of COMMAND. For details, see `raft help locks`.",
   ],
-  words: { hint: "[KEY -- COMMAND...]", min: 0, max: Infinity, programFor: "KEY" },
+  positionals: { usage: "[KEY -- COMMAND...]", min: 0, max: Infinity, programAfter: "KEY" },
   args: {
     delete: {
       ...FLAGS.delete,
       description:
         "Delete the unfinished job KEY if the process that ran it has stopped responding. A job with the same KEY can then run again",
     },
-    json: flagFor("json", "Print the list of jobs, or an error, as one JSON object"),
+    json: customFlag("json", "Print the list of jobs, or an error, as one JSON object"),
     ...CLIENT_FLAGS,
     timeout: REQUEST_TIMEOUT_FLAG,
-    verbose: flagFor(
+    verbose: customFlag(
       "verbose",
       "Print progress even if standard error is not a terminal, and a stack trace after an internal error",
     ),
@@ -132,12 +132,12 @@ export const onceCommand: RaftCommand = {
     ['once "backup 2026-12-24" -- /usr/local/bin/backup.sh', "Run the backup on only one machine"],
     ["once", "List the jobs with their machines, durations and exit codes"],
   ],
-  exits: [3, 4, 8, 125, 126, 127, 130],
-  changes: true,
+  exitCodes: [3, 4, 8, 125, 126, 127, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const [key, ...command] = args.words;
+    const [key, ...command] = args.positionals;
     if (key === undefined) return list(args, context, "once");
-    if (args.on("delete")) return forget(args, context, key, "once");
+    if (args.isEnabled("delete")) return forget(args, context, key, "once");
     const program = { name: key, isBoundToLease: false, argv: command };
     return withSupervisor(args, context, program, (supervisor) => runOnce(supervisor, key)).catch(
       throwWithOwnCode,
@@ -155,7 +155,7 @@ export const eachCommand: RaftCommand = {
     "Without arguments, `raft consume` lists the consumers.",
     "Delivery is at least once: after a crash, COMMAND can receive the most recent entries a second time, with the same indexes. For details, see `raft help locks`.",
   ],
-  words: { hint: "[NAME -- COMMAND...]", min: 0, max: Infinity, programFor: "NAME" },
+  positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {
     from: {
       ...FLAGS.from,
@@ -165,7 +165,7 @@ export const eachCommand: RaftCommand = {
     },
     delete: FLAGS.delete,
     ttl: FLAGS.ttl,
-    json: flagFor(
+    json: customFlag(
       "json",
       "Print errors as JSON. Without NAME, the command lists all consumers; print that list as one JSON object too",
     ),
@@ -185,14 +185,14 @@ export const eachCommand: RaftCommand = {
       "Skip all entries before index 4108, even while the consumer is running",
     ],
   ],
-  exits: [3, 4, 8, 126, 127, 130],
-  changes: true,
+  exitCodes: [3, 4, 8, 126, 127, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const [name, ...command] = args.words;
+    const [name, ...command] = args.positionals;
     if (name === undefined) return list(args, context, "consumer");
     const ttlMs = readPeriod(args);
     const from = args.read("from", parseIndex, null);
-    if (args.on("delete")) return forget(args, context, name, "consumer");
+    if (args.isEnabled("delete")) return forget(args, context, name, "consumer");
     if (command.length > 0 || from === null)
       return withSupervisor(
         args,
@@ -210,7 +210,7 @@ export const eachCommand: RaftCommand = {
 };
 
 function forget(
-  args: SettingsReader,
+  args: ArgumentReader,
   context: CommandContext,
   name: string,
   kind: LeaseKind,
@@ -229,7 +229,7 @@ function forget(
   });
 }
 
-function readPeriod(args: SettingsReader): number {
+function readPeriod(args: ArgumentReader): number {
   return args.read(
     "ttl",
     (text) => parseDuration(text, DEFAULT_TTL_MS, MAX_TTL_MS),
@@ -351,11 +351,11 @@ export function renderNames(
   return renderTable(COLUMNS[kind], shown);
 }
 
-function list(args: SettingsReader, context: CommandContext, kind: LeaseKind): Promise<ExitCode> {
+function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): Promise<ExitCode> {
   const { terminal, clock } = context;
   return withClient(args, context, async ({ client, hints }) => {
     const names = await client.names(kind);
-    if (args.on("json")) {
+    if (args.isEnabled("json")) {
       await terminal.out(`${JSON.stringify({ leases: names.map(leaseJson) })}\n`);
     } else if (names.length === 0) terminal.say(NOTHING[kind]);
     else {

@@ -4,12 +4,12 @@ import { printableJson } from "../../base/text.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { flagFor, flagsOf } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { type LogSelection, readOffline } from "../host/offline-log.ts";
+import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
 import { silenceTeller } from "../output/availability.ts";
 import { entryLine } from "../output/receipts.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
@@ -28,10 +28,10 @@ export const logCommand: RaftCommand = {
     "With --follow, the command exits with code 8 if entries are trimmed before it has read them. It also exits with code 8 if `raft restore` or `raft recover` replaces the cluster with a new one.",
     "With --offline, the command reads a backup or the data directory of a stopped node instead of contacting the cluster. A stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read the entries after it, pass a later index to --from.",
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
-    ...flagsOf("from", "to", "tail", "follow", "all", "node", "stale", "offline", "raw"),
-    json: flagFor("json", "Print one JSON object per entry, or one for an error"),
+    ...pickFlags("from", "to", "tail", "follow", "all", "node", "stale", "offline", "raw"),
+    json: customFlag("json", "Print one JSON object per entry, or one for an error"),
     ...CLIENT_FLAGS,
   },
   json: {
@@ -61,12 +61,12 @@ export const logCommand: RaftCommand = {
     ["log --node 3 --stale", "Read from node 3, even if there is no leader"],
     ["log --offline DIR -n 10", "Print the last 10 entries of a backup or a stopped node"],
   ],
-  exits: [3, 4, 7, 8, 130],
+  exitCodes: [3, 4, 7, 8, 130],
   async run(args, context) {
     const options = readOptions(args);
     const typed = args.text("offline");
-    args.check();
-    if (typed !== null) return print(readOffline(typed, options, context), args, context);
+    args.throwIfInvalid();
+    if (typed !== null) return print(readOfflineLog(typed, options, context), args, context);
     const show = (session: ClientSession): Promise<ExitCode> => {
       const { client, timeoutMs } = session;
       const onSilence = silenceTeller(session, context);
@@ -78,41 +78,42 @@ export const logCommand: RaftCommand = {
         signal: context.signal,
         onSilence,
       };
-      return print(client.pages(asked, args.on("follow")), args, context);
+      return print(client.pages(asked, args.isEnabled("follow")), args, context);
     };
     return withClient(args, context, show, { wanted: options.node ?? null });
   },
 };
 
-function readOptions(args: SettingsReader): LogSelection {
+function readOptions(args: ArgumentReader): LogSelection {
   const from = args.read("from", parseIndex, undefined);
   const to = args.read("to", parseIndex, undefined);
-  const last = args.whole("tail", "the number of entries", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
+  const last =
+    args.readInteger("tail", "the number of entries", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
   const node = args.read("node", parseNodeId, undefined);
   if (from !== undefined && to !== undefined && from > to)
     args.problems.push(`--from ${from} must not be greater than --to ${to}`);
   if (last !== undefined && from !== undefined)
     args.problems.push("--tail and --from cannot be used together");
-  if (args.on("raw") && args.on("json"))
+  if (args.isEnabled("raw") && args.isEnabled("json"))
     args.problems.push("--raw and --json cannot be used together");
-  if (args.on("follow") && to !== undefined)
+  if (args.isEnabled("follow") && to !== undefined)
     args.problems.push("--follow and --to cannot be used together");
   const asking = (["follow", "node", "stale"] as const).find((name) => args.typed(name));
   if (args.typed("offline") && asking !== undefined)
     args.problems.push(
       `--offline and --${asking} cannot be used together, because --${asking} requires a running cluster`,
     );
-  return { from, to, last, node, all: args.on("all"), stale: args.on("stale") };
+  return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
 async function print(
   pages: AsyncIterable<LogPage>,
-  args: SettingsReader,
+  args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
-  const isRaw = args.on("raw");
-  const render = args.on("json")
-    ? (entry: LogEntry) => printableJson(entryJson(entry, args.on("all")))
+  const isRaw = args.isEnabled("raw");
+  const render = args.isEnabled("json")
+    ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
     : entryLine;
   // Text becomes bytes when it leaves, many lines at once.
   let text = "";
@@ -130,7 +131,7 @@ async function print(
         text += `${render(entry)}\n`;
         if (text.length >= WRITE_BYTES) await write();
       }
-      if (args.on("follow")) await write();
+      if (args.isEnabled("follow")) await write();
     }
   } finally {
     await write();

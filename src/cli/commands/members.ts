@@ -10,7 +10,7 @@ import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, entriesText } from "../../diagnostics/format.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { flagFor, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { statusText } from "../output/status-report.ts";
@@ -30,17 +30,17 @@ export const membersCommand: RaftCommand = {
     "`members replace ID` lets a node rejoin the cluster after its data directory was lost, wiped or moved. First start the node again with its old ID, then run this command. The node takes the place of the old member with that ID and copies the log from the leader.",
     "When `members add`, `members promote` or `members replace` makes a node a voter, the command waits until the node has caught up with the leader. If you interrupt the command, the node still continues to join. To resume waiting, run the same command again.",
   ],
-  words: {
-    hint: "[list | add|promote|remove|replace ID]",
+  positionals: {
+    usage: "[list | add|promote|remove|replace ID]",
     min: 0,
     max: 2,
-    firstOf: ["list", ...ACTIONS],
+    choices: ["list", ...ACTIONS],
   },
   args: {
     learner: FLAGS.learner,
     json: FLAGS.json,
     ...CLIENT_FLAGS,
-    timeout: flagFor(
+    timeout: customFlag(
       "timeout",
       `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${STANDSTILL_MS / 1_000} s without progress`,
     ),
@@ -60,11 +60,11 @@ export const membersCommand: RaftCommand = {
     ["members remove 2", "Remove node 2 from the cluster"],
     ["members replace 2", "Let node 2 rejoin after its data was wiped or moved"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const [action = "list", idText] = args.words;
-    const id = action === "list" ? null : args.word(idText, parseNodeId);
+    const [action = "list", idText] = args.positionals;
+    const id = action === "list" ? null : args.readPositional(idText, parseNodeId);
     if (action === "list" && idText !== undefined)
       args.problems.push("'members list' does not take a node ID");
     if (action !== "list" && idText === undefined)
@@ -74,15 +74,22 @@ export const membersCommand: RaftCommand = {
           `${context.executable} members ${action} ID`,
         ),
       );
-    if (args.on("learner") && action !== "add")
+    if (args.isEnabled("learner") && action !== "add")
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (session) => {
       if (id !== null) {
-        const changed = await change(session, action as Action, id, args.on("learner"), context);
-        if (!args.on("json")) context.terminal.say(confirmation(action as Action, id, changed));
+        const changed = await change(
+          session,
+          action as Action,
+          id,
+          args.isEnabled("learner"),
+          context,
+        );
+        if (!args.isEnabled("json"))
+          context.terminal.say(confirmation(action as Action, id, changed));
       }
       const status = await session.client.status();
-      const isJson = args.on("json");
+      const isJson = args.isEnabled("json");
       const removed = action === "remove" ? id : null;
       const text = isJson
         ? membersJson(status)

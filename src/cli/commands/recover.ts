@@ -26,23 +26,23 @@ import { clusterIdOf, logIdOf, type Identity } from "../../storage/directory/ide
 import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { recover } from "../../storage/offline/backup.ts";
 import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
-import { flagFor, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
-import { type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
-import { askPerson } from "../confirmation.ts";
+import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
+import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
 import {
-  dataOf,
-  lockOn,
+  tryInspect,
+  lockDataDirectory,
   type NodeHere,
-  nodesHere,
-  nodesNear,
-  nodesRunning,
-  nodeSeenIn,
-  runningError,
+  listDefaultNodesChecked,
+  findLocalNodes,
+  filterRunningNodes,
+  readLocalNode,
+  nodeRunningError,
 } from "../host/local-nodes.ts";
-import { orPlace } from "../host/offline-log.ts";
+import { withCorruptionReport } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
 import { factLines } from "../output/status-table.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
@@ -63,13 +63,13 @@ export const recoverCommand: RaftCommand = {
     RETURN,
     ...successorNotes("recovered", "the surviving node's log"),
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
     yes: FLAGS.yes,
     "discard-corrupt": FLAGS["discard-corrupt"],
     "ignore-network": FLAGS["ignore-network"],
     ...CLIENT_FLAGS,
-    "data-dir": flagFor(
+    "data-dir": customFlag(
       "data-dir",
       "Data directory of the surviving node",
       "the directory of the node on this machine that has the most up-to-date log",
@@ -79,13 +79,13 @@ export const recoverCommand: RaftCommand = {
     ["recover", "Show the remaining nodes, and recover after confirmation"],
     ["recover --data-dir DIR", "Recover from the node whose data directory is DIR"],
   ],
-  exits: [4, 7, 8, 130],
-  changes: true,
+  exitCodes: [4, 7, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
-      recoverHere(session, args.text("data-dir"), args.on("yes"), context, {
-        takesDamage: args.on("discard-corrupt"),
-        ignoresNetwork: args.on("ignore-network"),
+      recoverHere(session, args.text("data-dir"), args.isEnabled("yes"), context, {
+        takesDamage: args.isEnabled("discard-corrupt"),
+        ignoresNetwork: args.isEnabled("ignore-network"),
       });
     return withClient(args, context, run, { saysWait: false });
   },
@@ -132,7 +132,7 @@ export async function recoverHere(
   for (const line of whatIsLeft(best, holders, status, session)) terminal.say(line);
   checkDamage(node, takesDamage, session, context);
   if (!isSure) {
-    const answer = await askPerson(`To recover, type the cluster name (${cluster}): `, context);
+    const answer = await promptUser(`To recover, type the cluster name (${cluster}): `, context);
     if (answer !== cluster) {
       terminal.say("Nothing was changed.");
       return 4;
@@ -143,13 +143,13 @@ export async function recoverHere(
   context.signal.throwIfAborted();
   if (!ignoresNetwork) checkNetwork(holders, status, context);
   refuseToLose(best, status, session);
-  const around = { session, before: status, here: [node], context };
-  if (node.held !== null) await stopNode(node.id, false, around);
-  const lock = lockOn(node.directory, clock);
+  const around = { session, status: status, localNodes: [node], context };
+  if (node.lock !== null) await stopNode(node.id, false, around);
+  const lock = lockDataDirectory(node.directory, clock);
   try {
     const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
     const disk = openRealDisk(node.directory, false);
-    const made = orPlace(node.directory, () => recover(disk, identity, born));
+    const made = withCorruptionReport(node.directory, () => recover(disk, identity, born));
     if ("ok" in made) {
       const problem =
         made.problem === "refused"
@@ -174,21 +174,21 @@ function holdersHere(
 ): readonly Holder[] {
   const inUse = (usual: readonly NodeHere[]): readonly NodeHere[] => {
     const told = status?.reports.flatMap((report) => report.dataDir ?? []);
-    const running = nodesRunning(nodesNear(machine, told), cluster);
+    const running = filterRunningNodes(findLocalNodes(machine, told), cluster);
     return running.filter(({ directory }) => !usual.some((node) => node.directory === directory));
   };
-  const usual = dataDir === null ? nodesHere(machine, cluster) : [];
+  const usual = dataDir === null ? listDefaultNodesChecked(machine, cluster) : [];
   const nodes =
     dataDir === null
       ? [...usual, ...inUse(usual)]
-      : [nodeSeenIn(absolutePath(machine, dataDir), { cluster, id: 1 })];
+      : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
   const holders = nodes.flatMap((node) => {
     if (node === null || node.cluster !== cluster) return [];
-    const data = dataOf(node.directory);
+    const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
     if (data === null || identity === null || identity.founding === null) return [];
-    const holder = node.held?.holder ?? null;
-    if (holder !== null && isElsewhere(holder)) throw runningError("recover", node, executable);
+    const holder = node.lock?.holder ?? null;
+    if (holder !== null && isElsewhere(holder)) throw nodeRunningError("recover", node, executable);
     return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
   });
   return holders.toSorted((a, b) => mostFirst(a.data, b.data));
@@ -257,7 +257,7 @@ function checkNetwork(
     "Check this machine's cable or Wi-Fi. When it is connected again, its node rejoins the cluster by itself.",
     advice(
       "If you have confirmed that the other members are permanently lost:",
-      `${typedCommand(context)} --ignore-network`,
+      `${formatCommandLine(context)} --ignore-network`,
     ),
   ];
   throw new CommandError(lines.join("\n"), 8);
@@ -320,7 +320,7 @@ function checkDamage(
 ): void {
   const { terminal, executable } = context;
   terminal.progress(`Checking the log of node ${node.id} for corruption...`);
-  const { files } = verifyDirectory(node.directory, node.held !== null);
+  const { files } = verifyDirectory(node.directory, node.lock !== null);
   terminal.progress("");
   const damaged = files.filter(({ verdict }) => verdict === "damaged");
   const last = damaged.at(-1);
@@ -345,7 +345,7 @@ function checkDamage(
         ),
         advice(
           "If this is the only copy of the log, you can recover without the corrupt entries:",
-          `${typedCommand(context)} --discard-corrupt`,
+          `${formatCommandLine(context)} --discard-corrupt`,
         ),
         price,
       ]

@@ -28,16 +28,21 @@ import {
 import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { restore } from "../../storage/offline/backup.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
 import { installedClusters } from "../host/key-file.ts";
-import { dataOf, defaultDirectory, identityOf, lockOn } from "../host/local-nodes.ts";
-import { openOffline, orPlace } from "../host/offline-log.ts";
-import { absolutePath, isUsualDirectory } from "../host/paths.ts";
+import {
+  tryInspect,
+  defaultDataDirectory,
+  readLocalIdentity,
+  lockDataDirectory,
+} from "../host/local-nodes.ts";
+import { openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
+import { absolutePath, isUserDataDirectory } from "../host/paths.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 export const restoreCommand: RaftCommand = {
@@ -50,16 +55,16 @@ export const restoreCommand: RaftCommand = {
     "A backup also stores request IDs, including those of trimmed entries. If a client retries a request from before the backup, the restored cluster therefore does not append a duplicate.",
     "After a restore, a retried request is appended a second time if its request ID is not in the backup. This happens if you deleted the backup file that contained the ID. It also happens if an older version of raft created the backup directory, and the entry had been trimmed before that first backup.",
   ],
-  words: { hint: "DIR", min: 1, max: 1 },
+  positionals: { usage: "DIR", min: 1, max: 1 },
   args: {
-    id: flagFor("id", "Node ID of the first member of the new cluster", "required"),
-    "data-dir": flagFor(
+    id: customFlag("id", "Node ID of the first member of the new cluster", "required"),
+    "data-dir": customFlag(
       "data-dir",
       "Directory in which to store the restored node's data. It must be empty or not exist yet",
       `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service`,
     ),
     ...CLIENT_FLAGS,
-    cluster: flagFor(
+    cluster: customFlag(
       "cluster",
       "Name of the new cluster",
       `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, the original name if DIR records it, or else "${DEFAULT_CLUSTER}"`,
@@ -72,8 +77,8 @@ export const restoreCommand: RaftCommand = {
       "Test a backup while the original cluster is running",
     ],
   ],
-  exits: [4, 7, 8, 130],
-  changes: true,
+  exitCodes: [4, 7, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const id = args.read("id", parseNodeId, 1);
     if (!args.typed("id"))
@@ -83,7 +88,7 @@ export const restoreCommand: RaftCommand = {
     const run = (session: ClientSession): Promise<ExitCode> =>
       restoreHere(id, args, session, context);
     const { machine } = context;
-    const original = originalName(absolutePath(machine, args.words[0] ?? ""));
+    const original = originalName(absolutePath(machine, args.positionals[0] ?? ""));
     // The name of an installed service takes precedence, because that service will run the node.
     const running = original === null || installedClusters(machine).length === 1 ? [] : [original];
     return withClient(args, context, run, { ofAllClusters: true, running });
@@ -92,12 +97,12 @@ export const restoreCommand: RaftCommand = {
 
 async function restoreHere(
   id: NodeId,
-  args: SettingsReader,
+  args: ArgumentReader,
   { client, cluster, keyPath, hints: defaultHints }: ClientSession,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
-  const [from = ""] = args.words;
+  const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
   const hints = defaultHints.namingCluster(cluster);
   const heard = await client.clusters();
@@ -111,10 +116,10 @@ async function restoreHere(
       ),
     );
   const directory =
-    dataDir === null ? defaultDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
-  const isUsual = dataDir === null && isUsualDirectory(machine, directory, cluster, id);
+    dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const isUsual = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   const node = { id, dataDir: isUsual ? null : directory };
-  const lock = lockOn(directory, clock);
+  const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
   try {
     const disk = openRealDisk(directory, false);
@@ -124,7 +129,7 @@ async function restoreHere(
     identity = await copyHere(from, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
-    const isBackup = dataOf(absolutePath(machine, from))?.isBackup === true;
+    const isBackup = tryInspect(absolutePath(machine, from))?.isBackup === true;
     const next = isBackup
       ? corruptBackupAdvice(absolutePath(machine, from), context)
       : advice(
@@ -153,7 +158,8 @@ async function restoreHere(
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
 function originalName(directory: string): string | null {
   const name =
-    identityOf(directory)?.cluster ?? orNull(() => readClusterName(openOfflineDisk(directory)));
+    readLocalIdentity(directory)?.cluster ??
+    orNull(() => readClusterName(openOfflineDisk(directory)));
   return name !== null && parseClusterName(name).ok ? name : null;
 }
 
@@ -196,7 +202,7 @@ function notEmptyError(
   node: Pick<PeerName, "id" | "dataDir">,
   hints: Hints,
 ): CommandError {
-  const { identity, entries } = dataOf(directory) ?? {};
+  const { identity, entries } = tryInspect(directory) ?? {};
   const isOwn = identity?.cluster === cluster && identity.id === node.id;
   const next =
     isOwn && entries === 0 && findUnrelatedFile(disk) === undefined
@@ -265,12 +271,12 @@ async function copyHere(
   context: CommandContext,
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
-  const source = openOffline(from, context);
+  const source = openOfflineLog(from, context);
   const born = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
   const steps = restore(source.log, disk, { ...node, ...born });
   try {
     for (;;) {
-      const step = orPlace(source.directory, () => steps.next());
+      const step = withCorruptionReport(source.directory, () => steps.next());
       if (step.done === true) return step.value;
       terminal.progress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
       await new Promise<void>((resolve) => clock.defer(resolve));

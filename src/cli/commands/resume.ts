@@ -12,9 +12,9 @@ import type { Response } from "../../protocol/requests.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { askPerson } from "../confirmation.ts";
+import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { identityOf, nodesNear } from "../host/local-nodes.ts";
+import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 /** How often a node is asked while it reports recent contact with the successor. It does so for 10
@@ -38,14 +38,14 @@ export const resumeCommand: RaftCommand = {
     "Start the nodes of the original cluster before you run this command. The command fails if the replacement cluster (the one created by `raft restore` or `raft recover`) still responds or still has data on this machine.",
     ...RISKS,
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: { yes: FLAGS.yes, ...CLIENT_FLAGS },
   examples: [["resume", "Show which cluster replaced this one, and resume after confirmation"]],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
-      resume(session, args.on("yes"), args.loopbackOnly(), context);
+      resume(session, args.isEnabled("yes"), args.loopbackOnly(), context);
     return withClient(args, context, run, { saysWait: false });
   },
 };
@@ -87,7 +87,7 @@ async function resume(
   for (const risk of RISKS) terminal.say(`  ${risk}`);
   if (
     !isConfirmed &&
-    (await askPerson(`To resume, type the cluster name (${cluster}): `, context)) !== cluster
+    (await promptUser(`To resume, type the cluster name (${cluster}): `, context)) !== cluster
   ) {
     terminal.say("Nothing was changed.");
     return 4;
@@ -132,8 +132,8 @@ function checkSuccessorsAreGone(
         ),
       8,
     );
-  for (const node of nodesNear(machine)) {
-    const founding = identityOf(node.directory)?.founding ?? null;
+  for (const node of findLocalNodes(machine)) {
+    const founding = readLocalIdentity(node.directory)?.founding ?? null;
     if (founding === null || !successors.includes(clusterIdOf(founding))) continue;
     const id = shortId(clusterIdOf(founding));
     const lines = [

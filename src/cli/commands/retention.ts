@@ -4,9 +4,9 @@ import { parseFailure, type Parsed } from "../../base/text.ts";
 import type { RetentionPolicy } from "../../base/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
-import { confirmTrim, entryFrom, formatAfterChange } from "../cluster/trimming.ts";
+import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
 import type { RaftCommand } from "../command.ts";
 import {
   formatRetained,
@@ -34,7 +34,7 @@ export const keepCommand: RaftCommand = {
     TRIMMED_ENTRIES_NOTE,
     "To delete old entries once without changing the policy, use `raft trim`.",
   ],
-  words: { hint: "[SIZE] [AGE] | unlimited", min: 0, max: 2 },
+  positionals: { usage: "[SIZE] [AGE] | unlimited", min: 0, max: 2 },
   args: { yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
   json: RETAINED_JSON_HELP,
   examples: [
@@ -44,8 +44,8 @@ export const keepCommand: RaftCommand = {
     ["retention 30GB 30d", "Apply both limits"],
     ["retention unlimited", "Remove all limits"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const rule = readRule(args);
     return withClient(args, context, async ({ client, cluster }) => {
@@ -55,16 +55,16 @@ export const keepCommand: RaftCommand = {
         const dropped = formatDroppedLimit(before.rule, rule);
         if (dropped !== null) context.terminal.say(labeled("note", dropped));
         const planned = await client.keep(rule, { isTrial: true });
-        const plan = await confirmTrim(client, before, planned, args.on("yes"), context);
+        const plan = await confirmTrim(client, before, planned, args.isEnabled("yes"), context);
         if (plan === "declined") return 4;
         const firstIndex = await client.keep(rule);
         after = { ...before, firstIndex, rule, bytes: plan === "deletes" ? null : before.bytes };
       }
       const describeLog = async (): Promise<string> =>
         rule === null
-          ? formatRetained(after, await entryFrom(client, after.firstIndex))
+          ? formatRetained(after, await readFirstEntryFrom(client, after.firstIndex))
           : formatAfterChange(client, after);
-      const text = args.on("json")
+      const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : `${formatPolicy(after.rule)}\n${await describeLog()}`;
       await context.terminal.out(`${text}\n`);
@@ -85,12 +85,12 @@ function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): st
 }
 
 /** null: nothing was typed. */
-function readRule(args: SettingsReader): RetentionPolicy | null {
-  const parts = args.words.flatMap((word) => args.word(word, parseKept) ?? []);
+function readRule(args: ArgumentReader): RetentionPolicy | null {
+  const parts = args.positionals.flatMap((word) => args.readPositional(word, parseKept) ?? []);
   const kinds = new Set(parts.flatMap((part) => Object.keys(part)));
   if (parts.length === 2 && kinds.size < 2)
     args.problems.push(
-      `invalid retention policy "${args.words.join(" ")}": specify a size, an age, one of each, or "unlimited"`,
+      `invalid retention policy "${args.positionals.join(" ")}": specify a size, an age, one of each, or "unlimited"`,
     );
   if (parts.length === 0) return null;
   return parts.reduce<RetentionPolicy>((rule, part) => ({ ...rule, ...part }), ALL);

@@ -7,14 +7,14 @@ import type { SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import type { Receipt } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { flagFor, flagsOf, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
-import { type InputSession, InputSending } from "../cluster/stdin-sender.ts";
+import { type SenderSession, StdinSender } from "../cluster/stdin-sender.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
-import { readNamedFile } from "../host/key-file.ts";
-import { absolutePath, type Machine } from "../host/paths.ts";
+import { readUserFile } from "../host/key-file.ts";
+import { absolutePath, type HostEnvironment } from "../host/paths.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { receiptText } from "../output/receipts.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
@@ -34,18 +34,18 @@ export const sendCommand: RaftCommand = {
     "Do not use --request-id when standard input is a slow stream. With that option, `raft send -` holds lines back until it has a full batch (2,048 lines or 256 KiB) or the input ends.",
     "If `raft send -` fails and you did not use --request-id, do not send the whole input again, because that can create duplicates. The error message says which lines were appended and which have an unknown outcome.",
   ],
-  words: {
-    hint: "ENTRY... | - | --file FILE",
+  positionals: {
+    usage: "ENTRY... | - | --file FILE",
     min: 1,
     max: Number.POSITIVE_INFINITY,
     freeText: {
-      insteadOf: "file",
-      missing: 'With "-", each line of standard input is appended as one entry.',
+      alternativeOption: "file",
+      missingAdvice: 'With "-", each line of standard input is appended as one entry.',
     },
   },
   args: {
-    ...flagsOf("file", "if-last", "request-id", "quiet"),
-    json: flagFor("json", "Print one JSON object per appended entry, or one for an error"),
+    ...pickFlags("file", "if-last", "request-id", "quiet"),
+    json: customFlag("json", "Print one JSON object per appended entry, or one for an error"),
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
@@ -71,11 +71,11 @@ export const sendCommand: RaftCommand = {
     ["send --file FILE", "Append a whole file as one entry"],
     ['send --if-last 41 "mine"', "Append only if the last entry is still at index 41"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const { words } = args;
-    const ifLast = args.whole("if-last", "an index", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
+    const { positionals: words } = args;
+    const ifLast = args.readInteger("if-last", "an index", 0, Number.MAX_SAFE_INTEGER) ?? undefined;
     const requestId = args.text("request-id") ?? undefined;
     const file = args.text("file");
     const isInput = words.length === 1 && words[0] === "-";
@@ -84,12 +84,12 @@ export const sendCommand: RaftCommand = {
     if (!isInput) args.problems.push(...entryProblems(words, context.executable));
     else if (ifLast !== undefined)
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
-    args.check();
+    args.throwIfInvalid();
     const entries = file === null ? words : readEntry(file, context.machine);
     const add = (session: ClientSession): Promise<ExitCode> => {
       const bound = boundToLock(session, context.machine);
       return isInput
-        ? new InputSending(bound, args, context, requestId).run()
+        ? new StdinSender(bound, args, context, requestId).run()
         : sendEntries(bound, entries, { ifLast, requestId }, args, context);
     };
     return withClient(args, context, add, {
@@ -101,7 +101,7 @@ export const sendCommand: RaftCommand = {
 
 /** Inside `raft lock` an entry is added only while that lock is held. In another cluster it has no
  *  meaning. */
-function boundToLock(session: ClientSession, { environment }: Machine): InputSession {
+function boundToLock(session: ClientSession, { environment }: HostEnvironment): SenderSession {
   const name = inheritedLock(session.cluster, environment);
   if (name === null) return session;
   const { RAFT_LOCK_TOKEN: text = "" } = environment;
@@ -109,7 +109,7 @@ function boundToLock(session: ClientSession, { environment }: Machine): InputSes
   if (!token.ok)
     throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
   const lock = { name, token: token.value };
-  const send: InputSession["client"]["send"] = (entries, options) =>
+  const send: SenderSession["client"]["send"] = (entries, options) =>
     session.client.send(entries, { ...options, lock }).catch((error: unknown) => {
       if (!isRaftError(error, "LEASE_LOST")) throw error;
       const why = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
@@ -151,10 +151,10 @@ function entryProblems(entries: readonly string[], executable: string): readonly
 }
 
 async function sendEntries(
-  { client, timeoutMs, hints }: InputSession,
+  { client, timeoutMs, hints }: SenderSession,
   entries: readonly string[] | Uint8Array,
   options: SendOptions,
-  args: SettingsReader,
+  args: ArgumentReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
   let receipt: Receipt;
@@ -175,7 +175,7 @@ async function sendEntries(
       throw new CommandError(message, 5, { requestId, clusterReplaced: true });
     }
     const file = args.text("file");
-    const again = file === null ? ["--", ...args.words] : ["--file", file];
+    const again = file === null ? ["--", ...args.positionals] : ["--file", file];
     const typed = ["--request-id", requestId, ...again].map(shellQuote).join(" ");
     const message = advice(
       `${summary}\nThe append may or may not have been committed. To retry without creating a duplicate:`,
@@ -183,15 +183,15 @@ async function sendEntries(
     );
     throw new CommandError(message, 5, { requestId });
   }
-  if (args.on("quiet")) return 0;
-  await terminal.out(receiptText(receipt, args.on("json"), args.words));
+  if (args.isEnabled("quiet")) return 0;
+  await terminal.out(receiptText(receipt, args.isEnabled("json"), args.positionals));
   return 0;
 }
 
 /** `--file`: the file's bytes as they are. Throws a UsageError when it is no file, is empty, or is
  *  larger than an entry may be. */
-function readEntry(typed: string, machine: Machine): Uint8Array {
-  const file = readNamedFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
+function readEntry(typed: string, machine: HostEnvironment): Uint8Array {
+  const file = readUserFile("the file", absolutePath(machine, typed), MAX_ENTRY_BYTES);
   if (file === null) throw new UsageError(`the file "${typed}" does not exist`, false);
   if (file.bytes.length > 0) return file.bytes;
   throw new UsageError(`the file "${typed}" is empty, so there is nothing to append`, false);

@@ -2,16 +2,16 @@
  *  is needed to see an election, a partition or a lost datagram. */
 
 import { demonstrate, type Demonstration, type Wish } from "../../sim/demonstration.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { flagsOf, SIMULATE } from "../args/options.ts";
-import { parsePart } from "../args/values.ts";
-import { type RaftCommand, typedCommand } from "../command.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { pickFlags, SIMULATE } from "../args/options.ts";
+import { parseFraction } from "../args/values.ts";
+import { type RaftCommand, formatCommandLine } from "../command.ts";
 
 export const simulateCommand: RaftCommand = {
   name: "simulate",
   summary: "Run a deterministic simulation with injected faults",
-  words: { hint: "", min: 0, max: 0 },
-  args: flagsOf(
+  positionals: { usage: "", min: 0, max: 0 },
+  args: pickFlags(
     ...(["seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash"] as const),
     ...(["partition", "trace", "json", "verbose"] as const),
   ),
@@ -46,14 +46,14 @@ export const simulateCommand: RaftCommand = {
     "A follower that rejects AppendEntries returns two fields that are not in the Raft paper: hintIndex and hintTerm. They identify the follower's last entry that could still match the leader's log, so that the leader can retry from there.",
     "After every event, the simulator checks the five safety properties from Figure 3 of the Raft paper: Election Safety, Leader Append-Only, Log Matching, Leader Completeness and State Machine Safety. If one is violated, the exit code is 1.",
   ],
-  exits: [130],
-  endsItself: true,
+  exitCodes: [130],
+  handlesShutdown: true,
   async run(args, context) {
     const { terminal, signal } = context;
     const wish = readWish(args, context.clock.wallMs());
-    const json = args.on("json");
-    const trace = args.on("trace");
-    args.check();
+    const json = args.isEnabled("json");
+    const trace = args.isEnabled("trace");
+    args.throwIfInvalid();
     const trail: string[] = [];
     const waiting: string[] = [];
     const verdict = await demonstrate(wish, {
@@ -72,7 +72,7 @@ export const simulateCommand: RaftCommand = {
     const seed = args.typed("seed") ? "" : ` --seed ${wish.seed}`;
     const text = json
       ? JSON.stringify(asJson(wish, verdict, trace ? trail : null))
-      : `\n${renderVerdict(wish, verdict)}\nTo repeat this run:\n    ${typedCommand(context)}${seed}`;
+      : `\n${renderVerdict(wish, verdict)}\nTo repeat this run:\n    ${formatCommandLine(context)}${seed}`;
     await terminal.out(`${text}\n`);
     if (verdict.violations.length > 0) return 1;
     return verdict.finished ? 0 : 130;
@@ -80,15 +80,20 @@ export const simulateCommand: RaftCommand = {
 };
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
-export function readWish(args: SettingsReader, wallMs: number): Wish {
-  const part = (name: "loss" | "duplicate" | "reorder"): number => args.read(name, parsePart, 0);
+export function readWish(args: ArgumentReader, wallMs: number): Wish {
+  const part = (name: "loss" | "duplicate" | "reorder"): number =>
+    args.read(name, parseFraction, 0);
   const wish = {
-    seed: args.whole("seed", "the seed", 0, SIMULATE.seedMax) ?? Math.floor(wallMs) % 100_000,
-    nodes: args.whole("nodes", "the number of nodes", 1, SIMULATE.nodesMax) ?? SIMULATE.nodes,
+    seed: args.readInteger("seed", "the seed", 0, SIMULATE.maxSeed) ?? Math.floor(wallMs) % 100_000,
+    nodes:
+      args.readInteger("nodes", "the number of nodes", 1, SIMULATE.maxNodes) ??
+      SIMULATE.defaultNodes,
     entries:
-      args.whole("entries", "the number of entries", 0, SIMULATE.entriesMax) ?? SIMULATE.entries,
-    crashes: args.whole("crash", "the number of crashes", 0, SIMULATE.faultsMax) ?? 0,
-    partitions: args.whole("partition", "the number of partitions", 0, SIMULATE.faultsMax) ?? 0,
+      args.readInteger("entries", "the number of entries", 0, SIMULATE.maxEntries) ??
+      SIMULATE.defaultEntries,
+    crashes: args.readInteger("crash", "the number of crashes", 0, SIMULATE.maxFaults) ?? 0,
+    partitions:
+      args.readInteger("partition", "the number of partitions", 0, SIMULATE.maxFaults) ?? 0,
     loss: part("loss"),
     duplicate: part("duplicate"),
     reorder: part("reorder"),

@@ -4,7 +4,7 @@ import { isRaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
-import { flagFor, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
@@ -28,11 +28,11 @@ export const statusCommand: RaftCommand = {
     "In the table, LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since the last message from the node, RTT is the network round-trip time, and FSYNC is the time that its recent disk syncs took. VERSION is the version of its raft executable. A dash means that the value is unknown or does not apply.",
     "If the terminal is too narrow, columns are omitted in this order: FSYNC, RTT, CONTACT, VERSION, TERM, COMMIT, ADDRESS.",
   ],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: {
     watch: FLAGS.watch,
     check: FLAGS.check,
-    json: flagFor(
+    json: customFlag(
       "json",
       "Print the status, or the error, as one JSON object; with --watch, one object per refresh",
     ),
@@ -62,15 +62,15 @@ export const statusCommand: RaftCommand = {
     ["status -w", "Refresh the status every second"],
     ["status --check", "Report the health in the exit code, for monitoring"],
   ],
-  exits: [3, 4, 6, 8, 130],
+  exitCodes: [3, 4, 6, 8, 130],
   async run(args, context) {
-    const showJson = args.on("json");
-    const isWatch = args.on("watch");
+    const showJson = args.isEnabled("json");
+    const isWatch = args.isEnabled("watch");
     const show = async (session: ClientSession): Promise<ExitCode> => {
       if (isWatch) return watch(session, context, showJson);
       const status = await fetchStatus(session);
       await context.terminal.out(`${statusText(status, session, context, showJson)}\n`);
-      return args.on("check") ? checkExitCode(status) : 0;
+      return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
     return withClient(args, context, show, { saysWait: !isWatch });
   },

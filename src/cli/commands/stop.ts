@@ -10,12 +10,12 @@ import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { flagFor, FLAGS } from "../args/options.ts";
-import { parseIdOr } from "../args/values.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
+import { parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { nodesNear, nodesRunning, type NodeHere } from "../host/local-nodes.ts";
+import { findLocalNodes, filterRunningNodes, type NodeHere } from "../host/local-nodes.ts";
 import { factLines, votersThere } from "../output/status-table.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
@@ -31,12 +31,12 @@ export const stopCommand: RaftCommand = {
     "If the node runs on this machine, the command waits until its process has exited. If the node does not respond to the stop request, the command sends its process a signal instead.",
     "If stopping a node leaves too few voters for a quorum, the command prints a warning but still stops the node. The cluster then accepts no appends until enough voters are running again.",
   ],
-  words: { hint: "[ID | leader | all]", min: 0, max: 1 },
+  positionals: { usage: "[ID | leader | all]", min: 0, max: 1 },
   args: {
     kill: FLAGS.kill,
     json: FLAGS.json,
     ...CLIENT_FLAGS,
-    timeout: flagFor(
+    timeout: customFlag(
       "timeout",
       "Time to wait for the node to respond and, if it runs on this machine, for its process to exit",
     ),
@@ -58,22 +58,25 @@ export const stopCommand: RaftCommand = {
     ["stop all", "Stop all of your nodes of this cluster on this machine"],
     ["stop leader --kill", "Crash the leader to watch a failover"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
-    const typed = args.word(args.words[0], parseIdOr("leader", "all"));
-    const kill = args.on("kill");
+    const typed = args.readPositional(args.positionals[0], parseNodeIdOr("leader", "all"));
+    const kill = args.isEnabled("kill");
     const { machine, terminal, clock } = context;
-    const near = nodesNear(machine);
+    const near = findLocalNodes(machine);
     const stop = async (session: ClientSession): Promise<ExitCode> => {
       const { client, cluster, hints, explain } = session;
       const all = typed === "all";
       const isHere =
-        typed === null || all || nodesRunning(near, cluster).some(({ id }) => id === typed);
+        typed === null || all || filterRunningNodes(near, cluster).some(({ id }) => id === typed);
       const answer = await statusBefore(session, isHere);
       const before = answer instanceof RaftError ? null : answer;
       const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
-      const here = nodesRunning(nodesNear(machine, [...told, ...client.dataDirs]), cluster);
+      const here = filterRunningNodes(
+        findLocalNodes(machine, [...told, ...client.dataDirs]),
+        cluster,
+      );
       const ids: readonly (NodeId | "leader")[] =
         typed === null || all ? idsMeant(here, cluster, hints, all) : [typed];
       const isFound = here.some(({ id }) => ids.includes(id));
@@ -83,7 +86,9 @@ export const stopCommand: RaftCommand = {
       for (const [at, id] of ids.entries()) {
         // Of two under one id only their locks tell which is which.
         const isTwin = ids.indexOf(id) !== ids.lastIndexOf(id);
-        const which = isTwin ? { before: null, here: here.slice(at) } : { before, here };
+        const which = isTwin
+          ? { status: null, localNodes: here.slice(at) }
+          : { status: before, localNodes: here };
         try {
           stopped.push(await stopNode(id, kill, { session, context, ...which }));
         } catch (thrown) {
@@ -102,7 +107,7 @@ export const stopCommand: RaftCommand = {
         quorum: votersNeeded,
         quorumLost: takesMajority,
       };
-      if (!args.on("json")) {
+      if (!args.isEnabled("json")) {
         if (stopped.length > 0) terminal.say(stoppedText(stopped, typed === "leader", kill));
         if (ids.length === 0)
           terminal.say(`No node of cluster "${cluster}" is running on this machine.`);
@@ -114,13 +119,13 @@ export const stopCommand: RaftCommand = {
         const messages = [failure.message, ...others.map(({ message }) => asParagraph(message))];
         throw new CommandError(messages.join("\n"), failure.exitCode, result);
       }
-      if (args.on("json")) await terminal.out(`${JSON.stringify(result)}\n`);
+      if (args.isEnabled("json")) await terminal.out(`${JSON.stringify(result)}\n`);
       return 0;
     };
     const wanted = typeof typed === "number" ? typed : null;
     // Whoever names a node means the cluster that every other command would ask.
     const isNamed = typed !== null && typed !== "all";
-    const running = near.flatMap(({ held, cluster }) => (held === null ? [] : cluster));
+    const running = near.flatMap(({ lock: held, cluster }) => (held === null ? [] : cluster));
     const stopOrRedirect = (session: ClientSession): Promise<ExitCode> =>
       stop(session).catch((error: unknown) => {
         throw typed === "leader" ? error : withOtherClusters(error, wanted, near, session);
@@ -145,7 +150,7 @@ function withOtherClusters(
   { cluster, hints, explain }: ClientSession,
 ): unknown {
   const running = [...new Set(near.map((node) => node.cluster))]
-    .flatMap((name) => nodesRunning(near, name))
+    .flatMap((name) => filterRunningNodes(near, name))
     .filter((node) => (id ?? node.id) === node.id);
   if (running.length === 0 || running.some((node) => node.cluster === cluster)) return error;
   // Omit "It is safe to retry", because a retry would fail again, unless the outcome is unknown.

@@ -20,11 +20,11 @@ export const trimCommand: RaftCommand = {
     TRIMMED_ENTRIES_NOTE,
     "`raft trim` deletes entries only once. To keep trimming old entries automatically, set a policy with `raft retention`.",
   ],
-  words: {
-    hint: "",
+  positionals: {
+    usage: "",
     min: 0,
     max: 0,
-    meantBy: (word) => (parseIndex(word).ok ? `--before ${word}` : null),
+    suggestFor: (word) => (parseIndex(word).ok ? `--before ${word}` : null),
   },
   args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
   json: RETAINED_JSON_HELP,
@@ -32,8 +32,8 @@ export const trimCommand: RaftCommand = {
     ["trim --before 5000", "Delete entries 1 to 4999, after confirmation"],
     ["trim --before 5000 --yes", "Delete entries 1 to 4999 without a prompt"],
   ],
-  exits: [3, 4, 5, 8, 130],
-  changes: true,
+  exitCodes: [3, 4, 5, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const index = args.read("before", parseIndex, 1);
     if (!args.typed("before"))
@@ -42,11 +42,11 @@ export const trimCommand: RaftCommand = {
       );
     return withClient(args, context, async ({ client, cluster }) => {
       const before = await client.kept();
-      const plan = await confirmTrim(client, before, index, args.on("yes"), context);
+      const plan = await confirmTrim(client, before, index, args.isEnabled("yes"), context);
       if (plan === "declined") return 4;
       const firstIndex = await client.keepFrom(index);
       const after = { ...before, firstIndex, bytes: plan === "deletes" ? null : before.bytes };
-      const text = args.on("json")
+      const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : await formatAfterChange(client, after);
       await context.terminal.out(`${text}\n`);

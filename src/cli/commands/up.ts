@@ -23,17 +23,22 @@ import {
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
-import { asOwnerText, type CommandContext, type RaftCommand, typedCommand } from "../command.ts";
+import {
+  formatSudoAdvice,
+  type CommandContext,
+  type RaftCommand,
+  formatCommandLine,
+} from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
-  foundersIn,
-  heldBy,
-  identityOf,
-  nodeSeenIn,
-  nodesNear,
-  takenError,
+  readInitialVoters,
+  readLockState,
+  readLocalIdentity,
+  readLocalNode,
+  findLocalNodes,
+  directoryInUseError,
 } from "../host/local-nodes.ts";
-import { isUsualDirectory, pathRules, placeWithoutSudo } from "../host/paths.ts";
+import { isUserDataDirectory, platformPath, sudoUserDataDirectory } from "../host/paths.ts";
 import { createNarrator } from "../output/event-messages.ts";
 import {
   dropLinesIfBlocked,
@@ -57,11 +62,11 @@ export const upCommand: RaftCommand = {
     "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
-  words: {
-    hint: "--id N | --local N",
+  positionals: {
+    usage: "--id N | --local N",
     min: 0,
     max: 0,
-    meantBy: (word) => (parseNodeId(word).ok ? `--id ${word}` : null),
+    suggestFor: (word) => (parseNodeId(word).ok ? `--id ${word}` : null),
   },
   args: UP_FLAGS,
   examples: [
@@ -79,24 +84,24 @@ export const upCommand: RaftCommand = {
     ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
     ["up --id 1 --log-format json", "Log one JSON object per line"],
   ],
-  exits: [7, 8, 130],
-  changes: true,
-  endsItself: true,
+  exitCodes: [7, 8, 130],
+  hasSideEffects: true,
+  handlesShutdown: true,
   async run(args, context) {
     const logging = readLogSettings(args);
     const format = isLocalChild(context.machine) ? "json" : logging.format;
     // A program that reads JSON must also be able to read why the node did not start.
-    if (format === "json" && !args.on("print-systemd-unit"))
+    if (format === "json" && !args.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     const settings = readUpSettings(args, logging, context);
-    if (args.on("print-systemd-unit")) return printUnit(args, settings, context);
+    if (args.isEnabled("print-systemd-unit")) return printUnit(args, settings, context);
     const { nodes, isParent } = settings;
     const [{ id, key }] = nodes;
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
     const options: LoggerOptions = { ...logging, format, ...source };
     const log = openLogger(options, context);
     refuseSudo(settings, context);
-    if (args.on("detach")) return detach(settings, log, context);
+    if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
     if (!isParent) return runNode(settings, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
@@ -110,14 +115,15 @@ function refuseSudo({ nodes }: UpSettings, context: CommandContext): void {
   const { machine } = context;
   for (const { id, dataDir, key } of nodes) {
     const { cluster } = key;
-    const theirs = placeWithoutSudo(machine, cluster, id);
-    const isNew = isUsualDirectory(machine, dataDir, cluster, id) && identityOf(dataDir) === null;
-    if (theirs === null || !isNew || identityOf(theirs.directory) === null) continue;
+    const theirs = sudoUserDataDirectory(machine, cluster, id);
+    const isNew =
+      isUserDataDirectory(machine, dataDir, cluster, id) && readLocalIdentity(dataDir) === null;
+    if (theirs === null || !isNew || readLocalIdentity(theirs.directory) === null) continue;
     throw new CommandError(
       advice(
         `cannot start node ${id} of cluster "${cluster}" with sudo, because its data belongs to user ${theirs.user}\n` +
           `The data is in ${theirs.directory}. With sudo, the node would start with an empty data directory. Run it as ${theirs.user}, without sudo:`,
-        typedCommand(context),
+        formatCommandLine(context),
       ),
       8,
     );
@@ -132,8 +138,8 @@ function warnOfOtherData(
   { machine }: CommandContext,
 ): void {
   const [{ id, key, dataDir, dataDirTyped }] = nodes;
-  if (dataDirTyped !== null || identityOf(dataDir) !== null) return;
-  const other = nodesNear(machine).find(
+  if (dataDirTyped !== null || readLocalIdentity(dataDir) !== null) return;
+  const other = findLocalNodes(machine).find(
     (near) => near.id === id && near.cluster === key.cluster && near.directory !== dataDir,
   );
   if (other === undefined) return;
@@ -153,12 +159,12 @@ function warnOfOtherClusters(
   { machine, executable }: CommandContext,
 ): void {
   const [{ id, key, dataDir, dataDirTyped }] = nodes;
-  if (dataDirTyped !== null || foundersIn(dataDir) !== null) return;
-  for (const other of nodesNear(machine)) {
-    const { cluster, directory, held } = other;
+  if (dataDirTyped !== null || readInitialVoters(dataDir) !== null) return;
+  for (const other of findLocalNodes(machine)) {
+    const { cluster, directory, lock: held } = other;
     if (other.id !== id || cluster === key.cluster || held !== null) continue;
     // It is normal to try `raft up --local` before starting a real cluster.
-    if (cluster === LOCAL_CLUSTER || foundersIn(directory) === null) continue;
+    if (cluster === LOCAL_CLUSTER || readInitialVoters(directory) === null) continue;
     const message = advice(
       `starting node ${id} of cluster "${key.cluster}" with an empty log, although ${directory} contains data of node ${id} of cluster "${cluster}"\n` +
         "If you meant to use that data, stop this node and run:",
@@ -224,7 +230,10 @@ async function startOrExplain(options: NodeOptions, context: CommandContext): Pr
     return await startNode(options);
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
-    throw new CommandError(`${error.message}${asOwnerText(error.cause, context)}`, error.exitCode);
+    throw new CommandError(
+      `${error.message}${formatSudoAdvice(error.cause, context)}`,
+      error.exitCode,
+    );
   }
 }
 
@@ -267,23 +276,28 @@ async function detach(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { terminal, machine } = context;
-  const { dirname, join } = pathRules(machine);
+  const { dirname, join } = platformPath(machine);
   const { nodes, hints, isParent } = settings;
   const [{ id, key, dataDir: directory }] = nodes;
   const logFile = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
   // A start that is bound to be refused leaves the running node's log alone.
   if (isParent) {
-    const allRun = nodes.every(({ dataDir }) => heldBy(dataDir) !== null);
+    const allRun = nodes.every(({ dataDir }) => readLockState(dataDir) !== null);
     if (allRun) return runLocal(settings, log, context);
   } else {
     const wanted = { cluster: key.cluster, id };
-    const held = heldBy(directory);
-    const here = nodeSeenIn(directory, wanted) ?? { ...wanted, directory, dataDir: null, held };
-    if (here.held !== null) throw takenError(here, context.executable, wanted);
+    const held = readLockState(directory);
+    const here = readLocalNode(directory, wanted) ?? {
+      ...wanted,
+      directory,
+      dataDir: null,
+      lock: held,
+    };
+    if (here.lock !== null) throw directoryInUseError(here, context.executable, wanted);
   }
   const { file, before } = openLog(logFile, directory, context);
   const [command = "", ...first] = context.selfCommand;
-  const child = spawn(command, [...first, ...withoutDetach(context.typed)], {
+  const child = spawn(command, [...first, ...withoutDetach(context.argv)], {
     argv0: process.argv0,
     windowsHide: true,
     detached: true,
@@ -336,7 +350,7 @@ function openLog(
     checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
-      `${unusableSentence(directory, error)}${asOwnerText(error, context)}`,
+      `${unusableSentence(directory, error)}${formatSudoAdvice(error, context)}`,
       8,
     );
   }
@@ -344,7 +358,10 @@ function openLog(
     return { before: fileSize(log), file: openAppend(log) };
   } catch (error) {
     const text = `cannot write the log file ${log}`;
-    throw new CommandError(`${text}: ${reasonAt(log, error)}${asOwnerText(error, context)}`, 8);
+    throw new CommandError(
+      `${text}: ${reasonAt(log, error)}${formatSudoAdvice(error, context)}`,
+      8,
+    );
   }
 }
 

@@ -12,13 +12,13 @@ import {
   type FileReport,
   verifyDirectory,
 } from "../../storage/offline/inspect.ts";
-import { flagFor } from "../args/options.ts";
-import { readNamedCluster, TARGET_FLAGS } from "../cluster/target.ts";
+import { customFlag } from "../args/options.ts";
+import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { RaftCommand } from "../command.ts";
-import { nodesWithData } from "../host/data-search.ts";
+import { findNodesWithData } from "../host/data-search.ts";
 import type { NodeHere } from "../host/local-nodes.ts";
-import { BACKUP_MENDED } from "../host/offline-log.ts";
-import { isUsualDirectory, type Machine } from "../host/paths.ts";
+import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
+import { isUserDataDirectory, type HostEnvironment } from "../host/paths.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
 
 export const verifyCommand: RaftCommand = {
@@ -30,15 +30,15 @@ export const verifyCommand: RaftCommand = {
     "A running node also checks its own log and repairs any corruption that it finds. It reads all entries once a day, and checks the headers of its log files continuously. `raft status` reports the repairs.",
     "`raft restore` accepts only a backup or data directory in which `raft verify` finds no corruption.",
   ],
-  words: { hint: "[DIR]", min: 0, max: 1 },
+  positionals: { usage: "[DIR]", min: 0, max: 1 },
   args: {
     ...TARGET_FLAGS,
-    cluster: flagFor(
+    cluster: customFlag(
       "cluster",
       "Check only the data of this cluster",
       "the cluster named in the key file; without a key file, all clusters",
     ),
-    "data-dir": flagFor(
+    "data-dir": customFlag(
       "data-dir",
       "Directory to check; the same as the argument DIR",
       "the data directories of all nodes on this machine",
@@ -51,19 +51,19 @@ export const verifyCommand: RaftCommand = {
       "Check DIR, which can be a data directory, a backup, or a directory that contains several of them",
     ],
   ],
-  exits: [7, 8, 130],
+  exitCodes: [7, 8, 130],
   async run(args, context) {
     const { terminal, machine } = context;
-    const [word] = args.words;
+    const [word] = args.positionals;
     if (word !== undefined && args.typed("data-dir"))
       args.problems.push(
         "specify the directory either as an argument or with --data-dir, not both",
       );
-    const cluster = readNamedCluster(args, context);
+    const cluster = readSpecifiedCluster(args, context);
     const typed = word ?? args.text("data-dir");
     let isSound = true;
-    for (const node of nodesWithData(typed, cluster, machine)) {
-      const report = verifyDirectory(node.directory, node.held !== null);
+    for (const node of findNodesWithData(typed, cluster, machine)) {
+      const report = verifyDirectory(node.directory, node.lock !== null);
       isSound &&= report.ok;
       const text = renderReport(node, report, context.executable, dataFlag(node, machine));
       await terminal.out(`${text}\n`);
@@ -73,8 +73,8 @@ export const verifyCommand: RaftCommand = {
 };
 
 /** What a command needs to mean this directory: nothing where it would look anyway. */
-function dataFlag({ cluster, id, directory }: NodeHere, machine: Machine): string {
-  if (isUsualDirectory(machine, directory, cluster, id)) return "";
+function dataFlag({ cluster, id, directory }: NodeHere, machine: HostEnvironment): string {
+  if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
 }
 
@@ -107,7 +107,7 @@ function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
 /** A heading, a table of files, one line for each file that is not whole, and the verdict; of a
  *  node that runs as far as it can be checked. `flag`: names its directory in commands. */
 export function renderReport(
-  { id, cluster, directory, held }: NodeHere,
+  { id, cluster, directory, lock: held }: NodeHere,
   report: DirectoryReport,
   executable: string,
   flag = "",
@@ -160,7 +160,7 @@ function damagedText(
   hints: Hints,
   flag: string,
 ): string {
-  if (isBackup) return `Corruption found. ${BACKUP_MENDED}`;
+  if (isBackup) return `Corruption found. ${CORRUPT_BACKUP_ADVICE}`;
   const id = identity?.id ?? "ID";
   const refused = files.some(
     ({ file, verdict, firstIndex, isHeaderRepairable }) =>

@@ -10,7 +10,7 @@ export const versionCommand: RaftCommand = {
   name: "version",
   summary: "Print version information",
   notes: ["`raft --version` is the same as `raft version`."],
-  words: { hint: "", min: 0, max: 0 },
+  positionals: { usage: "", min: 0, max: 0 },
   args: { json: FLAGS.json },
   json: {
     shape: "{version, commit, platform, arch, bun}",
@@ -24,11 +24,11 @@ export const versionCommand: RaftCommand = {
     ["version", "Print the version, commit and platform"],
     ["version --json", "Print the same information as JSON"],
   ],
-  exits: [],
+  exitCodes: [],
   async run(args, { terminal, version, machine: { platform } }) {
     const commit = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
     const { arch } = process;
-    const text = args.on("json")
+    const text = args.isEnabled("json")
       ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
       : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
     await terminal.out(`${text}\n`);

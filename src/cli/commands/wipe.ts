@@ -8,19 +8,19 @@ import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
 import { heirOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/identity.ts";
-import { DEFAULT_CLUSTER, flagFor, FLAGS } from "../args/options.ts";
-import { parseIdOr } from "../args/values.ts";
-import { onlyCluster, readNamedCluster, TARGET_FLAGS } from "../cluster/target.ts";
+import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
+import { parseNodeIdOr } from "../args/values.ts";
+import { chooseOnlyCluster, readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { agrees } from "../confirmation.ts";
+import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import {
-  dataOf,
-  lockOn,
-  nodeSeenIn,
-  nodesHere,
-  nodesRunning,
-  runningError,
+  tryInspect,
+  lockDataDirectory,
+  readLocalNode,
+  listDefaultNodesChecked,
+  filterRunningNodes,
+  nodeRunningError,
   type NodeHere,
 } from "../host/local-nodes.ts";
 import { absolutePath } from "../host/paths.ts";
@@ -32,16 +32,16 @@ export const wipeCommand: RaftCommand = {
     "This permanently deletes the node's copy of the log, its term and vote, and its identity. It affects only data on this machine; the other nodes keep their copies. If there is no other copy, the entries are lost. The command shows what it will delete and asks for confirmation.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",
   ],
-  words: { hint: "[ID | all]", min: 0, max: 1 },
+  positionals: { usage: "[ID | all]", min: 0, max: 1 },
   args: {
     yes: FLAGS.yes,
     ...TARGET_FLAGS,
-    cluster: flagFor(
+    cluster: customFlag(
       "cluster",
       "Cluster that the node belongs to",
       "the cluster named in the key file; without a key file, the only cluster that has data for the node on this machine",
     ),
-    "data-dir": flagFor(
+    "data-dir": customFlag(
       "data-dir",
       "Data directory to delete",
       "the data directory of the node whose ID you give; without an ID, that of the only node on this machine",
@@ -52,29 +52,34 @@ export const wipeCommand: RaftCommand = {
     ["wipe 1 --yes", "Delete the data of node 1 without a prompt"],
     ["wipe all", "Delete the data of every node of the cluster on this machine"],
   ],
-  exits: [4, 7, 8, 130],
+  exitCodes: [4, 7, 8, 130],
   async run(args, context) {
-    const typed = args.word(args.words[0], parseIdOr("all"));
-    const cluster = readNamedCluster(args, context);
+    const typed = args.readPositional(args.positionals[0], parseNodeIdOr("all"));
+    const cluster = readSpecifiedCluster(args, context);
     const dataDir = args.text("data-dir");
     const nodes =
       dataDir === null
-        ? chooseNodes(nodesHere(context.machine, cluster), cluster, typed, context.executable)
+        ? chooseNodes(
+            listDefaultNodesChecked(context.machine, cluster),
+            cluster,
+            typed,
+            context.executable,
+          )
         : [nodeOf(absolutePath(context.machine, dataDir), typed, cluster)];
-    const running = nodes.find(({ held }) => held !== null);
+    const running = nodes.find(({ lock: held }) => held !== null);
     if (running !== undefined) {
-      const ids = nodesRunning(nodes, running.cluster).map(({ id }) => id);
-      if (ids.length < 2) throw runningError("wipe the data", running, context.executable);
+      const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
+      if (ids.length < 2) throw nodeRunningError("wipe the data", running, context.executable);
       const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
       throw new CommandError(
         `cannot wipe: ${formatNodes(ids)} are running on this machine\n${advice("Stop them first:", stop)}`,
         8,
       );
     }
-    if (!args.on("yes")) {
+    if (!args.isEnabled("yes")) {
       for (const line of nodes.flatMap((node) => describeNode(node, context.executable)))
         context.terminal.say(line);
-      if (!(await agrees("Delete this data?", "Nothing was deleted.", context))) return 4;
+      if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
     }
     for (const node of nodes) wipe(node, context);
     return 0;
@@ -88,9 +93,9 @@ type WipeTarget = NodeId | "all" | null;
 function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): NodeHere {
   const id = typed === "all" ? null : typed;
   checkAccess(directory, false);
-  const node = nodeSeenIn(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
+  const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
   if (node === null) throw new CommandError(`${directory} is not a raft data directory`, 2);
-  if (dataOf(directory)?.isBackup === true)
+  if (tryInspect(directory)?.isBackup === true)
     throw new CommandError(
       `cannot wipe ${directory}: it is a backup, not the data directory of a node\nNothing was deleted.`,
       8,
@@ -124,7 +129,7 @@ export function chooseNodes(
       2,
     );
   }
-  const of = onlyCluster(matching.map((node) => node.cluster));
+  const of = chooseOnlyCluster(matching.map((node) => node.cluster));
   if (matching.length === 1 || typed === "all") return matching;
   const words = [...matching.map((node) => node.id), "all"];
   const commands = words.map((word) => `${executable} wipe ${word}${clusterFlag(of)}`);
@@ -136,7 +141,7 @@ export function chooseNodes(
 
 /** What would be lost. */
 function describeNode(node: NodeHere, executable: string): readonly string[] {
-  const data = dataOf(node.directory);
+  const data = tryInspect(node.directory);
   const lines = [
     `This will permanently delete the data of node ${node.id} of cluster "${node.cluster}":`,
     `  Directory: ${node.directory}`,
@@ -163,7 +168,7 @@ function describeNode(node: NodeHere, executable: string): readonly string[] {
 }
 
 function wipe(node: NodeHere, { terminal, clock }: CommandContext): void {
-  const lock = lockOn(node.directory, clock);
+  const lock = lockDataDirectory(node.directory, clock);
   try {
     wipeDirectory(node.directory);
   } finally {

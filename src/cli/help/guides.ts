@@ -79,7 +79,7 @@ export const GUIDE_NAMES: readonly string[] = GUIDES.map(({ name }) => name);
 /** The line width if standard output is not a terminal. */
 const DEFAULT_COLUMNS = 80;
 /** The line width on a wide terminal, where longer lines would be hard to read. */
-const COLUMNS_MAX = 100;
+const MAX_COLUMNS = 100;
 
 /**
  * Returns a guide formatted for standard output, or null if there is no guide on `topic`.
@@ -94,6 +94,6 @@ export async function formatGuide(topic: string, executable: string): Promise<st
     import("../output/markdown.ts"),
   ]);
   const available = terminalColumns();
-  const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, COLUMNS_MAX);
+  const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, MAX_COLUMNS);
   return formatMarkdown(file.default, executable, columns);
 }

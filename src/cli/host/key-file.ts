@@ -16,8 +16,8 @@ import { CommandError, UsageError } from "../exit-codes.ts";
 import {
   absolutePath,
   configurationDirectory,
-  type Machine,
-  pathRules,
+  type HostEnvironment,
+  platformPath,
   serviceConfigDirectory,
 } from "./paths.ts";
 
@@ -25,10 +25,10 @@ import {
 export const KEY_FILE_NAME = "raft.key";
 
 /** A longer file is no key file. */
-export const KEY_FILE_BYTES_MAX = 4_096;
+export const MAX_KEY_FILE_BYTES = 4_096;
 
 /** Anybody on the machine may read or write it. */
-const OTHERS_MODE = 0o006;
+const WORLD_ACCESS_MODE = 0o006;
 
 /** A key and the file that it was read from. */
 export interface FoundKey {
@@ -38,17 +38,18 @@ export interface FoundKey {
 
 /** The key file in force, or null for an open cluster. Throws a CommandError: 2 when a file
  *  cannot be used, 8 when everybody on the machine can read it or a stranger laid it there. */
-export function findKey(typedPath: string | null, machine: Machine): FoundKey | null {
-  if (typedPath !== null) {
-    const path = absolutePath(machine, typedPath);
+export function findKey(specifiedPath: string | null, machine: HostEnvironment): FoundKey | null {
+  if (specifiedPath !== null) {
+    const path = absolutePath(machine, specifiedPath);
     const key = readKeyFile(path, machine);
     if (key === null) throw new CommandError(`the key file ${path} does not exist`, 2);
     return { key, path };
   }
-  for (const path of usualKeyPaths(machine)) {
+  for (const path of defaultKeyPaths(machine)) {
     if (!isDirectory(dirname(path))) continue;
-    const stranger = untrustedOwnerOf(path);
-    if (stranger !== null) throw new CommandError(strangersText(path, stranger), 8);
+    const untrustedOwner = untrustedOwnerOf(path);
+    if (untrustedOwner !== null)
+      throw new CommandError(formatUntrustedKeyFile(path, untrustedOwner), 8);
     const key = readKeyFile(path, machine);
     if (key !== null) return { key, path };
   }
@@ -56,8 +57,8 @@ export function findKey(typedPath: string | null, machine: Machine): FoundKey | 
 }
 
 /** Where a key is looked for when none was typed, in order. */
-export function usualKeyPaths(machine: Machine): readonly string[] {
-  const { join } = pathRules(machine);
+export function defaultKeyPaths(machine: HostEnvironment): readonly string[] {
+  const { join } = platformPath(machine);
   return [machine.executableDirectory, configurationDirectory(machine)]
     .filter((directory) => directory !== null)
     .map((directory) => join(directory, KEY_FILE_NAME));
@@ -65,13 +66,13 @@ export function usualKeyPaths(machine: Machine): readonly string[] {
 
 /** Returns the path at which a cluster's service keeps its key, whether or not it has one. Returns
  *  null if no service of that cluster is installed. */
-export function serviceKeyPath(machine: Machine, cluster: string): string | null {
+export function serviceKeyPath(machine: HostEnvironment, cluster: string): string | null {
   if (!installedClusters(machine).includes(cluster)) return null;
-  return pathRules(machine).join(serviceConfigDirectory(machine, cluster), KEY_FILE_NAME);
+  return platformPath(machine).join(serviceConfigDirectory(machine, cluster), KEY_FILE_NAME);
 }
 
 /** Returns the names of the clusters that have a service on this machine. */
-export function installedClusters(machine: Machine): readonly string[] {
+export function installedClusters(machine: HostEnvironment): readonly string[] {
   if (machine.serviceRoot === undefined) return [];
   return listDirectories(serviceConfigDirectory(machine)).filter(
     (name) => parseClusterName(name).ok,
@@ -79,19 +80,19 @@ export function installedClusters(machine: Machine): readonly string[] {
 }
 
 /** To pass over it would be worse than to stop: whoever trusts that key would go on without one. */
-function strangersText(path: string, stranger: string): string {
+function formatUntrustedKeyFile(path: string, untrustedOwner: string): string {
   return (
-    `refusing to use the key file ${path}: it belongs to ${stranger} and is in a directory that other users can write to\n` +
+    `refusing to use the key file ${path}: it belongs to ${untrustedOwner} and is in a directory that other users can write to\n` +
     `If you trust the file, add --key-file ${shellQuote(path)} to the command. Otherwise, copy the raft executable to a directory that you own.`
   );
 }
 
-function readKeyFile(path: string, machine: Machine): ClusterKey | null {
-  const file = readNamedFile("the key file", path, KEY_FILE_BYTES_MAX);
+function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null {
+  const file = readUserFile("the key file", path, MAX_KEY_FILE_BYTES);
   if (file === null) return null;
-  const isOpen = machine.platform !== "win32" && (file.mode & OTHERS_MODE) !== 0;
+  const isWorldAccessible = machine.platform !== "win32" && (file.mode & WORLD_ACCESS_MODE) !== 0;
   // On a USB stick every file is open to whoever may enter its folder, for good.
-  if (isOpen && canChangeMode(path)) {
+  if (isWorldAccessible && canChangeMode(path)) {
     throw new CommandError(
       advice(
         `refusing to use the key file ${path}: every user of this machine has access to it\nTo restrict it to its owner:`,
@@ -107,15 +108,15 @@ function readKeyFile(path: string, machine: Machine): ClusterKey | null {
 
 /** A file that was named, or null when there is none. Throws a UsageError when it cannot be
  *  read. */
-export function readNamedFile(
-  what: string,
+export function readUserFile(
+  description: string,
   path: string,
-  bytesMax: number,
+  maxBytes: number,
 ): ReturnType<typeof readSmallFile> {
   try {
-    return readSmallFile(path, bytesMax);
-  } catch (thrown) {
-    const reason = thrown instanceof Error ? thrown.message : String(thrown);
-    throw new UsageError(`cannot read ${what}: ${reason}`, false);
+    return readSmallFile(path, maxBytes);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new UsageError(`cannot read ${description}: ${reason}`, false);
   }
 }

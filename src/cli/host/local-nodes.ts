@@ -38,53 +38,57 @@ import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
 import { CommandError } from "../exit-codes.ts";
 import {
-  maybeStateDirectory,
-  pathRules,
-  type Machine,
+  findStateDirectory,
+  platformPath,
+  type HostEnvironment,
   serviceDataDirectory,
-  usualDirectory,
+  userDataDirectory,
 } from "./paths.ts";
 
 /** So many directories of a working directory: whoever has more there keeps no nodes in it. */
-const LOOKED_INTO_MAX = 200;
+const MAX_SEARCHED_SUBDIRECTORIES = 200;
 /** How often a lock is looked at whose node ends. */
-const ENDED_POLL_MS = 20;
+const EXIT_POLL_INTERVAL_MS = 20;
 
 export interface NodeHere extends NodeOfCluster {
   readonly directory: string;
   /** The same, where it must be typed; null: it is the usual place. */
   readonly dataDir: string | null;
   /** Who runs it now; null: nobody. */
-  readonly held: Held | null;
+  readonly lock: LockState | null;
 }
 
 /** A directory is in use, perhaps by somebody who left no word. */
-export type Held = { readonly holder: LockHolder | null };
+export type LockState = { readonly holder: LockHolder | null };
 
 /** Returns the nodes in this user's state directory and the services whose data this user may read,
  *  by cluster and ID. Wiped nodes are left out. */
-export function nodesSeen(machine: Machine): readonly NodeHere[] {
-  const services = servicesOf(machine);
-  const state = maybeStateDirectory(machine);
-  const own = state === null ? [] : nodesIn(state, machine, false);
+export function listDefaultNodes(machine: HostEnvironment): readonly NodeHere[] {
+  const services = listServiceNodes(machine);
+  const state = findStateDirectory(machine);
+  const userNodes = state === null ? [] : listNodesIn(state, machine, false);
   return [
-    ...own.filter(({ directory }) => !includesDirectory(services, directory)),
+    ...userNodes.filter(({ directory }) => !includesDirectory(services, directory)),
     ...services.filter(({ directory }) => isReadable(directory)),
   ].filter(
-    ({ held, directory }) => held !== null || orNull(() => hasNoNodeData(directory)) !== true,
+    ({ lock: held, directory }) => held !== null || orNull(() => hasNoNodeData(directory)) !== true,
   );
 }
 
 /** Returns the nodes that are installed as services, whether or not this user may read them. */
-function servicesOf(machine: Machine): readonly NodeHere[] {
+function listServiceNodes(machine: HostEnvironment): readonly NodeHere[] {
   return machine.serviceRoot === undefined
     ? []
-    : nodesIn(serviceDataDirectory(machine), machine, true);
+    : listNodesIn(serviceDataDirectory(machine), machine, true);
 }
 
 /** Returns a node for each directory `state/CLUSTER/ID`. */
-function nodesIn(state: string, machine: Machine, areServices: boolean): readonly NodeHere[] {
-  const { join } = pathRules(machine);
+function listNodesIn(
+  state: string,
+  machine: HostEnvironment,
+  areServices: boolean,
+): readonly NodeHere[] {
+  const { join } = platformPath(machine);
   return listDirectories(state)
     .filter((cluster) => parseClusterName(cluster).ok)
     .flatMap((cluster) =>
@@ -97,7 +101,7 @@ function nodesIn(state: string, machine: Machine, areServices: boolean): readonl
         .map((id) => {
           const directory = join(state, cluster, String(id));
           const dataDir = areServices ? directory : null;
-          return { cluster, id, directory, dataDir, held: heldBy(directory) };
+          return { cluster, id, directory, dataDir, lock: readLockState(directory) };
         }),
     );
 }
@@ -107,70 +111,88 @@ function includesDirectory(nodes: readonly NodeHere[], directory: string): boole
   return nodes.some((node) => isSameFile(node.directory, directory));
 }
 
-/** The same as `nodesSeen`, for commands about data. Throws DiskFailure if there is no node of
+/** The same as `listDefaultNodes`, for commands about data. Throws DiskFailure if there is no node of
  *  `cluster` (null: of any cluster) except in directories that this user may not read. */
-export function nodesHere(machine: Machine, cluster: string | null = null): readonly NodeHere[] {
-  const nodes = nodesSeen(machine);
-  const state = maybeStateDirectory(machine);
-  const isMeant = (node: NodeHere): boolean => (cluster ?? node.cluster) === node.cluster;
-  if (!nodes.some(isMeant))
-    for (const { directory } of servicesOf(machine).filter(isMeant)) checkAccess(directory, false);
-  if (nodes.length === 0 && state !== null) refuseHidden(state, 1);
+export function listDefaultNodesChecked(
+  machine: HostEnvironment,
+  cluster: string | null = null,
+): readonly NodeHere[] {
+  const nodes = listDefaultNodes(machine);
+  const state = findStateDirectory(machine);
+  const isInCluster = (node: NodeHere): boolean => (cluster ?? node.cluster) === node.cluster;
+  if (!nodes.some(isInCluster))
+    for (const { directory } of listServiceNodes(machine).filter(isInCluster))
+      checkAccess(directory, false);
+  if (nodes.length === 0 && state !== null) checkTreeAccess(state, 1);
   return nodes;
 }
 
 /** Returns the directory in which a command creates a node's data by default: the service's, if
- *  that node is installed as one. Throws as `usualDirectory` does. */
-export function defaultDirectory(machine: Machine, cluster: string, id: NodeId): string {
-  const service = servicesOf(machine).find((node) => node.cluster === cluster && node.id === id);
-  return service?.directory ?? usualDirectory(machine, cluster, id);
+ *  that node is installed as one. Throws as `userDataDirectory` does. */
+export function defaultDataDirectory(
+  machine: HostEnvironment,
+  cluster: string,
+  id: NodeId,
+): string {
+  const service = listServiceNodes(machine).find(
+    (node) => node.cluster === cluster && node.id === id,
+  );
+  return service?.directory ?? userDataDirectory(machine, cluster, id);
 }
 
 /** Throws DiskFailure when this user may not read that directory, or one so many levels below it:
  *  there may be a node in it. */
-export function refuseHidden(directory: string, levels: number): void {
+export function checkTreeAccess(directory: string, levels: number): void {
   for (const path of [directory, join(directory, IDENTITY_FILE)]) checkAccess(path, false);
   if (levels === 0) return;
-  for (const name of listDirectories(directory)) refuseHidden(join(directory, name), levels - 1);
+  for (const name of listDirectories(directory)) checkTreeAccess(join(directory, name), levels - 1);
 }
 
-/** What `nodesSeen` finds, and the ones whose data people keep where they work: in the working
- *  directory, in one below it, or one further down, as `--local N --data-dir DIR` has them. `told`:
+/** What `listDefaultNodes` finds, and the ones whose data people keep where they work: in the working
+ *  directory, in one below it, or one further down, as `--local N --data-dir DIR` has them. `reportedDirectories`:
  *  where nodes say that they have theirs, here or elsewhere. */
-export function nodesNear(machine: Machine, told: readonly string[] = []): readonly NodeHere[] {
-  const { join } = pathRules(machine);
-  const usual = nodesSeen(machine);
+export function findLocalNodes(
+  machine: HostEnvironment,
+  reportedDirectories: readonly string[] = [],
+): readonly NodeHere[] {
+  const { join } = platformPath(machine);
+  const defaultNodes = listDefaultNodes(machine);
   const { workingDirectory } = machine;
-  const below = listDirectories(workingDirectory)
-    .slice(0, LOOKED_INTO_MAX)
+  const subdirectories = listDirectories(workingDirectory)
+    .slice(0, MAX_SEARCHED_SUBDIRECTORIES)
     .map((name) => join(workingDirectory, name))
     .flatMap((directory) => {
       const numbered = listDirectories(directory).filter((name) => parseNodeId(name).ok);
       return [directory, ...numbered.map((name) => join(directory, name))];
     });
-  const found = [...new Set([workingDirectory, ...below, ...told])]
-    .filter((directory) => !includesDirectory(usual, directory))
+  const found = [...new Set([workingDirectory, ...subdirectories, ...reportedDirectories])]
+    .filter((directory) => !includesDirectory(defaultNodes, directory))
     .flatMap((directory) => {
-      const identity = identityOf(directory);
+      const identity = readLocalIdentity(directory);
       if (identity === null) return [];
       const { cluster, id } = identity;
-      return [{ cluster, id, directory, dataDir: directory, held: heldBy(directory) }];
+      return [{ cluster, id, directory, dataDir: directory, lock: readLockState(directory) }];
     });
-  return [...usual, ...found];
+  return [...defaultNodes, ...found];
 }
 
 /** Who runs on this directory now; null when nobody does, or nobody can tell. */
-export function heldBy(directory: string): Held | null {
+export function readLockState(directory: string): LockState | null {
   // Directories of others, or that vanish meanwhile, are not there for these questions.
   return orNull(() => lockHolder(directory));
 }
 
 /** The nodes of that cluster that run on this machine, not those that only have their data in a
  *  home that it shares. */
-export function nodesRunning(here: readonly NodeHere[], cluster: string): readonly NodeHere[] {
-  return here.filter(
-    ({ held, cluster: of }) =>
-      of === cluster && held !== null && (held.holder === null || !isElsewhere(held.holder)),
+export function filterRunningNodes(
+  nodes: readonly NodeHere[],
+  cluster: string,
+): readonly NodeHere[] {
+  return nodes.filter(
+    ({ lock: held, cluster: nodeCluster }) =>
+      nodeCluster === cluster &&
+      held !== null &&
+      (held.holder === null || !isElsewhere(held.holder)),
   );
 }
 
@@ -181,13 +203,13 @@ export function nodesRunning(here: readonly NodeHere[], cluster: string): readon
  * @throws {CommandError} With exit code 4 if this process cannot signal the node.
  */
 export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
-  const held = heldBy(directory);
+  const held = readLockState(directory);
   if (held === null) return;
-  const failed = `cannot stop node ${id}: it does not respond, and`;
+  const prefix = `cannot stop node ${id}: it does not respond, and`;
   const pid = held.holder?.pid ?? null;
   if (pid === null) {
     throw new CommandError(
-      `${failed} its process cannot be identified, so no signal was sent\n` +
+      `${prefix} its process cannot be identified, so no signal was sent\n` +
         "If the node runs in a container, run this command in that container or on its host.",
       4,
     );
@@ -198,7 +220,7 @@ export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
     // Any other error means that the process has exited in the meantime.
     if (toDiskError(error, directory).code !== "EPERM") return;
     throw new CommandError(
-      `${failed} its process belongs to another user\n` +
+      `${prefix} its process belongs to another user\n` +
         advice("To stop it as root:", `sudo kill ${kill ? "-9 " : ""}${pid}`),
       4,
     );
@@ -206,29 +228,33 @@ export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
 }
 
 /** Waits until the process that holds a directory has let go of it; false: it did not in time. */
-export async function hasEnded(
-  { held, directory }: NodeHere,
+export async function waitForNodeExit(
+  { lock: held, directory }: NodeHere,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
   const sinceMs = held?.holder?.sinceMs;
-  for (let waitedMs = 0; waitedMs < timeoutMs && !signal.aborted; waitedMs += ENDED_POLL_MS) {
-    const now = heldBy(directory);
+  for (
+    let waitedMs = 0;
+    waitedMs < timeoutMs && !signal.aborted;
+    waitedMs += EXIT_POLL_INTERVAL_MS
+  ) {
+    const now = readLockState(directory);
     // Whoever keeps nodes running may have started the next one.
     if (now === null || (now.holder !== null && now.holder.sinceMs !== sinceMs)) return true;
-    await sleep(systemClock, ENDED_POLL_MS, signal);
+    await sleep(systemClock, EXIT_POLL_INTERVAL_MS, signal);
   }
   return false;
 }
 
 /** The nodes of that cluster that are suspended on this machine, and how each is woken. */
-export function suspendedHere(
-  here: readonly NodeHere[],
+export function describeSuspendedNodes(
+  nodes: readonly NodeHere[],
   cluster: string,
 ): ReadonlyMap<NodeId, string> {
   const found = new Map<NodeId, string>();
-  for (const node of here) {
-    const text = node.cluster === cluster ? suspendedText(node.held?.holder ?? null) : null;
+  for (const node of nodes) {
+    const text = node.cluster === cluster ? suspendedText(node.lock?.holder ?? null) : null;
     if (text !== null) found.set(node.id, text);
   }
   return found;
@@ -236,30 +262,30 @@ export function suspendedHere(
 
 /** Takes the lock on a directory for this command. Throws a CommandError (exit 8) or
  *  DiskFailure. */
-export function lockOn(directory: string, clock: Clock): DirectoryLock {
-  const own = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
+export function lockDataDirectory(directory: string, clock: Clock): DirectoryLock {
+  const userNodes = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
   const now = { machineBootId: machineBootId(), sinceMs: clock.wallMs() };
-  const taken = acquireLock(directory, { ...own, ...now });
-  if (taken.ok) return taken.lock;
-  const { holder } = taken;
+  const result = acquireLock(directory, { ...userNodes, ...now });
+  if (result.ok) return result.lock;
+  const { holder } = result;
   const pid = holder?.pid ?? null;
-  const by = pid === null ? "another process" : `PID ${pid}`;
-  const where =
+  const holderName = pid === null ? "another process" : `PID ${pid}`;
+  const holderDetails =
     holder === null ? "" : ` on ${holder.host}, since ${formatHourAndMinute(holder.sinceMs)}`;
   throw new CommandError(
-    `data directory ${directory} is in use by ${by}${where}\nStop that process, or wait until it has exited, and try again.`,
+    `data directory ${directory} is in use by ${holderName}${holderDetails}\nStop that process, or wait until it has exited, and try again.`,
     8,
   );
 }
 
 /** A CommandError (exit 8) with the sentence that `raft up` says when the directory is taken.
  *  `wanted`: what was to run there, if that is another one. */
-export function takenError(
+export function directoryInUseError(
   node: NodeHere,
   executable: string,
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
-  const { directory: path, held } = node;
+  const { directory: path, lock: held } = node;
   const hints = new Hints(executable, clusterFlag(cluster));
   return new CommandError(
     heldSentence(held?.holder ?? null, { path, cluster, id, hints }, node),
@@ -269,46 +295,46 @@ export function takenError(
 
 /** Returns the error (exit code 8) for a command that needs the data of a stopped node.
  *  `action` completes "cannot ...", for example "recover". */
-export function runningError(action: string, node: NodeHere, executable: string): CommandError {
-  const { directory: path, held, cluster, id } = node;
-  const refused = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
-  return new CommandError(heldSentence(held?.holder ?? null, refused, node, action), 8);
+export function nodeRunningError(action: string, node: NodeHere, executable: string): CommandError {
+  const { directory: path, lock: held, cluster, id } = node;
+  const subject = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
+  return new CommandError(heldSentence(held?.holder ?? null, subject, node, action), 8);
 }
 
-/** The node of any directory, `otherwise` when the file that says whose it is cannot be read;
+/** The node of any directory, `fallback` when the file that says whose it is cannot be read;
  *  null when the directory holds nothing of ours. */
-export function nodeSeenIn(directory: string, otherwise: NodeOfCluster): NodeHere | null {
-  const data = dataOf(directory);
+export function readLocalNode(directory: string, fallback: NodeOfCluster): NodeHere | null {
+  const data = tryInspect(directory);
   if (data === null) return null;
-  const { cluster, id } = data.identity ?? otherwise;
+  const { cluster, id } = data.identity ?? fallback;
   // What a backup holds is whole also while more is added.
-  const held = data.isBackup ? null : heldBy(directory);
-  return { cluster, id, directory, dataDir: directory, held };
+  const held = data.isBackup ? null : readLockState(directory);
+  return { cluster, id, directory, dataDir: directory, lock: held };
 }
 
 /** What a node's directory holds; null: nothing, or nothing that can be read. */
-export function dataOf(directory: string): Inspection | null {
+export function tryInspect(directory: string): Inspection | null {
   return orNull(() => inspect(directory));
 }
 
 /** Where nodes of that cluster (null: of any) were met last, as nodes of this machine remember
  *  it. */
-export function rememberedAddresses(
+export function savedPeerAddresses(
   nodes: readonly NodeHere[],
   cluster: string | null,
 ): readonly Address[] {
   const texts = nodes
     .filter((node) => (cluster ?? node.cluster) === node.cluster)
-    .flatMap((node) => Object.values(identityOf(node.directory)?.addresses ?? {}));
+    .flatMap((node) => Object.values(readLocalIdentity(node.directory)?.addresses ?? {}));
   return [...new Set(texts)].flatMap((text) => parseAddress(text) ?? []);
 }
 
 /** With whom the node of that directory was founded; null: it was not. */
-export function foundersIn(directory: string): readonly NodeId[] | null {
-  return identityOf(directory)?.founding?.founders.map(({ id }) => id) ?? null;
+export function readInitialVoters(directory: string): readonly NodeId[] | null {
+  return readLocalIdentity(directory)?.founding?.founders.map(({ id }) => id) ?? null;
 }
 
 /** Who a directory says that it is; null: nothing of ours, or unreadable. */
-export function identityOf(directory: string): Identity | null {
+export function readLocalIdentity(directory: string): Identity | null {
   return orNull(() => tryReadIdentity(openRealDisk(directory, false)));
 }

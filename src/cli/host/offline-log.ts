@@ -12,42 +12,44 @@ import type { ReadRequest } from "../../protocol/requests.ts";
 import { OfflineLog } from "../../storage/offline/backup.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
-import { nodesWithData } from "./data-search.ts";
-import { runningError } from "./local-nodes.ts";
+import { findNodesWithData } from "./data-search.ts";
+import { nodeRunningError } from "./local-nodes.ts";
 
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };
 
 /** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
  *  have let its entries go. */
-export const BACKUP_MENDED =
+export const CORRUPT_BACKUP_ADVICE =
   "Replace the corrupt file with an intact copy if you have one. Otherwise, keep this directory and start a new backup in another one.";
 
-const NOTHING = new Uint8Array(0);
-const SKIP_CORRUPTION =
+const NO_BYTES = new Uint8Array(0);
+const SKIP_CORRUPTION_ADVICE =
   "The output stops before the corruption. To read any later entries, add --from with an index after the corrupt entries.";
 
 /** The log of the stopped node or the backup in the directory that was typed, or in the only one
  *  below it. Throws a CommandError: 2 when there is none, 7 where it is damaged, 8 when a node runs
  *  there, or the log begins behind `from`. */
-export function openOffline(
-  typed: string,
+export function openOfflineLog(
+  path: string,
   { machine, executable }: CommandContext,
   from?: LogIndex,
 ): { readonly log: OfflineLog; readonly directory: string } {
-  const nodes = nodesWithData(typed, null, machine);
+  const nodes = findNodesWithData(path, null, machine);
   const [node] = nodes;
   if (node === undefined || nodes.length > 1) {
-    const places = nodes.map((each) => shellQuote(each.directory));
+    const directories = nodes.map((candidate) => shellQuote(candidate.directory));
     throw new UsageError(
-      `${typed} contains several data directories or backups\n${advice("Specify one of them:", ...places)}`,
+      `${path} contains several data directories or backups\n${advice("Specify one of them:", ...directories)}`,
       false,
     );
   }
-  if (node.held !== null)
-    throw runningError(`read the log files in ${node.directory}`, node, executable);
+  if (node.lock !== null)
+    throw nodeRunningError(`read the log files in ${node.directory}`, node, executable);
   const { directory } = node;
-  const log = orPlace(directory, () => OfflineLog.open(openOfflineDisk(directory), from));
+  const log = withCorruptionReport(directory, () =>
+    OfflineLog.open(openOfflineDisk(directory), from),
+  );
   if (log === null) throw new CommandError(`the log in ${directory} has no entries`, 2);
   if ((from ?? log.firstIndex) < log.firstIndex)
     throw new CommandError(
@@ -58,37 +60,41 @@ export function openOffline(
 }
 
 /** Runs `read`, and turns corruption into a CommandError (exit code 7) that names the file and the
- *  offset. `next` is a sentence to add to that error. */
-export function orPlace<T>(directory: string, read: () => T, next?: string): T {
+ *  offset. `nextStep` is a sentence to add to that error. */
+export function withCorruptionReport<T>(directory: string, read: () => T, nextStep?: string): T {
   try {
     return read();
-  } catch (thrown) {
-    throw thrown instanceof CorruptionError ? damagedError(directory, thrown, next) : thrown;
+  } catch (error) {
+    throw error instanceof CorruptionError ? corruptionError(directory, error, nextStep) : error;
   }
 }
 
-function damagedError(directory: string, damage: CorruptionError, next?: string): CommandError {
+function corruptionError(
+  directory: string,
+  damage: CorruptionError,
+  nextStep?: string,
+): CommandError {
   const corruption = corruptionText(directory, damage, damage.message);
-  return new CommandError(next === undefined ? corruption : `${corruption}\n${next}`, 7);
+  return new CommandError(nextStep === undefined ? corruption : `${corruption}\n${nextStep}`, 7);
 }
 
 /** What is asked for of it; then, if more was there that is damaged, that. */
-export async function* readOffline(
-  typed: string,
+export async function* readOfflineLog(
+  path: string,
   options: LogSelection,
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
-  const { log, directory } = openOffline(typed, context, options.from);
+  const { log, directory } = openOfflineLog(path, context, options.from);
   const { firstIndex, lastIndex, corruption: damage } = log;
   // Answers as a node would that has committed all it holds.
-  const ask = async ({ from, bytesMax }: ReadRequest): Promise<Records> => {
+  const handleRead = async ({ from, bytesMax }: ReadRequest): Promise<Records> => {
     const read =
       from > lastIndex
-        ? { bytes: NOTHING, firstIndex: from, lastIndex: from - 1, prevChain: 0 }
-        : orPlace(directory, () => log.read(from, bytesMax), SKIP_CORRUPTION);
+        ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChain: 0 }
+        : withCorruptionReport(directory, () => log.read(from, bytesMax), SKIP_CORRUPTION_ADVICE);
     return { type: "records", ...read, commitIndex: lastIndex, staleMs: null };
   };
-  yield* readLog(ask, { ...options, from: options.from ?? firstIndex });
+  yield* readLog(handleRead, { ...options, from: options.from ?? firstIndex });
   if (damage !== null && (options.to ?? Infinity) > lastIndex)
-    throw damagedError(directory, damage);
+    throw corruptionError(directory, damage);
 }

@@ -8,7 +8,7 @@ import { orNull } from "../../os/disk.ts";
 import { CommandError } from "../exit-codes.ts";
 
 /** What the rules ask of the machine. */
-export interface Machine {
+export interface HostEnvironment {
   readonly platform: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Of this account, or of the one that is named. May throw: an account without a passwd entry and
@@ -27,114 +27,118 @@ export const SERVICE_USER = "raft";
 
 /** Returns /var/lib/raft/CLUSTER/ID, or a parent of it if arguments are omitted. For a service that
  *  keeps its data elsewhere, this is a symbolic link. */
-export function serviceDataDirectory(machine: Machine, cluster = "", id?: NodeId): string {
+export function serviceDataDirectory(machine: HostEnvironment, cluster = "", id?: NodeId): string {
   return posix.join(machine.serviceRoot ?? "/", "var/lib/raft", cluster, String(id ?? ""));
 }
 
 /** Returns /etc/raft/CLUSTER, or /etc/raft. The former exists if a service of that cluster is
  *  installed, and holds its key. */
-export function serviceConfigDirectory(machine: Machine, cluster = ""): string {
+export function serviceConfigDirectory(machine: HostEnvironment, cluster = ""): string {
   return posix.join(machine.serviceRoot ?? "/", "etc/raft", cluster);
 }
 
 /** Set by sudo: who typed it. */
 const SUDO_VARIABLE = "SUDO_USER";
 
-const NO_HOME =
+const NO_HOME_MESSAGE =
   "there is no default data directory, because this user has no home directory\nChoose a directory with --data-dir DIR.";
 
 /** The folder that holds every cluster's data: the platform's state directory, then `raft`.
  *  Throws a CommandError (exit 2) when the account has none. */
-export function stateDirectory(machine: Machine): string {
-  const directory = maybeStateDirectory(machine);
-  if (directory === null) throw new CommandError(NO_HOME, 2);
+export function stateDirectory(machine: HostEnvironment): string {
+  const directory = findStateDirectory(machine);
+  if (directory === null) throw new CommandError(NO_HOME_MESSAGE, 2);
   return directory;
 }
 
 /** The same, or null. */
-export function maybeStateDirectory(machine: Machine): string | null {
-  const { join } = pathRules(machine);
+export function findStateDirectory(machine: HostEnvironment): string | null {
+  const { join } = platformPath(machine);
   if (machine.platform === "win32")
-    return under(machine, machine.environment["LOCALAPPDATA"], ["AppData", "Local"]);
+    return raftDirectoryIn(machine, machine.environment["LOCALAPPDATA"], ["AppData", "Local"]);
   if (machine.platform === "darwin") {
-    const home = maybeHome(machine);
+    const home = findHomeDirectory(machine);
     return home === null ? null : join(home, "Library", "Application Support", "raft");
   }
-  return under(machine, machine.environment["XDG_STATE_HOME"], [".local", "state"]);
+  return raftDirectoryIn(machine, machine.environment["XDG_STATE_HOME"], [".local", "state"]);
 }
 
 /** Where a user's own `raft.key` may lie, or null. */
-export function configurationDirectory(machine: Machine): string | null {
+export function configurationDirectory(machine: HostEnvironment): string | null {
   if (machine.platform === "win32")
-    return under(machine, machine.environment["APPDATA"], ["AppData", "Roaming"]);
-  if (machine.platform === "darwin") return maybeStateDirectory(machine);
-  return under(machine, machine.environment["XDG_CONFIG_HOME"], [".config"]);
+    return raftDirectoryIn(machine, machine.environment["APPDATA"], ["AppData", "Roaming"]);
+  if (machine.platform === "darwin") return findStateDirectory(machine);
+  return raftDirectoryIn(machine, machine.environment["XDG_CONFIG_HOME"], [".config"]);
 }
 
 /** Where a node's data is, with null a whole cluster's, unless another place is named. Throws as
  *  `stateDirectory` does. */
-export function usualDirectory(machine: Machine, cluster: string, id: NodeId | null): string {
+export function userDataDirectory(
+  machine: HostEnvironment,
+  cluster: string,
+  id: NodeId | null,
+): string {
   const name = id === null ? "" : String(id);
-  return pathRules(machine).join(stateDirectory(machine), cluster, name);
+  return platformPath(machine).join(stateDirectory(machine), cluster, name);
 }
 
 /** Where that node's data is for whoever typed sudo before the command, which itself goes by root's
  *  home; null: nobody did. */
-export function placeWithoutSudo(
-  machine: Machine,
+export function sudoUserDataDirectory(
+  machine: HostEnvironment,
   cluster: string,
   id: NodeId,
 ): { readonly user: string; readonly directory: string } | null {
   const user = machine.environment[SUDO_VARIABLE] ?? "";
   const homeDirectory = (): string => machine.homeDirectory(user);
-  const theirs = { ...machine, environment: {}, homeDirectory };
-  if (user === "" || maybeStateDirectory(theirs) === null) return null;
-  return { user, directory: usualDirectory(theirs, cluster, id) };
+  const sudoUserHost = { ...machine, environment: {}, homeDirectory };
+  if (user === "" || findStateDirectory(sudoUserHost) === null) return null;
+  return { user, directory: userDataDirectory(sudoUserHost, cluster, id) };
 }
 
 /** Whether an absolute path is that place: then no command needs --data-dir to mean it. */
-export function isUsualDirectory(
-  machine: Machine,
+export function isUserDataDirectory(
+  machine: HostEnvironment,
   directory: string,
   cluster: string,
   id: NodeId | null,
 ): boolean {
-  if (maybeStateDirectory(machine) === null) return false;
-  return usualDirectory(machine, cluster, id) === directory;
+  if (findStateDirectory(machine) === null) return false;
+  return userDataDirectory(machine, cluster, id) === directory;
 }
 
 /** A typed path, made absolute. */
-export function absolutePath(machine: Machine, path: string): string {
-  return pathRules(machine).resolve(machine.workingDirectory, path);
+export function absolutePath(machine: HostEnvironment, path: string): string {
+  return platformPath(machine).resolve(machine.workingDirectory, path);
 }
 
 /** This executable as it is typed here. On Windows cmd knows no slash in it, and PowerShell hands
  *  over its whole path, whatever was typed. */
-export function typedExecutable(machine: Machine, argv0: string): string {
+export function formatExecutable(machine: HostEnvironment, argv0: string): string {
   if (machine.platform !== "win32") return shellQuote(argv0);
-  const { basename, dirname, isAbsolute } = pathRules(machine);
-  const isBeside = isAbsolute(argv0) && dirname(argv0) === machine.workingDirectory;
-  const typed = isBeside ? `.\\${basename(argv0)}` : argv0.replaceAll("/", "\\");
-  return shellQuote(typed, machine.platform);
+  const { basename, dirname, isAbsolute } = platformPath(machine);
+  const isInWorkingDirectory = isAbsolute(argv0) && dirname(argv0) === machine.workingDirectory;
+  const command = isInWorkingDirectory ? `.\\${basename(argv0)}` : argv0.replaceAll("/", "\\");
+  return shellQuote(command, machine.platform);
 }
 
 /** `node:path` for the platform. */
-export function pathRules(machine: Machine): typeof posix {
+export function platformPath(machine: HostEnvironment): typeof posix {
   return machine.platform === "win32" ? win32 : posix;
 }
 
-function under(
-  machine: Machine,
+function raftDirectoryIn(
+  machine: HostEnvironment,
   variable: string | undefined,
   fallback: readonly string[],
 ): string | null {
-  const { isAbsolute, join } = pathRules(machine);
+  const { isAbsolute, join } = platformPath(machine);
   if (variable !== undefined && isAbsolute(variable)) return join(variable, "raft");
-  const home = maybeHome(machine);
+  const home = findHomeDirectory(machine);
   return home === null ? null : join(home, ...fallback, "raft");
 }
 
-function maybeHome(machine: Machine): string | null {
+function findHomeDirectory(machine: HostEnvironment): string | null {
   const home = orNull(() => machine.homeDirectory());
-  return home !== null && pathRules(machine).isAbsolute(home) ? home : null;
+  return home !== null && platformPath(machine).isAbsolute(home) ? home : null;
 }

@@ -1,12 +1,12 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CommandError } from "../exit-codes.ts";
-import { readNamedFile } from "./key-file.ts";
-import { absolutePath, type Machine } from "./paths.ts";
+import { readUserFile } from "./key-file.ts";
+import { absolutePath, type HostEnvironment } from "./paths.ts";
 
-const TOKEN_FILE_BYTES_MAX = 4_096;
+const MAX_TOKEN_FILE_BYTES = 4_096;
 
 /** A token file that has been read and validated. */
 export interface TokenFile {
@@ -22,11 +22,11 @@ export interface TokenFile {
  *
  * @throws {CommandError} Exit code 2 if the file cannot be read or does not hold a token.
  */
-export function readTokenFile(args: SettingsReader, machine: Machine): TokenFile | null {
-  const given = args.text("http-token-file");
-  if (given === null) return null;
-  const path = absolutePath(machine, given);
-  const file = readNamedFile("the HTTP token file", path, TOKEN_FILE_BYTES_MAX);
+export function readTokenFile(args: ArgumentReader, machine: HostEnvironment): TokenFile | null {
+  const specifiedPath = args.text("http-token-file");
+  if (specifiedPath === null) return null;
+  const path = absolutePath(machine, specifiedPath);
+  const file = readUserFile("the HTTP token file", path, MAX_TOKEN_FILE_BYTES);
   const token = new TextDecoder().decode(file?.bytes).trim();
   if (file !== null && /^[!-~]+$/.test(token)) {
     const isWorldReadable = machine.platform !== "win32" && (file.mode & 0o004) !== 0;

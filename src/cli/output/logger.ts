@@ -16,7 +16,7 @@ import { type Parsed, parseFailure } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import {
   EVENT_LEVELS,
@@ -60,10 +60,10 @@ export interface LoggerOptions extends LogSettings {
 
 /** Reads `--log-level`, `--log-format` and `--verbose`. Adds invalid values to the reader's
  *  problems. */
-export function readLogSettings(reader: SettingsReader): LogSettings {
+export function readLogSettings(reader: ArgumentReader): LogSettings {
   const level = reader.read("log-level", parseChoice(LOG_LEVELS), "info" as const);
   const format = reader.read("log-format", parseChoice(LOG_FORMATS), "text" as const);
-  return { level: reader.on("verbose") ? "debug" : level, format };
+  return { level: reader.isEnabled("verbose") ? "debug" : level, format };
 }
 
 function parseChoice<Word extends string>(words: readonly Word[]): (text: string) => Parsed<Word> {
@@ -91,7 +91,7 @@ export function openLogger(options: LoggerOptions, context: CommandContext): Log
   });
   const log: Logger = ({ event, message, fields = {}, timeMs = clock.wallMs() }) =>
     consola[EVENT_LEVELS[event]]({ tag: event, date: new Date(timeMs), args: [message, fields] });
-  context.takeFailures(({ message, exitCode }, stack) => {
+  context.interceptFailures(({ message, exitCode }, stack) => {
     if (message !== "") log({ event: "process.failed", message, fields: { exitCode, stack } });
   });
   return log;

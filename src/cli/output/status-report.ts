@@ -8,7 +8,12 @@ import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import type { CommandContext } from "../command.ts";
-import { identityOf, type NodeHere, nodesNear, suspendedHere } from "../host/local-nodes.ts";
+import {
+  readLocalIdentity,
+  type NodeHere,
+  findLocalNodes,
+  describeSuspendedNodes,
+} from "../host/local-nodes.ts";
 import type { ClientSession } from "../with-client.ts";
 import { renderStatus } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
@@ -22,8 +27,8 @@ export function statusText(
   removed: NodeId | null = null,
 ): string {
   if (asJson) return JSON.stringify(statusJson(status));
-  const near = status.healthy ? [] : nodesNear(machine);
-  const suspended = suspendedHere(near, status.cluster);
+  const near = status.healthy ? [] : findLocalNodes(machine);
+  const suspended = describeSuspendedNodes(near, status.cluster);
   const columns = terminalColumns();
   const shown = withLocalSuccessors(status, near);
   const lines = [renderStatus(shown, hints, columns, suspended, removed)];
@@ -45,7 +50,8 @@ function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): 
   const logId = leader?.parent?.clusterId ?? leader?.clusterId;
   const rows = status.rows.map((row) => {
     const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
-    const founding = node === undefined ? null : (identityOf(node.directory)?.founding ?? null);
+    const founding =
+      node === undefined ? null : (readLocalIdentity(node.directory)?.founding ?? null);
     const parent = founding?.parent ?? null;
     if (node === undefined || founding === null || parent === null) return row;
     if (parent.clusterId !== logId || parent.index <= (leader?.parent?.index ?? 0)) return row;

@@ -9,7 +9,7 @@ import { advice } from "../../diagnostics/format.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { foundersIn, heldBy } from "../host/local-nodes.ts";
+import { readInitialVoters, readLockState } from "../host/local-nodes.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
 import { GatewayProcess } from "./gateway-process.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
@@ -31,7 +31,7 @@ export async function runLocal(
   const { nodes, hints, gatewayArgs, logLevel } = settings;
   const [{ key }] = nodes;
   refuseOtherSize(settings);
-  const missing = nodes.filter(({ dataDir }) => heldBy(dataDir) === null);
+  const missing = nodes.filter(({ dataDir }) => readLockState(dataDir) === null);
   if (missing.length === 0) {
     const ids = nodes.map(({ id }) => id);
     const message = advice(
@@ -70,7 +70,7 @@ export async function runLocal(
 function refuseOtherSize({ nodes, hints }: UpSettings): void {
   const [{ key }] = nodes;
   for (const { dataDir, dataDirTyped } of nodes) {
-    const founders = foundersIn(dataDir);
+    const founders = readInitialVoters(dataDir);
     if (founders === null) continue;
     const isLocal = founders.every((founder, at) => founder === at + 1);
     if (isLocal && founders.length === nodes.length) return;
@@ -99,7 +99,7 @@ interface Child {
 /** The same command as this one, for one of its nodes. */
 function startChild(id: NodeId, context: CommandContext, log: Logger): Child {
   const [command = "", ...first] = context.selfCommand;
-  const child = spawn(command, [...first, ...context.typed.toSpliced(1, 0, `--id=${id}`)], {
+  const child = spawn(command, [...first, ...context.argv.toSpliced(1, 0, `--id=${id}`)], {
     argv0: process.argv0,
     windowsHide: true,
     // In the background its stdout tells whoever waits for that that it takes part.

@@ -10,40 +10,46 @@ import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types
 import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
-import { DEFAULT_CLUSTER, DEFAULT_SIZE, flagFor, flagsOf, LOCAL_CLUSTER } from "../args/options.ts";
-import { parseHttp, parseNodeId, parsePeers, parseVoters } from "../args/values.ts";
-import { readTarget, type Target } from "../cluster/target.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import {
+  DEFAULT_CLUSTER,
+  DEFAULT_VOTER_COUNT,
+  customFlag,
+  pickFlags,
+  LOCAL_CLUSTER,
+} from "../args/options.ts";
+import { parseHttpAddress, parseNodeId, parsePeers, parseVoters } from "../args/values.ts";
+import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import {
   absolutePath,
-  isUsualDirectory,
-  type Machine,
-  pathRules,
+  isUserDataDirectory,
+  type HostEnvironment,
+  platformPath,
   serviceDataDirectory,
-  usualDirectory,
+  userDataDirectory,
 } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
 
 export const UP_FLAGS = {
-  ...flagsOf("id", "local", "size", "voters"),
-  cluster: flagFor(
+  ...pickFlags("id", "local", "size", "voters"),
+  cluster: customFlag(
     "cluster",
     "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
     `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
   ),
-  ...flagsOf("peers"),
-  "data-dir": flagFor(
+  ...pickFlags("peers"),
+  "data-dir": customFlag(
     "data-dir",
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
-  ...flagsOf("key-file", "listen", "port", "http", "http-token-file", "detach"),
-  ...flagsOf("print-systemd-unit"),
-  verbose: flagFor("verbose", "Log every Raft message; the same as --log-level debug"),
-  ...flagsOf("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
+  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "detach"),
+  ...pickFlags("print-systemd-unit"),
+  verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
+  ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
 
 /** Set in the environment of the nodes of `--local`: each is a process of its own, and has in
@@ -87,14 +93,14 @@ export interface UpSettings {
 }
 
 /** Reports whether `raft up --local` started this process as one of its nodes. */
-export function isLocalChild({ environment }: Machine): boolean {
+export function isLocalChild({ environment }: HostEnvironment): boolean {
   return (environment[CHILD_VARIABLE] ?? "") !== "";
 }
 
 /** Throws one UsageError with every problem, or a CommandError about the key or the place of the
  *  data. */
 export function readUpSettings(
-  reader: SettingsReader,
+  reader: ArgumentReader,
   logging: LogSettings,
   context: CommandContext,
 ): UpSettings {
@@ -102,7 +108,7 @@ export function readUpSettings(
   const isChild = isLocalChild(machine);
   const isLocal = reader.typed("local");
   const isParent = isLocal && !isChild;
-  const local = reader.whole("local", "a number of nodes", 1, MAX_MEMBERS);
+  const local = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
   if (!isLocal && !reader.typed("id"))
     reader.problems.push(
@@ -116,11 +122,11 @@ export function readUpSettings(
   }
   const founders = local === null ? readFounders(reader) : firstIds(local);
   const flags = readNodeFlags(reader);
-  const http = reader.read("http", parseHttp, null);
+  const http = reader.read("http", parseHttpAddress, null);
   if (reader.typed("http-token-file") && !reader.typed("http"))
     reader.problems.push("--http-token-file has no effect without --http");
   // All problems of flags are said before any of files.
-  reader.check();
+  reader.throwIfInvalid();
   const { cluster, key, keyPath, hints } = readTarget(
     reader,
     context,
@@ -135,14 +141,14 @@ export function readUpSettings(
   const typed = reader.text("data-dir");
   const numbered = isLocal ? null : id;
   const named =
-    typed === null ? usualDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
+    typed === null ? userDataDirectory(machine, cluster, numbered) : absolutePath(machine, typed);
   // Use a service's state directory even if it is a link, because messages derive the name of the
   // service from that path.
   const service = serviceDataDirectory(machine, cluster, id);
   const place = !isLocal && isSameFile(named, service) ? service : named;
-  const isElsewhere = !isUsualDirectory(machine, place, cluster, numbered);
+  const isElsewhere = !isUserDataDirectory(machine, place, cluster, numbered);
   const directoryOf = (of: NodeId): string =>
-    isLocal ? pathRules(machine).join(place, String(of)) : place;
+    isLocal ? platformPath(machine).join(place, String(of)) : place;
   const nodeOf = (of: NodeId): NodeSettings => ({
     ...flags,
     id: of,
@@ -177,10 +183,10 @@ export function readUpSettings(
 /** Returns the arguments of `raft http`. Also reads the token file, so that an invalid one prevents
  *  the node from starting. */
 function readGatewayArgs(
-  reader: SettingsReader,
-  machine: Machine,
+  reader: ArgumentReader,
+  machine: HostEnvironment,
   address: Address,
-  { cluster, keyPath }: Pick<Target, "cluster" | "keyPath">,
+  { cluster, keyPath }: Pick<ClusterTarget, "cluster" | "keyPath">,
 ): readonly string[] {
   const tokenFile = readTokenFile(reader, machine);
   return [
@@ -194,13 +200,13 @@ function readGatewayArgs(
 }
 
 /** What a node is told by flags alone. */
-function readNodeFlags(reader: SettingsReader) {
+function readNodeFlags(reader: ArgumentReader) {
   const timings = readTimings(reader);
-  const port = reader.whole("port", "a port", 1, 65_535);
+  const port = reader.readInteger("port", "a port", 1, 65_535);
   const bytes = "a datagram size in bytes";
-  const mtuBytes = reader.whole("mtu", bytes, DATAGRAM_BYTES_MIN, MAX_DATAGRAM_BYTES);
+  const mtuBytes = reader.readInteger("mtu", bytes, DATAGRAM_BYTES_MIN, MAX_DATAGRAM_BYTES);
   const listen = reader.text("listen");
-  if (reader.on("print-systemd-unit") && reader.on("detach"))
+  if (reader.isEnabled("print-systemd-unit") && reader.isEnabled("detach"))
     reader.problems.push(
       "--print-systemd-unit cannot be used with --detach, because systemd runs the node in the background",
     );
@@ -218,18 +224,18 @@ function readNodeFlags(reader: SettingsReader) {
   };
 }
 
-function readFounders(reader: SettingsReader): readonly NodeId[] {
+function readFounders(reader: ArgumentReader): readonly NodeId[] {
   if (reader.typed("size") && reader.typed("voters"))
     reader.problems.push("--size cannot be used with --voters");
-  const size = reader.whole("size", "a number of voters", 1, MAX_MEMBERS);
-  return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_SIZE));
+  const size = reader.readInteger("size", "a number of voters", 1, MAX_MEMBERS);
+  return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_VOTER_COUNT));
 }
 
 function firstIds(count: number): readonly NodeId[] {
   return Array.from({ length: count }, (_, at) => at + 1);
 }
 
-function readTimings(reader: SettingsReader): RaftTimings {
+function readTimings(reader: ArgumentReader): RaftTimings {
   const heartbeatMs = reader.read(
     "heartbeat-interval",
     (text) => parseDuration(text, HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX),

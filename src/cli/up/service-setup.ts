@@ -13,22 +13,22 @@ import {
   realPath,
 } from "../../os/file-system.ts";
 import { findUnrelatedFile } from "../../storage/directory/identity.ts";
-import type { SettingsReader } from "../args/argument-reader.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import {
   type FlagDefinition,
   type FLAGS,
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
 } from "../args/options.ts";
-import { parseHttp } from "../args/values.ts";
+import { parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { KEY_FILE_NAME } from "../host/key-file.ts";
-import { heldBy, identityOf } from "../host/local-nodes.ts";
+import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
 import {
   absolutePath,
-  type Machine,
-  placeWithoutSudo,
+  type HostEnvironment,
+  sudoUserDataDirectory,
   serviceConfigDirectory,
   serviceDataDirectory,
 } from "../host/paths.ts";
@@ -57,7 +57,7 @@ const UNPRIVILEGED_PORT_MIN = 1_024;
  * @throws {CommandError} If the data directory cannot become this service's.
  */
 export async function printUnit(
-  args: SettingsReader,
+  args: ArgumentReader,
   { nodes: [node], hints, keyPath }: UpSettings,
   { terminal, machine, selfCommand }: CommandContext,
 ): Promise<ExitCode> {
@@ -96,13 +96,13 @@ export async function printUnit(
       return value === "" ? [] : `${name}=${value}`;
     }),
     closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : inaccessibleParentOf(dataDirectory),
-    hasPrivilegedPort: [node.port, args.read("http", parseHttp, null)?.port].some(
+    hasPrivilegedPort: [node.port, args.read("http", parseHttpAddress, null)?.port].some(
       (port) => (port ?? Infinity) < UNPRIVILEGED_PORT_MIN,
     ),
   };
   const copies = given.filter(({ from, to }) => !isSameFile(from, to));
   const isInstalled = fileIdentity(stateDirectory) !== null;
-  const mustStop = !isInstalled && heldBy(dataDirectory) !== null;
+  const mustStop = !isInstalled && readLockState(dataDirectory) !== null;
   const commands = formatInstallCommands(service, {
     stopCommand: mustStop ? hints.command(`stop ${id}`) : null,
     executable: executable === self ? null : { from: self, to: executable },
@@ -119,12 +119,16 @@ export async function printUnit(
 
 /** Returns the specified directory, or else the one that already holds this node's data, or else
  *  the service's state directory. Symbolic links are resolved. */
-function chooseDataDirectory(node: NodeSettings, isSpecified: boolean, machine: Machine): string {
+function chooseDataDirectory(
+  node: NodeSettings,
+  isSpecified: boolean,
+  machine: HostEnvironment,
+): string {
   const { id, key, dataDir } = node;
   const state = serviceDataDirectory(machine, key.cluster, id);
   const installed = realPath(state);
-  const existing = [dataDir, placeWithoutSudo(machine, key.cluster, id)?.directory].find(
-    (directory) => directory !== undefined && identityOf(directory) !== null,
+  const existing = [dataDir, sudoUserDataDirectory(machine, key.cluster, id)?.directory].find(
+    (directory) => directory !== undefined && readLocalIdentity(directory) !== null,
   );
   const chosen = isSpecified ? dataDir : (installed ?? existing ?? state);
   const directory = realPath(chosen) ?? chosen;
@@ -144,7 +148,7 @@ function chooseDataDirectory(node: NodeSettings, isSpecified: boolean, machine: 
 /** Rejects a directory that holds anything but this node's data, because the installation gives
  *  the directory and its contents to the service's user. */
 function checkContents(directory: string, { id, key }: NodeSettings): void {
-  const owner = identityOf(directory);
+  const owner = readLocalIdentity(directory);
   if (owner?.id === id && owner.cluster === key.cluster) return;
   const otherFile = orNull(() => findUnrelatedFile(openRealDisk(directory, false))) ?? null;
   if (owner === null && otherFile === null) return;
@@ -159,11 +163,11 @@ function checkContents(directory: string, { id, key }: NodeSettings): void {
 }
 
 /** Returns the flags that the service takes unchanged, including those from the environment. */
-function carriedFlags(args: SettingsReader): readonly string[] {
+function carriedFlags(args: ArgumentReader): readonly string[] {
   const flags = Object.entries(UP_FLAGS) as [keyof typeof FLAGS, FlagDefinition][];
   return flags.flatMap(([name, { type }]) => {
     if (REPLACED_FLAGS.has(name)) return [];
-    if (type === "boolean") return args.on(name) ? [`--${name}`] : [];
+    if (type === "boolean") return args.isEnabled(name) ? [`--${name}`] : [];
     const value = args.text(name);
     return value === null ? [] : [`--${name}`, value];
   });

@@ -106,9 +106,9 @@ function typed(words: readonly string[], directory: string) {
   if (!existsSync(executable)) throw new UsageError(`${executable} is missing: npm run build`);
   const outstanding = values.outstanding
     .split(",")
-    .map((word) => wholeOf("--outstanding", word, 1, BENCH.outstandingMax))
+    .map((word) => wholeOf("--outstanding", word, 1, BENCH.maxOutstanding))
     .toSorted((a, b) => a - b);
-  const clients = wholeOf("--clients", values.clients, 0, BENCH.clientsMax);
+  const clients = wholeOf("--clients", values.clients, 0, BENCH.maxClients);
   const size = wholeOf("--size", values.size, ENTRY_BYTES_LEAST, MAX_ENTRY_BYTES);
   needRoom("--outstanding", outstanding.at(-1) ?? 1, size);
   needRoom("--clients", clients, size);
@@ -126,10 +126,10 @@ function typed(words: readonly string[], directory: string) {
 
 /** Refuses more than the client library lets wait. */
 function needRoom(flag: string, entries: number, size: number): void {
-  const most = Math.floor(BENCH.outstandingBytesMax / size);
+  const most = Math.floor(BENCH.maxOutstandingBytes / size);
   if (entries > most)
     throw new UsageError(
-      `${flag} ${entries} entries of ${size} bytes: at most ${BENCH.outstandingBytesMax} bytes may be under way, which is ${most} of these`,
+      `${flag} ${entries} entries of ${size} bytes: at most ${BENCH.maxOutstandingBytes} bytes may be under way, which is ${most} of these`,
     );
 }
 

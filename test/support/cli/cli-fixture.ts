@@ -1,12 +1,12 @@
 /** What the tests of the command line share: a machine that is not this one, moments, a
  *  narrator's ear, rows of `raft status`. */
 
-import { SettingsReader, type Typed } from "../../../src/cli/args/argument-reader.ts";
+import { ArgumentReader, type ParsedArguments } from "../../../src/cli/args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "../../../src/cli/args/parser.ts";
-import type { Syntax } from "../../../src/cli/args/syntax.ts";
+import type { CommandSyntax } from "../../../src/cli/args/syntax.ts";
 import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
 import { UsageError } from "../../../src/cli/exit-codes.ts";
-import type { Machine } from "../../../src/cli/host/paths.ts";
+import type { HostEnvironment } from "../../../src/cli/host/paths.ts";
 import { createNarrator } from "../../../src/cli/output/event-messages.ts";
 import { emptyRow } from "../../../src/client/status.ts";
 import type { ClusterStatus, Receipt, StatusRow } from "../../../src/client/types.ts";
@@ -25,7 +25,7 @@ export function at(hours: number, minutes: number, seconds = 0): number {
 
 export const hints = new Hints("./raft");
 
-export function linuxMachine(changes: Partial<Machine> = {}): Machine {
+export function linuxMachine(changes: Partial<HostEnvironment> = {}): HostEnvironment {
   return {
     platform: "linux",
     environment: {},
@@ -39,21 +39,21 @@ export function linuxMachine(changes: Partial<Machine> = {}): Machine {
 /** For a command on that machine. `said`: takes what it tells people; `answer` null: there is
  *  nobody to ask. */
 export function commandContext(
-  machine: Machine,
+  machine: HostEnvironment,
   typed: readonly string[],
   said: string[],
   answer: string | null = null,
 ): CommandContext {
   return {
-    typed,
+    argv: typed,
     executable: "./raft",
     selfCommand: [],
     version: "1.0.0",
     machine,
     clock: systemClock,
     signal: new AbortController().signal,
-    takeSignals: () => {},
-    takeFailures: () => {},
+    interceptSignals: () => {},
+    interceptFailures: () => {},
     terminal: {
       out: async () => {},
       flush: async () => {},
@@ -76,11 +76,14 @@ export function commandContext(
 
 type ParsedLine =
   | { readonly type: "help" }
-  | { readonly type: "ok"; readonly args: Typed }
+  | { readonly type: "ok"; readonly args: ParsedArguments }
   | { readonly type: "wrong"; readonly problems: readonly string[] };
 
 /** Parses the arguments of a command as the executable does, without running the command. */
-export async function parseLine(command: Syntax, raw: readonly string[]): Promise<ParsedLine> {
+export async function parseLine(
+  command: CommandSyntax,
+  raw: readonly string[],
+): Promise<ParsedLine> {
   const inspection = inspectOptions(raw, command, "./raft");
   if (inspection.wantsHelp) return { type: "help" };
   try {
@@ -97,10 +100,10 @@ export async function parseLine(command: Syntax, raw: readonly string[]): Promis
 /** Runs a command with these words and flags. */
 export function runTyped(
   command: RaftCommand,
-  typed: Typed,
+  typed: ParsedArguments,
   context: CommandContext,
 ): Promise<number> {
-  return command.run(new SettingsReader(typed, context.machine.environment), context);
+  return command.run(new ArgumentReader(typed, context.machine.environment), context);
 }
 
 /** The exit code that it ends with, or the text that it fails with. */

@@ -2,39 +2,39 @@
 
 import { shellQuote } from "../../../src/base/text.ts";
 import { describe, expect, it } from "vitest";
-import type { Syntax } from "../../../src/cli/args/syntax.ts";
+import type { CommandSyntax } from "../../../src/cli/args/syntax.ts";
 import { COMMAND_NAMES } from "../../../src/cli/registry.ts";
 import { lockCommand, onceCommand } from "../../../src/cli/commands/lock.ts";
 import { logCommand } from "../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../src/cli/commands/send.ts";
 import {
   parseClusterName,
-  parseHttp,
+  parseHttpAddress,
   parseNodeId,
   parsePeers,
   parseVoters,
 } from "../../../src/cli/args/values.ts";
-import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
 import { parseDuration, parseTimeout, type Parsed } from "../../../src/base/text.ts";
 import { nearestWord } from "../../../src/cli/args/suggestions.ts";
 import { lastWords, withoutDetach } from "../../../src/cli/commands/up.ts";
 import { parseLine } from "../../support/cli/cli-fixture.ts";
 
-const choice: Syntax = {
+const choice: CommandSyntax = {
   name: "pick",
   args: {},
-  words: { hint: "add | remove", min: 1, max: 2, firstOf: ["add", "remove"] },
+  positionals: { usage: "add | remove", min: 1, max: 2, choices: ["add", "remove"] },
 };
 
-async function problems(typed: readonly string[], command: Syntax = sendCommand) {
+async function problems(typed: readonly string[], command: CommandSyntax = sendCommand) {
   const parsed = await parseLine(command, typed);
   return parsed.type === "wrong" ? parsed.problems : [parsed.type];
 }
 
-async function reader(command: Syntax, ...typed: string[]): Promise<SettingsReader> {
+async function reader(command: CommandSyntax, ...typed: string[]): Promise<ArgumentReader> {
   const parsed = await parseLine(command, typed);
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
-  return new SettingsReader(parsed.args, {});
+  return new ArgumentReader(parsed.args, {});
 }
 
 function notAnEntry(text: string): string {
@@ -97,20 +97,23 @@ describe("the command line", () => {
 
   it("accepts negative numbers as entries, in order and between options", async () => {
     const args = await reader(sendCommand, "-5", "a", "-q", "-.5", "--timeout", "-1", "-3 °C", "-");
-    expect(args.words).toEqual(["-5", "a", "-.5", "-3 °C", "-"]);
-    expect([args.on("quiet"), args.text("timeout")]).toEqual([true, "-1"]);
+    expect(args.positionals).toEqual(["-5", "a", "-.5", "-3 °C", "-"]);
+    expect([args.isEnabled("quiet"), args.text("timeout")]).toEqual([true, "-1"]);
   });
 
   it("takes everything after -- as entries", async () => {
     const args = await reader(sendCommand, "a", "--", "--json", "--no-x", "--", "-h");
-    expect([args.words, args.on("json")]).toEqual([["a", "--json", "--no-x", "--", "-h"], false]);
+    expect([args.positionals, args.isEnabled("json")]).toEqual([
+      ["a", "--json", "--no-x", "--", "-h"],
+      false,
+    ]);
   });
 
   it("requires a key before a program, and never uses the program's name as the key", async () => {
     const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
     expect(await problems(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
     expect(await problems(["--json", "--", "sh"], onceCommand)).toEqual(missing);
-    expect((await reader(onceCommand)).words).toEqual([]);
+    expect((await reader(onceCommand)).positionals).toEqual([]);
   });
 
   it.each([[[]], [["--"]]])(
@@ -118,8 +121,8 @@ describe("the command line", () => {
     async (dashes) => {
       const program = ["sh", "--no-wait", "--help", "-_", "--ttl", "9s", "--", "-v"];
       const args = await reader(lockCommand, "db", "--ttl", "6s", ...dashes, ...program);
-      expect(args.words).toEqual(["db", ...program]);
-      expect([args.text("ttl"), args.on("no-wait"), args.on("verbose")]).toEqual([
+      expect(args.positionals).toEqual(["db", ...program]);
+      expect([args.text("ttl"), args.isEnabled("no-wait"), args.isEnabled("verbose")]).toEqual([
         "6s",
         false,
         false,
@@ -128,8 +131,10 @@ describe("the command line", () => {
   );
 
   it("reads --no-wait before and after the lock's name", async () => {
-    expect((await reader(lockCommand, "--no-wait", "db", "sh")).on("no-wait")).toBe(true);
-    expect((await reader(lockCommand, "db", "--no-wait", "--", "sh")).on("no-wait")).toBe(true);
+    expect((await reader(lockCommand, "--no-wait", "db", "sh")).isEnabled("no-wait")).toBe(true);
+    expect((await reader(lockCommand, "db", "--no-wait", "--", "sh")).isEnabled("no-wait")).toBe(
+      true,
+    );
   });
 
   it.each([
@@ -148,7 +153,11 @@ describe("the command line", () => {
     "reads the value in %s",
     async (line) => {
       const args = await reader(logCommand, ...line.split(" "));
-      expect([args.text("tail"), args.on("follow"), args.words]).toEqual(["5", true, []]);
+      expect([args.text("tail"), args.isEnabled("follow"), args.positionals]).toEqual([
+        "5",
+        true,
+        [],
+      ]);
     },
   );
 });
@@ -203,10 +212,10 @@ describe("values", () => {
     [parsePeers, "fe80::1", null],
     [parsePeers, "host:99999", null],
     [parsePeers, "0=host", null],
-    [parseHttp, "8080", { host: "127.0.0.1", port: 8_080 }],
-    [parseHttp, "0.0.0.0:8080", { host: "0.0.0.0", port: 8_080 }],
-    [parseHttp, ":8080", null],
-    [parseHttp, "80x", null],
+    [parseHttpAddress, "8080", { host: "127.0.0.1", port: 8_080 }],
+    [parseHttpAddress, "0.0.0.0:8080", { host: "0.0.0.0", port: 8_080 }],
+    [parseHttpAddress, ":8080", null],
+    [parseHttpAddress, "80x", null],
   ];
   it.each(cases)("%# %o of %s", (parse, typed, value) => {
     const parsed = parse(typed);
@@ -215,7 +224,7 @@ describe("values", () => {
 
   it("come from the flag, then from the environment, where empty is unset", () => {
     const read = (args: object, environment: object): number =>
-      new SettingsReader({ ...args }, { ...environment }).read("timeout", parseDuration, 2_000);
+      new ArgumentReader({ ...args }, { ...environment }).read("timeout", parseDuration, 2_000);
     expect(read({ timeout: "1s" }, { RAFT_TIMEOUT: "9s" })).toBe(1_000);
     expect(read({}, { RAFT_TIMEOUT: "9s" })).toBe(9_000);
     expect(read({}, { RAFT_TIMEOUT: "" })).toBe(2_000);

@@ -1,12 +1,12 @@
 /** The default that `--help` shows for an option is the value that the command uses. */
 
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
 import type { RaftCommand } from "../../../src/cli/command.ts";
 import { readWish as readBenchOptions } from "../../../src/cli/commands/bench.ts";
 import { readWish as readSimulateOptions } from "../../../src/cli/commands/simulate.ts";
 import { readLogSettings } from "../../../src/cli/output/logger.ts";
-import { allCommands } from "../../../src/cli/registry.ts";
+import { loadAllCommands } from "../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { datagramSizeLimits } from "../../../src/os/host.ts";
@@ -28,7 +28,7 @@ async function effectOf(command: RaftCommand, option: string, typed: readonly st
   const words = option === "ttl" ? ["name"] : (REQUIRED[command.name] ?? []);
   const parsed = await parseLine(command, [...words, ...typed]);
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
-  const args = new SettingsReader(parsed.args, {});
+  const args = new ArgumentReader(parsed.args, {});
   const context = commandContext(linuxMachine(), [command.name], []);
   if (option === "timeout" || option === "ttl") {
     const connect = vi.spyOn(RaftClient, "connect").mockRejectedValue(new Error("no cluster"));
@@ -48,7 +48,7 @@ async function effectOf(command: RaftCommand, option: string, typed: readonly st
   return [founders, timings, datagramSizeLimits(mtuBytes)({ host: "203.0.113.1", port: 7401 })];
 }
 
-const options = (await allCommands()).flatMap((command) =>
+const options = (await loadAllCommands()).flatMap((command) =>
   Object.entries(command.args).flatMap(([option, flag]) => {
     return flag.type === "string" ? [{ command, option, text: flag.defaultText }] : [];
   }),
@@ -83,7 +83,7 @@ describe("the default in --help", () => {
     const names = required.map(({ command, option }) => `${command.name} --${option}`);
     expect(names).toEqual(["up --id", "trim --before", "restore --id"]);
     for (const { command, option } of required) {
-      const args = new SettingsReader({ _: command.name === "restore" ? ["/backup"] : [] }, {});
+      const args = new ArgumentReader({ _: command.name === "restore" ? ["/backup"] : [] }, {});
       const context = commandContext(linuxMachine(), [command.name], []);
       expect((await endOf(command.run(args, context))).error).toContain(`--${option}`);
     }

@@ -3,12 +3,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
-import { FLAG_ENVIRONMENT, FLAGS } from "../../../src/cli/args/options.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
+import { FLAG_VARIABLES, FLAGS } from "../../../src/cli/args/options.ts";
 import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
 import { GUIDES } from "../../../src/cli/help/guides.ts";
-import { renderCommandHelp, renderMainHelp } from "../../../src/cli/help/usage.ts";
-import { COMMAND_NAMES, loadCommand, TYPED_NAMES } from "../../../src/cli/registry.ts";
+import { formatCommandHelp, formatMainHelp } from "../../../src/cli/help/usage.ts";
+import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../src/cli/registry.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { parseLine } from "../../support/cli/cli-fixture.ts";
 
@@ -22,7 +22,7 @@ function words(line: string): string[] {
 }
 
 describe("raft --help", () => {
-  const help = renderMainHelp("./raft", "1.0.0", commands, GUIDES);
+  const help = formatMainHelp("./raft", "1.0.0", commands, GUIDES);
   it("names every command with its summary", () => {
     for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
   });
@@ -43,7 +43,7 @@ describe("raft --help", () => {
     for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
   });
   it("names every variable and every exit code", () => {
-    for (const variable of Object.values(FLAG_ENVIRONMENT)) expect(help).toContain(variable);
+    for (const variable of Object.values(FLAG_VARIABLES)) expect(help).toContain(variable);
     for (const code of [0, 1, 2, 3, 4, 5, 6, 7, 8, 124, 125, 126, 127, 130])
       expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
   });
@@ -52,7 +52,7 @@ describe("raft --help", () => {
 describe.each(commands.map((command) => [command.name, command] as const))(
   "raft %s --help",
   (_name, command: RaftCommand) => {
-    const help = renderCommandHelp("./raft", command);
+    const help = formatCommandHelp("./raft", command);
 
     it("fits 80 columns, and breaks no command", () => {
       for (const line of help.split("\n")) {
@@ -66,9 +66,9 @@ describe.each(commands.map((command) => [command.name, command] as const))(
 
     it("names all its flags, their variables, its exit codes, and examples", () => {
       for (const flag of Object.keys(command.args)) expect(help).toContain(`--${flag}`);
-      for (const [flag, variable] of Object.entries(FLAG_ENVIRONMENT))
+      for (const [flag, variable] of Object.entries(FLAG_VARIABLES))
         expect(help.includes(variable)).toBe(flag in command.args);
-      for (const code of [0, 1, 2, ...command.exits])
+      for (const code of [0, 1, 2, ...command.exitCodes])
         expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
       expect(command.examples.length).toBeGreaterThan(0);
     });
@@ -94,7 +94,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
 
     it("names only commands that exist", () => {
       for (const [, name] of help.matchAll(/\.\/raft ([a-z-]+)/g))
-        expect(TYPED_NAMES).toContain(name);
+        expect(NAMES_AND_ALIASES).toContain(name);
     });
 
     it("has examples that would be accepted", async () => {
@@ -130,7 +130,7 @@ describe("the commands", () => {
 async function scriptFor(shell: string): Promise<string> {
   let script = "";
   const terminal = { out: async (text: string) => void (script += text) };
-  const args = new SettingsReader({ _: [shell] }, {});
+  const args = new ArgumentReader({ _: [shell] }, {});
   await (await loadCommand("completion"))?.run(args, { terminal } as unknown as CommandContext);
   return script;
 }

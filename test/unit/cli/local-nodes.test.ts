@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { nodesHere, nodesNear } from "../../../src/cli/host/local-nodes.ts";
+import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
 import { localNodes } from "../../../src/cli/with-client.ts";
 import { wipeDirectory } from "../../../src/storage/directory/identity.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
@@ -22,8 +22,8 @@ const further = nodeIn(3, "work", "ours", "3");
 function near(workingDirectory: string): readonly string[] {
   const environment = { XDG_STATE_HOME: join(folder, "state") };
   const machine = linuxMachine({ environment, workingDirectory });
-  expect(nodesHere(machine).map(({ directory }) => directory)).toEqual([usual]);
-  return nodesNear(machine).map(({ directory }) => directory);
+  expect(listDefaultNodesChecked(machine).map(({ directory }) => directory)).toEqual([usual]);
+  return findLocalNodes(machine).map(({ directory }) => directory);
 }
 
 describe("stopped nodes that were founded together", () => {
@@ -33,7 +33,7 @@ describe("stopped nodes that were founded together", () => {
       const node = { cluster, id, founding, foundedMs: 1 };
       const directory = makeNode(join(folder, ...path, String(id)), node);
       const dataDir = path[0] === "together" ? null : directory;
-      return { cluster, id, directory, dataDir, held: null };
+      return { cluster, id, directory, dataDir, lock: null };
     });
     return localNodes(nodes, hints).map((node) => node.start);
   };

@@ -12,12 +12,16 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
 import { readTarget } from "../../../src/cli/cluster/target.ts";
 import { upCommand } from "../../../src/cli/commands/up.ts";
 import { CommandError } from "../../../src/cli/exit-codes.ts";
-import { findKey, usualKeyPaths } from "../../../src/cli/host/key-file.ts";
-import { stateDirectory, typedExecutable, usualDirectory } from "../../../src/cli/host/paths.ts";
+import { findKey, defaultKeyPaths } from "../../../src/cli/host/key-file.ts";
+import {
+  stateDirectory,
+  formatExecutable,
+  userDataDirectory,
+} from "../../../src/cli/host/paths.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import { openAppend } from "../../../src/os/file-system.ts";
 import { formatKeyFile } from "../../../src/transport/key-file.ts";
@@ -38,7 +42,7 @@ describe("a hint names the cluster", () => {
     ["not of --local, which all commands find", {}, ["local"], ""],
     ["of --local where its data is elsewhere", { "data-dir": "d" }, ["local"], " --cluster local"],
   ])("%s", (_, args, running, flag) => {
-    const reader = new SettingsReader(args, {});
+    const reader = new ArgumentReader(args, {});
     const { hints } = readTarget(reader, commandContext(machine, [], []), running);
     expect(hints.command("status")).toBe(`./raft status${flag}`);
     expect(hints.up(1)).toBe(`./raft up --id 1${flag}`);
@@ -55,7 +59,7 @@ describe("where the data is", () => {
     ["win32", { LOCALAPPDATA: "C:\\data" }, "", "C:\\data\\raft\\raft\\1"],
   ])("on %s, with %j and home %j: %s", (platform, environment, home, directory) => {
     const machine = linuxMachine({ platform, environment, homeDirectory: () => home });
-    expect(usualDirectory(machine, "raft", 1)).toBe(directory);
+    expect(userDataDirectory(machine, "raft", 1)).toBe(directory);
   });
 
   it.each([noHome, () => "", () => "nowhere"])(
@@ -89,7 +93,7 @@ it.each([
   ["build/out/raft", "build\\out\\raft"],
 ])("on Windows %s is shown as %s, which both shells take", (argv0, shown) => {
   const machine = linuxMachine({ platform: "win32", workingDirectory: "C:\\lab" });
-  expect(typedExecutable(machine, argv0)).toBe(shown);
+  expect(formatExecutable(machine, argv0)).toBe(shown);
 });
 
 /** No account of this machine. */
@@ -101,7 +105,7 @@ describe("the key file", () => {
     environment: { XDG_CONFIG_HOME: folder },
     executableDirectory: join(folder, "beside"),
   });
-  const [beside = "", own = ""] = usualKeyPaths(machine);
+  const [beside = "", own = ""] = defaultKeyPaths(machine);
   mkdirSync(join(folder, "beside"));
   mkdirSync(join(folder, "raft"));
 

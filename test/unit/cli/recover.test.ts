@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { recoverHere } from "../../../src/cli/commands/recover.ts";
-import { lockOn } from "../../../src/cli/host/local-nodes.ts";
+import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
 import type { ClientSession } from "../../../src/cli/with-client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -67,7 +67,7 @@ async function recover(
   log.close();
   hardStates.close();
   makeNode(directory, { ...MEMBER, children });
-  const lock = runsElsewhere ? lockOn(directory, systemClock) : null;
+  const lock = runsElsewhere ? lockDataDirectory(directory, systemClock) : null;
   const others = runsElsewhere ? [{ id: 1, dataDir: directory, lastIndex: 2 }] : reports;
   const clusterId = clusterIdOf({ ...FOUNDING, cluster: "raft" });
   const heard = others.map((other) => ({ ...REPORT, clusterId, lastTerm: 1, ...other }));

@@ -2,18 +2,18 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { SettingsReader } from "../../../src/cli/args/argument-reader.ts";
-import { InputSending, type InputSession } from "../../../src/cli/cluster/stdin-sender.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
+import { StdinSender, type SenderSession } from "../../../src/cli/cluster/stdin-sender.ts";
 import type { CommandContext } from "../../../src/cli/command.ts";
 import { CommandError, exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknown } from "../../../src/client/failures.ts";
 import { commandContext, hints, linuxMachine, receipt } from "../../support/cli/cli-fixture.ts";
 
-const sendInput = (...given: ConstructorParameters<typeof InputSending>): Promise<number> =>
-  new InputSending(...given).run();
+const sendInput = (...given: ConstructorParameters<typeof StdinSender>): Promise<number> =>
+  new StdinSender(...given).run();
 
-const QUIET = new SettingsReader({ quiet: true }, {});
+const QUIET = new ArgumentReader({ quiet: true }, {});
 
 interface Sent {
   readonly entries: readonly string[];
@@ -27,7 +27,7 @@ function fakeLog(failing = 0, failure: RaftError | null = null) {
   const log: string[] = [];
   let underWay = 0;
   let underWayMax = 0;
-  const session: InputSession = {
+  const session: SenderSession = {
     hints,
     timeoutMs: 5_000,
     explain: (error, isAdvised = true) =>
@@ -126,7 +126,7 @@ describe("an input that is interrupted", () => {
     const { session, sent } = fakeLog();
     const controller = new AbortController();
     const { context, said } = contextOf([numbers.join("")], controller.signal);
-    const send: InputSession["client"]["send"] = async (entries, options) => {
+    const send: SenderSession["client"]["send"] = async (entries, options) => {
       if (sent.length + 1 === at) controller.abort();
       const answer = await session.client.send(entries, options);
       return sent.length >= silent ? new Promise(() => undefined) : answer;
@@ -158,7 +158,7 @@ describe("an input that is interrupted", () => {
 });
 
 describe("an input that fails in the middle", () => {
-  async function failureOf(session: InputSession, requestId?: string): Promise<CommandError> {
+  async function failureOf(session: SenderSession, requestId?: string): Promise<CommandError> {
     const { context } = contextOf(["a\n", "b\n", "c\n"]);
     const ended = await sendInput(session, QUIET, context, requestId).catch(
       (error: unknown) => error,
@@ -195,7 +195,7 @@ describe("an input that fails in the middle", () => {
       new RaftError("REQUEST_ID_EXPIRED", "already added", { details: { wasAppended: true } }),
     );
     const { context, said, out } = contextOf(["a\n".repeat(2_050)]);
-    expect(await sendInput(session, new SettingsReader({}, {}), context, "a")).toBe(0);
+    expect(await sendInput(session, new ArgumentReader({}, {}), context, "a")).toBe(0);
     expect(said.join("\n")).toMatch(
       /^Skipped 2048 entries .*\nAppended 2 entries at indexes 2049 to 2050 /,
     );
@@ -218,7 +218,7 @@ describe("an input that fails in the middle", () => {
      *  null: they are acknowledged before that. */
     async function failureBefore(behind: RaftError | null): Promise<CommandError> {
       const { session, log } = fakeLog(1, busy);
-      const send: InputSession["client"]["send"] = (entries, options) => {
+      const send: SenderSession["client"]["send"] = (entries, options) => {
         if (log.length === 0 || behind === null) return session.client.send(entries, options);
         const givenUp = new Promise<never>((_, reject) => {
           options?.signal?.addEventListener("abort", () => reject(behind));

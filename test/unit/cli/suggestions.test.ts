@@ -8,7 +8,7 @@ import {
   suggestCommand,
 } from "../../../src/cli/args/suggestions.ts";
 import { GUIDE_NAMES } from "../../../src/cli/help/guides.ts";
-import { loadCommand, TYPED_NAMES } from "../../../src/cli/registry.ts";
+import { loadCommand, NAMES_AND_ALIASES } from "../../../src/cli/registry.ts";
 import { parseLine } from "../../support/cli/cli-fixture.ts";
 
 async function isAccepted(line: string): Promise<boolean> {
@@ -45,6 +45,6 @@ describe("suggestions", () => {
     ["snapshot restore x", "restore DIR --id N"],
     ["constructor"],
   ])("for %s are the equivalent commands", (typed, ...meant) => {
-    expect(suggestCommand(typed.split(" "), TYPED_NAMES)).toEqual(meant);
+    expect(suggestCommand(typed.split(" "), NAMES_AND_ALIASES)).toEqual(meant);
   });
 });

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { Typed } from "../../../src/cli/args/argument-reader.ts";
+import type { ParsedArguments } from "../../../src/cli/args/argument-reader.ts";
 import { upCommand } from "../../../src/cli/commands/up.ts";
 import { formatKeyFile } from "../../../src/transport/key-file.ts";
 import { generateKey } from "../../../src/transport/key.ts";
@@ -13,7 +13,7 @@ import { commandContext, linuxMachine, makeNode, runTyped } from "../../support/
 
 /** Runs `up --id 2 --print-systemd-unit` as if the executable were /bin/sh, which every user may
  *  run. */
-async function printUnit(flags: Typed = {}, environment = {}, serviceRoot?: string) {
+async function printUnit(flags: ParsedArguments = {}, environment = {}, serviceRoot?: string) {
   const said: string[] = [];
   const context = commandContext(linuxMachine({ environment, serviceRoot }), [], said);
   let unit = "";

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { renderReport } from "../../../src/cli/commands/verify.ts";
-import { nodesUnder } from "../../../src/cli/host/data-search.ts";
+import { findNodesUnder } from "../../../src/cli/host/data-search.ts";
 import type { FileReport } from "../../../src/storage/offline/inspect.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
 import { FRESH_IDENTITY } from "../../support/storage/log-fixture.ts";
@@ -20,7 +20,7 @@ describe("verify", () => {
     ] as const)
       makeNode(join(folder, cluster, String(id)), { cluster, id });
     const found = (path: string): readonly string[] =>
-      nodesUnder(path, null).map(({ cluster, id }) => `${cluster} ${id}`);
+      findNodesUnder(path, null).map(({ cluster, id }) => `${cluster} ${id}`);
     expect(found(join(folder, "g4", "2"))).toEqual(["g4 2"]);
     expect(found(join(folder, "g4"))).toEqual(["g4 1", "g4 2"]);
     expect(found(folder)).toEqual(["g4 1", "g4 2", "g5 1"]);
@@ -28,7 +28,7 @@ describe("verify", () => {
   });
 
   const node = { id: 2, cluster: "g4", directory: "/data", dataDir: null };
-  const running = { ...node, held: { holder: null } };
+  const running = { ...node, lock: { holder: null } };
   const damaged = { identity: null, isBackup: false, problem: null, ok: false };
 
   it("says of a running node without a readable identity what mends it", () => {
@@ -58,7 +58,7 @@ describe("verify", () => {
     const inVotes = { ...file, file: "hardstate", firstIndex: null, lastIndex: null };
     const text = (files: readonly FileReport[], isKnown = false): string => {
       const identity = isKnown ? { ...FRESH_IDENTITY, id: 2, cluster: "g4" } : null;
-      return renderReport({ ...node, held: null }, { ...damaged, identity, files }, "./raft");
+      return renderReport({ ...node, lock: null }, { ...damaged, identity, files }, "./raft");
     };
     expect(text([inEntries])).toContain("when it reads them. Start the node:\n    ./raft up --id");
     expect(text([inEntries, inVotes])).toContain("cannot start with this data");

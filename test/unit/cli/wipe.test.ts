@@ -45,7 +45,7 @@ describe("raft wipe", () => {
   );
 
   it("names the cluster in the commands between which one must choose", () => {
-    const nowhere = { directory: "", dataDir: null, held: null };
+    const nowhere = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...nowhere });
     const hand = [node("hand", 1), node("hand", 2)];
     const choice = (cluster: string | null, here = hand, typed: "all" | 1 | null = null) => {

@@ -2,7 +2,7 @@
  *  command in it exists. */
 
 import { describe, expect, it } from "vitest";
-import { renderCommandHelp } from "../../../src/cli/help/usage.ts";
+import { formatCommandHelp } from "../../../src/cli/help/usage.ts";
 import { loadCommand } from "../../../src/cli/registry.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import {
@@ -243,8 +243,8 @@ describe("what a person is told to type", () => {
     async (_, name, rest) => {
       const command = await loadCommand(name);
       if (command === null) throw new Error(`there is no command ${name}`);
-      const help = renderCommandHelp("./raft", command);
-      const [action = ""] = command.words.firstOf === undefined ? [] : rest.trim().split(" ");
+      const help = formatCommandHelp("./raft", command);
+      const [action = ""] = command.positionals.choices === undefined ? [] : rest.trim().split(" ");
       expect(help).toContain(action);
       for (const flag of rest.match(/--[a-z-]+/g) ?? []) expect(help).toContain(flag);
     },
