@@ -222,7 +222,7 @@ export class Calls {
   /** A response, from whichever node. */
   takeFrame(from: Connection, frame: Frame, nowMs: MonotonicMs): void {
     if (!isNode(from)) return;
-    if (frame.type === "bye") return this.#handleBye(from, frame.reason, nowMs);
+    if (frame.type === "shutdown") return this.#handleBye(from, frame.reason, nowMs);
     if (frame.type !== "response") return;
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;

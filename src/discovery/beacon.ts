@@ -55,7 +55,7 @@ const beaconSchema = struct(
     port: integer(1, 65_535),
     state: variants({
       waiting: [0, { for: list(nodeId, MAX_MEMBERS) }],
-      outside: [1, {}],
+      nonMember: [1, {}],
       member: [2, { term: uint, leader: nullable(nodeId) }],
       leader: [3, { term: uint }],
     }),
@@ -116,15 +116,15 @@ export function encodeQuery(query: Query, entropy: Entropy = systemEntropy): Uin
 /** The value, or the reason to drop the bytes. Never throws. */
 export function decodeDiscovery(datagram: Uint8Array): DiscoveryDatagram | string {
   if (!isDiscoveryDatagram(datagram)) return "not discovery";
-  if (datagram[2] !== VERSION) return "other version";
+  if (datagram[2] !== VERSION) return "wrong version";
   if (datagram.length > MAX_DISCOVERY_BYTES) return "too long";
   const body = decrypt(datagram);
-  if (body === null) return "damaged";
+  if (body === null) return "corrupt";
   if (datagram[3] === MESSAGE_TYPE.beacon) {
     const beacon = decode(beaconSchema, body);
     return typeof beacon === "string" ? beacon : { type: "beacon", beacon };
   }
-  if (datagram[3] !== MESSAGE_TYPE.query) return "unknown kind";
+  if (datagram[3] !== MESSAGE_TYPE.query) return "unknown message type";
   const query = decode(querySchema, body);
   return typeof query === "string" ? query : { type: "query", query };
 }

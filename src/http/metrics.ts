@@ -40,45 +40,45 @@ const REJECTION_LABELS: Readonly<Record<RejectionCode, string | null>> = {
  * nor in `UNCOUNTED_DROPS` comes from a decoder, and is counted as `malformed`.
  */
 export const DROP_LABELS: Readonly<Record<string, readonly string[]>> = {
-  wrong_version: ["version"],
-  wrong_key: ["other cluster or key"],
+  wrong_version: ["wrong version"],
+  wrong_key: ["wrong cluster or key"],
   authentication_failed: [
-    "seal",
-    "a public key without a secret",
-    "a client that says it is a node",
+    "decryption failed",
+    "invalid public key",
+    "node hello without the node key",
   ],
   duplicate: ["replayed"],
   unknown_connection: [
-    "no such connection",
-    "a cookie that nobody asked for",
-    "a cookie of somebody else",
-    "nobody waits for that answer",
-    "an earlier boot",
+    "unknown session",
+    "unsolicited cookie reply",
+    "invalid cookie",
+    "unsolicited handshake response",
+    "earlier boot",
   ],
   unexpected_sender: [
-    "own voice",
-    "from my own id",
-    "a client was asked",
-    "not a client's frame",
-    "raft frame without a common cluster id",
-    "introduction: names another",
+    "connection to self",
+    "duplicate node ID",
+    "handshake sent to a client",
+    "frame not allowed from a client",
+    "cluster ID mismatch",
+    "peer info changes identity",
   ],
   overload: [
-    "chunk: not its turn",
-    "chunk: too much unfinished",
-    "chunk: too much unfinished in all",
+    "stream not admitted yet",
+    "connection reassembly limit exceeded",
+    "total reassembly limit exceeded",
   ],
 };
 
 /** The transport's reasons that concern outgoing messages or connections, not received
  *  datagrams. */
 export const UNCOUNTED_DROPS: readonly string[] = [
-  "sent to a connection that ended",
-  "not sent: other cluster id",
-  "frame too large to send",
-  "chunk streams full",
-  "chunk stream given up",
-  "chunk stream stalled",
+  "not sent: connection closed",
+  "not sent: cluster ID mismatch",
+  "not sent: frame too large",
+  "send queue full",
+  "outbound stream timed out",
+  "inbound stream timed out",
   "too many nodes",
   "too many clients",
 ];

@@ -96,8 +96,9 @@ export class NodeLoop implements RunningNode {
     if (frame.type === "response")
       return outgoing.answered(connection, frame.requestId, frame.body, nowMs);
     if (remote.kind !== "node") return;
-    if (frame.type === "fence") return this.#beginMember(founding.takeFence(remote.hello, frame));
-    if (frame.type === "bye") {
+    if (frame.type === "membershipNotice")
+      return this.#beginMember(founding.takeFence(remote.hello, frame));
+    if (frame.type === "shutdown") {
       peers.left(remote.identity, nowMs);
       this.#lastCheckMs = -Infinity;
       endpoint.disconnect(connection);

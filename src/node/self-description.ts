@@ -169,7 +169,7 @@ export class SelfDescription {
     const core = peers.membership?.core;
     if (core?.role === "leader") return { type: "leader", term: core.term };
     if (core !== undefined) return { type: "member", term: core.term, leader: core.leader };
-    if (formation.standing === "outside") return { type: "outside" };
+    if (formation.standing === "outside") return { type: "nonMember" };
     return { type: "waiting", for: formation.waitingFor };
   }
 }

@@ -137,7 +137,7 @@ export class Ending {
   #sayGoodbye(reason: string): void {
     const { endpoint, clock } = this.#parts;
     for (const connection of endpoint.connections())
-      endpoint.send(connection, { type: "bye", reason });
+      endpoint.send(connection, { type: "shutdown", reason });
     endpoint.flush(clock.monotonicMs());
     this.discovery?.announce();
   }

@@ -32,16 +32,16 @@ const datagramBytes = bytes(MAX_DATAGRAM_BYTES);
 const linkFrames = {
   /** What a peer says about itself, repeated until acknowledged; a higher sequence replaces a lower
    *  one. */
-  introduction: [9, { sequence: uint, introduction: peerInfoSchema }],
-  introductionAck: [10, { sequence: uint }],
+  peerInfo: [9, { sequence: uint, peerInfo: peerInfoSchema }],
+  peerInfoAck: [10, { sequence: uint }],
   /** Part `part` of a frame of `totalBytes`, cut every `datagramBytes`. */
   chunk: [
     11,
     {
       stream: uint,
       totalBytes: integer(1, MAX_FRAME_BYTES),
-      partBytes: integer(1, MAX_DATAGRAM_BYTES),
-      part: u32,
+      chunkBytes: integer(1, MAX_DATAGRAM_BYTES),
+      index: u32,
       bytes: datagramBytes,
     },
   ],
@@ -55,21 +55,21 @@ export const RESPONSE_CODE = 4;
 
 const frames = {
   /** Agreement check: sender's (index, term, chain), sent only about entries it knows committed. */
-  check: [2, { index: uint, term: uint, checksum: u32 }],
+  logChecksum: [2, { index: uint, term: uint, checksum: u32 }],
   request: [REQUEST_CODE, { requestId: uint, hops: integer(0, MAX_HOPS), body }],
   response: [RESPONSE_CODE, { requestId: uint, body }],
   /** "You (id, incarnation) are not in the configuration that I have committed": fenced or waiting
    *  outside. */
-  fence: [5, { clusterId: id16, term: uint, configuration }],
+  membershipNotice: [5, { clusterId: id16, term: uint, configuration }],
   /** Records a..b are damaged here: whoever holds them, send them back as "heal". */
-  needRecords: [6, { from: uint, to: uint }],
-  heal: [7, { firstIndex: uint, bytes: body }],
-  bye: [8, { reason: text(256) }],
+  repairRequest: [6, { from: uint, to: uint }],
+  repairResponse: [7, { firstIndex: uint, bytes: body }],
+  shutdown: [8, { reason: text(256) }],
   /** What members have to know of each other's machines: the clock, and the size of the log at
    *  which the disk has no room any more. */
-  machine: [13, { wallMs: uint, fullAtBytes: uint }],
+  resourceReport: [13, { wallMs: uint, fullAtBytes: uint }],
   /** The first entry that a leader keeps. */
-  first: [14, { firstEntry: uint }],
+  trimNotice: [14, { firstEntry: uint }],
 } as const;
 
 /** A raft message has code 1 and a number of its own behind it, in one array with its fields. */

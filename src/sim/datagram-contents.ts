@@ -13,16 +13,16 @@ import { isStartOfAppend, decodeBody } from "../transport/codec.ts";
 const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">, string>> = {
   request: "client request",
   response: "response to a client request",
-  introduction: "peer information (not a Raft message)",
-  introductionAck: "acknowledgment of peer information (not a Raft message)",
+  peerInfo: "peer information (not a Raft message)",
+  peerInfoAck: "acknowledgment of peer information (not a Raft message)",
   chunkAck: "acknowledgment of fragments (not a Raft message)",
-  check: "log checksum (not a Raft message)",
-  fence: "membership notice (not a Raft message)",
-  needRecords: "log repair request (not a Raft message)",
-  heal: "log repair data (not a Raft message)",
-  bye: "disconnect notice (not a Raft message)",
-  machine: "clock and disk space report (not a Raft message)",
-  first: "notice of the first retained index (not a Raft message)",
+  logChecksum: "log checksum (not a Raft message)",
+  membershipNotice: "membership notice (not a Raft message)",
+  repairRequest: "log repair request (not a Raft message)",
+  repairResponse: "log repair data (not a Raft message)",
+  shutdown: "disconnect notice (not a Raft message)",
+  resourceReport: "clock and disk space report (not a Raft message)",
+  trimNotice: "notice of the first retained index (not a Raft message)",
 };
 
 /** Remembers the names of the messages in each datagram that is in flight. */
@@ -54,11 +54,11 @@ export class DatagramContents {
     if (frame.type === "raft") return formatMessage(frame.message, frame.bytes);
     if (frame.type !== "chunk") return FRAME_NAMES[frame.type];
     const stream = `${link} ${frame.stream}`;
-    if (frame.part === 0) {
+    if (frame.index === 0) {
       if (isStartOfAppend(frame.bytes)) this.#appendStreams.add(stream);
       else this.#appendStreams.delete(stream);
     }
     const name = this.#appendStreams.has(stream) ? "AppendEntries" : "large message";
-    return `${name} (fragment ${frame.part + 1} of ${Math.ceil(frame.totalBytes / frame.partBytes)})`;
+    return `${name} (fragment ${frame.index + 1} of ${Math.ceil(frame.totalBytes / frame.chunkBytes)})`;
   }
 }

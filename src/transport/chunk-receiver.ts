@@ -63,22 +63,22 @@ export class ChunkReceiver {
     }
     const stream = this.#streams.get(chunk.stream) ?? this.#openStream(chunk, nowMs);
     if (typeof stream === "string") return stream;
-    const offset = chunk.part * stream.chunkBytes;
+    const offset = chunk.index * stream.chunkBytes;
     if (
       chunk.totalBytes !== stream.totalBytes ||
-      chunk.partBytes !== stream.chunkBytes ||
-      chunk.part >= stream.chunkCount ||
+      chunk.chunkBytes !== stream.chunkBytes ||
+      chunk.index >= stream.chunkCount ||
       chunk.bytes.length !== Math.min(stream.chunkBytes, stream.totalBytes - offset)
     ) {
-      return "chunk: does not fit its stream";
+      return "chunk inconsistent with its stream";
     }
     if (!this.#canSkipAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
     this.#flowControl.handleChunk(stream, nowMs);
-    if (stream.bytes.length === 0) return "chunk: not its turn";
-    if (hasBit(stream.received, chunk.part)) return null;
+    if (stream.bytes.length === 0) return "stream not admitted yet";
+    if (hasBit(stream.received, chunk.index)) return null;
     stream.bytes.set(chunk.bytes, offset);
-    stream.received[chunk.part >> 3]! |= 1 << (chunk.part & 7);
-    stream.end = Math.max(stream.end, chunk.part + 1);
+    stream.received[chunk.index >> 3]! |= 1 << (chunk.index & 7);
+    stream.end = Math.max(stream.end, chunk.index + 1);
     while (stream.base < stream.end && hasBit(stream.received, stream.base)) stream.base++;
     if (++stream.receivedCount < stream.chunkCount) return null;
     this.#remove(chunk.stream, stream);
@@ -88,10 +88,7 @@ export class ChunkReceiver {
 
   /** The next part of a frame that a node sends without waiting for any answer, and not the last:
    *  that one's acknowledgement does for all. No window of a node is below PROBE_BYTES. */
-  #canSkipAck(
-    { part: index }: Chunk,
-    { totalBytes, chunkCount: parts, base, end }: Reassembly,
-  ): boolean {
+  #canSkipAck({ index }: Chunk, { totalBytes, chunkCount: parts, base, end }: Reassembly): boolean {
     const isNext = index === base && index === end && index + 1 < parts;
     return isNext && totalBytes <= MIN_PROBE_WINDOW_BYTES && !this.#flowControl.queuesStreams;
   }
@@ -127,15 +124,14 @@ export class ChunkReceiver {
   }
 
   #openStream(chunk: Chunk, nowMs: MonotonicMs): Reassembly | string {
-    const { totalBytes, partBytes: chunkBytes } = chunk;
+    const { totalBytes, chunkBytes } = chunk;
     const chunkCount = Math.ceil(totalBytes / chunkBytes);
-    if (totalBytes > MAX_FRAME_BYTES || chunkCount > totalBytes / 64 + 1)
-      return "chunk: parts too small";
+    if (totalBytes > MAX_FRAME_BYTES || chunkCount > totalBytes / 64 + 1) return "chunks too small";
     if (
       this.#streams.size >= MAX_UNFINISHED_STREAMS ||
       this.#unfinishedBytes + totalBytes > MAX_UNFINISHED_BYTES
     ) {
-      return "chunk: too much unfinished";
+      return "connection reassembly limit exceeded";
     }
     const id = chunk.stream;
     const stream: Reassembly = {
@@ -156,8 +152,8 @@ export class ChunkReceiver {
       onExpired: () => this.#remove(id, stream),
     };
     const admission = this.#flowControl.register(stream, nowMs);
-    if (admission === "full") return "chunk: too much unfinished in all";
-    if (admission === "begun") stream.bytes = acquireBuffer(totalBytes);
+    if (admission === "rejected") return "total reassembly limit exceeded";
+    if (admission === "admitted") stream.bytes = acquireBuffer(totalBytes);
     this.#unfinishedBytes += totalBytes;
     this.#streams.set(id, stream);
     return stream;

@@ -235,14 +235,14 @@ export class ChunkSender {
           stream.sentAtMs[index] = nowMs;
           stream.sendNumbers[index] = ++this.#sendCount;
           this.#retransmitAtMs = Math.min(this.#retransmitAtMs, nowMs + timeoutMs);
-          const { id, chunkBytes: partBytes } = stream;
+          const { id, chunkBytes } = stream;
           const totalBytes = stream.bytes.length;
           const chunk = {
             type: "chunk",
             stream: id,
             totalBytes,
-            partBytes,
-            part: index,
+            chunkBytes,
+            index,
             bytes,
           } as const;
           emit(chunk);

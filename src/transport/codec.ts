@@ -156,7 +156,7 @@ export function decodeBodyWithSchema(bytes: Uint8Array): DatagramBody | string {
   if (typeof value === "string") return value;
   const timeUs = u32.read(value[0]);
   const echoUs = echo.read(value[1]);
-  if (timeUs instanceof DecodeError || echoUs instanceof DecodeError) return "not a body";
+  if (timeUs instanceof DecodeError || echoUs instanceof DecodeError) return "invalid body";
   const frames: WireFrame[] = [];
   for (let i = 2; i < value.length; i++) {
     const frame = readFrame(value[i], allFrames);

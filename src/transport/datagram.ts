@@ -149,17 +149,19 @@ export function encryptDatagram(
 
 /** The cheap checks, before any crypto: a header, or the reason to drop the datagram. */
 export function readHeader(datagram: Uint8Array): DatagramHeader | string {
-  if (datagram.length < HEADER_BYTES + TAG_BYTES) return "short";
-  if (datagram[0] !== MAGIC_0 || datagram[1] !== MAGIC_1) return "not raft";
-  if (datagram[2] !== WIRE_VERSION) return "version";
+  if (datagram.length < HEADER_BYTES + TAG_BYTES) return "too short";
+  if (datagram[0] !== MAGIC_0 || datagram[1] !== MAGIC_1) return "wrong magic number";
+  if (datagram[2] !== WIRE_VERSION) return "wrong version";
   const type = datagram[3]!;
-  if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.data) return "kind";
+  if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.data) return "unknown message type";
   const sessionIndex = readUint32(datagram, 4);
   if (type === MESSAGE_TYPE.cookieRequest || type === MESSAGE_TYPE.cookieReply)
-    return datagram.length === COOKIE_MESSAGE_BYTES ? { type, sessionIndex, counter: 0 } : "length";
-  if (datagram.length < bodyOffsetOf(type) + TAG_BYTES) return "short";
+    return datagram.length === COOKIE_MESSAGE_BYTES
+      ? { type, sessionIndex, counter: 0 }
+      : "wrong length";
+  if (datagram.length < bodyOffsetOf(type) + TAG_BYTES) return "too short";
   const high = readUint32(datagram, 8);
-  if (high > 0x1f_ffff) return "counter";
+  if (high > 0x1f_ffff) return "counter out of range";
   return {
     type,
     sessionIndex,

@@ -154,9 +154,9 @@ export class Endpoint {
    *  where it is larger than a datagram it leaves with `flushBackground`. */
   send(connection: Connection, frame: OutgoingFrame, isBackground = false): void {
     const peer = this.#openPeer(connection);
-    if (peer === undefined) return this.#countDrop("sent to a connection that ended");
+    if (peer === undefined) return this.#countDrop("not sent: connection closed");
     if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
-      return this.#countDrop("not sent: other cluster id");
+      return this.#countDrop("not sent: cluster ID mismatch");
     peer.enqueue(frame, this.#nowMs, isBackground);
     this.#dirty.add(peer);
   }
@@ -264,7 +264,7 @@ export class Endpoint {
     const isEarlierBoot = otherBoots.some((other) => other.hello.bootCount > bootCount);
     if (bootId === this.#bootId || isEarlierBoot) {
       this.#handshake.discard(session);
-      return this.#countDrop(isEarlierBoot ? "an earlier boot" : "own voice");
+      return this.#countDrop(isEarlierBoot ? "earlier boot" : "connection to self");
     }
     if (!session.parameters.isInitiator) this.#handshake.sendResponse(session);
     const existing = this.#table.peers.get(bootId);
@@ -335,9 +335,9 @@ export class Endpoint {
 
   #handleFrame(peer: Peer, frame: WireFrame, nowMs: MonotonicMs): void {
     switch (frame.type) {
-      case "introduction":
-        return this.#handlePeerInfo(peer, frame.sequence, frame.introduction);
-      case "introductionAck":
+      case "peerInfo":
+        return this.#handlePeerInfo(peer, frame.sequence, frame.peerInfo);
+      case "peerInfoAck":
         return peer.handlePeerInfoAck(frame.sequence);
       case "chunk": {
         const reassembled = peer.receiver.handleChunk(frame, nowMs);
@@ -359,11 +359,11 @@ export class Endpoint {
   }
 
   #deliver(peer: Peer, frame: Frame, nowMs: MonotonicMs): void {
-    if (peer.hasDuplicateId) return this.#countDrop("from my own id");
+    if (peer.hasDuplicateId) return this.#countDrop("duplicate node ID");
     if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
-      return this.#countDrop("raft frame without a common cluster id");
-    if (peer.remote.kind === "client" && frame.type !== "request" && frame.type !== "bye") {
-      return this.#countDrop("not a client's frame");
+      return this.#countDrop("cluster ID mismatch");
+    if (peer.remote.kind === "client" && frame.type !== "request" && frame.type !== "shutdown") {
+      return this.#countDrop("frame not allowed from a client");
     }
     this.#options.onFrame(peer, frame, nowMs);
   }
@@ -376,9 +376,9 @@ export class Endpoint {
       hello?.incarnation !== previous?.incarnation ||
       hello?.bootId !== previous?.bootId
     ) {
-      return this.#countDrop("introduction: names another");
+      return this.#countDrop("peer info changes identity");
     }
-    peer.enqueueLink({ type: "introductionAck", sequence });
+    peer.enqueueLink({ type: "peerInfoAck", sequence });
     this.#dirty.add(peer);
     if (sequence <= peer.remotePeerInfoSequence) return;
     peer.remotePeerInfoSequence = sequence;
@@ -394,7 +394,7 @@ export class Endpoint {
     if (nowMs - peer.lastContactMs >= IDLE_TIMEOUT_MS || peer.current.isExpired(nowMs))
       return this.#close(peer);
     const stalled = peer.receiver.expireStalled(nowMs);
-    if (stalled > 0) this.#countDrop("chunk stream stalled", stalled);
+    if (stalled > 0) this.#countDrop("inbound stream timed out", stalled);
     this.#table.maybeReplaceActive(peer, nowMs);
   }
 
@@ -419,5 +419,7 @@ export class Endpoint {
 
 /** Frames that only nodes of one cluster may say to each other. */
 function isMemberFrame({ type }: OutgoingFrame): boolean {
-  return type !== "request" && type !== "response" && type !== "fence" && type !== "bye";
+  return (
+    type !== "request" && type !== "response" && type !== "membershipNotice" && type !== "shutdown"
+  );
 }

@@ -82,19 +82,19 @@ export class FlowControl {
     return this.#options.pendingRequestBytes !== null;
   }
 
-  /** A stream's first part is here. "wait": `onAdmitted` is called when its turn has come, which `turn`
-   *  finds out. "full": it is not known here. */
-  register(stream: InboundStream, nowMs: MonotonicMs): "begun" | "wait" | "full" {
+  /** A stream's first part is here. "queued": `onAdmitted` is called when its turn has come, which `turn`
+   *  finds out. "rejected": it is not known here. */
+  register(stream: InboundStream, nowMs: MonotonicMs): "admitted" | "queued" | "rejected" {
     const skipsQueue =
       this.#options.pendingRequestBytes === null || stream.totalBytes <= MAX_INITIAL_WINDOW_BYTES;
-    if (skipsQueue && !this.#fitsInMemory(stream)) return "full";
+    if (skipsQueue && !this.#fitsInMemory(stream)) return "rejected";
     if (skipsQueue || (this.#waiting.size === 0 && this.#canAdmit(stream, nowMs))) {
       this.#admit(stream, nowMs);
-      return "begun";
+      return "admitted";
     }
     if (this.#waiting.size === 0) this.#queueHeadSinceMs = nowMs;
     this.#waiting.add(stream);
-    return "wait";
+    return "queued";
   }
 
   /** Something of it arrived. */

@@ -196,7 +196,7 @@ export class Handshake {
       // What overtakes the ACCEPT is lost, and no copy of it is news afterwards.
       for (const candidate of this.#pending.get(header.sessionIndex)?.candidates ?? [])
         candidate.session.decrypt(datagram, header);
-      return drop("no such connection");
+      return drop("unknown session");
     }
     const body = session.decrypt(datagram, header);
     if (typeof body === "string") return drop(body);
@@ -245,9 +245,9 @@ export class Handshake {
     nowMs: MonotonicMs,
   ): void {
     const { isNode, transmit, countDrop: drop, onProbe: onAsked } = this.#options;
-    if (!isNode) return drop("a client was asked");
+    if (!isNode) return drop("handshake sent to a client");
     const key = this.#keys.find(({ client }) => verifyCookieMessage(client, datagram));
-    if (key === undefined) return drop("other cluster or key");
+    if (key === undefined) return drop("wrong cluster or key");
     const currentSession = this.#sessions.get(readCurrentIndex(datagram));
     const peer = currentSession?.peer;
     if (
@@ -269,9 +269,9 @@ export class Handshake {
   ): void {
     const { countDrop: drop } = this.#options;
     const handshake = this.#pending.get(header.sessionIndex);
-    if (handshake === undefined) return drop("a cookie that nobody asked for");
+    if (handshake === undefined) return drop("unsolicited cookie reply");
     const key = this.#keys.find(({ client }) => verifyCookieMessage(client, datagram));
-    if (key === undefined) return drop("other cluster or key");
+    if (key === undefined) return drop("wrong cluster or key");
     // It has several addresses, or somebody hands on what others said.
     if (!isSameAddress(from, handshake.address))
       return handshake.redirectsLeft-- > 0
@@ -286,7 +286,7 @@ export class Handshake {
     const cleartext = writeInitiationCleartext(handshake.localIndex, epoch.ephemeral.publicKey);
     const roleKey = key.node?.key ?? key.client;
     const shared = sharedSecret(epoch.ephemeral, responderPublicKey);
-    if (shared === null) return drop("a public key without a secret");
+    if (shared === null) return drop("invalid public key");
     const { address } = handshake;
     const indexes = { localIndex: handshake.localIndex, remoteIndex: readUint32(cookie), address };
     const session = new SecureSession<Peer>(
@@ -314,7 +314,7 @@ export class Handshake {
     nowMs: MonotonicMs,
   ): void {
     const { key, isNode, countDrop: drop } = this.#options;
-    if (!isNode || key.node === null) return drop("a client was asked");
+    if (!isNode || key.node === null) return drop("handshake sent to a client");
     const cleartext = readInitiationCleartext(datagram);
     const remote = readUint32(cleartext);
     const epoch = this.#epochs.find(
@@ -322,7 +322,7 @@ export class Handshake {
         readUint32(computeCookie(candidate, from, remote)) === header.sessionIndex &&
         nowMs < candidate.createdMs + KEY_EPOCH_LIFETIME_MS,
     );
-    if (epoch === undefined) return drop("a cookie of somebody else");
+    if (epoch === undefined) return drop("invalid cookie");
     const cookie = computeCookie(epoch, from, remote);
     const roles = this.#keys.flatMap(({ client, node }) =>
       node === null
@@ -333,7 +333,7 @@ export class Handshake {
           ],
     );
     const found = roles.find(({ role }) => verifyInitiationMac(role, cookie, datagram));
-    if (found === undefined) return drop("other cluster or key");
+    if (found === undefined) return drop("wrong cluster or key");
     const { node, role: roleKey } = found;
     if (epoch.usedIndexes.has(header.sessionIndex)) return drop("replayed");
     const macHex = toHex(readInitiationMac(datagram));
@@ -343,7 +343,7 @@ export class Handshake {
       const shared = [epoch.ephemeral, node.staticKeyPair].map((keyPair) =>
         sharedSecret(keyPair, initiatorPublicKey),
       );
-      if (!shared.every((secret) => secret !== null)) return drop("a public key without a secret");
+      if (!shared.every((secret) => secret !== null)) return drop("invalid public key");
       keys = deriveSessionKeys(roleKey, shared, [epoch.ephemeral.publicKey, cookie, cleartext]);
       epoch.sessionKeys.set(macHex, keys);
     }
@@ -362,7 +362,7 @@ export class Handshake {
     );
     const peerInfo = this.#decodePeerInfo(session.decrypt(datagram, header));
     if (peerInfo === null) return;
-    if (peerInfo.hello !== null && !hasNodeKey) return drop("a client that says it is a node");
+    if (peerInfo.hello !== null && !hasNodeKey) return drop("node hello without the node key");
     epoch.usedIndexes.add(header.sessionIndex);
     this.#sessions.set(header.sessionIndex, session);
     this.#options.onEstablished(session, peerInfo, nowMs);
@@ -370,7 +370,7 @@ export class Handshake {
 
   #handleResponse(datagram: Uint8Array, header: DatagramHeader, nowMs: MonotonicMs): void {
     const handshake = this.#pending.get(header.sessionIndex);
-    if (handshake === undefined) return this.#options.countDrop("nobody waits for that answer");
+    if (handshake === undefined) return this.#options.countDrop("unsolicited handshake response");
     for (const { session } of handshake.candidates) {
       const body = session.decrypt(datagram, header);
       const peerInfo = typeof body === "string" ? null : this.#decodePeerInfo(body);
@@ -379,7 +379,7 @@ export class Handshake {
       this.#sessions.set(handshake.localIndex, session);
       return this.#options.onEstablished(session, peerInfo, nowMs);
     }
-    this.#options.countDrop("seal");
+    this.#options.countDrop("decryption failed");
   }
 
   #currentEpoch(nowMs: MonotonicMs): KeyEpoch {

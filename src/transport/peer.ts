@@ -154,11 +154,11 @@ export class Peer implements Connection {
       if (this.#queuedBytes >= EARLY_FLUSH_BYTES) this.#flushQueue(nowMs);
       return;
     }
-    if (bytes > MAX_FRAME_BYTES) return drop("frame too large to send");
+    if (bytes > MAX_FRAME_BYTES) return drop("not sent: frame too large");
     const chunkBytes = Math.min(capacity - CHUNK_HEADER_BYTES, this.#initialWindowBytes);
     const packed = pack(encoded, acquireBuffer(bytes));
     const isQueued = this.sender.add(packed, dedupKeyOf(frame), chunkBytes, nowMs, isBackground);
-    if (!isQueued) drop("chunk streams full");
+    if (!isQueued) drop("send queue full");
   }
 
   /** The transport's own frames: small, or cut to fit. */
@@ -295,7 +295,7 @@ export class Peer implements Connection {
         (chunk) => this.enqueueLink(chunk),
         backgroundChunks,
       );
-      if (abandoned > 0) this.#options.countDrop("chunk stream given up", abandoned);
+      if (abandoned > 0) this.#options.countDrop("outbound stream timed out", abandoned);
     }
     if (this.#queue.length > 0 || nowMs >= this.#ackDeadlineMs) this.#flushQueue(nowMs);
   }
@@ -342,7 +342,7 @@ export class Peer implements Connection {
 
   #peerInfoFrame(): LinkFrame {
     const peerInfo = this.#options.peerInfo();
-    return { type: "introduction", sequence: this.#peerInfoSequence, introduction: peerInfo };
+    return { type: "peerInfo", sequence: this.#peerInfoSequence, peerInfo };
   }
 
   #enqueuePeerInfo(nowMs: MonotonicMs): void {
@@ -414,13 +414,13 @@ export function bulkWindowBytes(receiveWindowBytes: number): number {
 
 /** Two streams of one name and length are the same frame said again. */
 function dedupKeyOf(frame: OutgoingFrame): string | null {
-  if (frame.type === "heal") return `heal ${frame.firstIndex}`;
+  if (frame.type === "repairResponse") return `repair ${frame.firstIndex}`;
   if (frame.type === "request") return requestDedupKey(frame.requestId);
   if (frame.type !== "raft") return null;
   const { message } = frame;
   if (message.type === "append") return `append ${message.term} ${message.prevLogIndex}`;
   return message.type === "installSnapshot"
-    ? `head ${message.term} ${message.lastIncludedIndex}`
+    ? `snapshot ${message.term} ${message.lastIncludedIndex}`
     : null;
 }
 

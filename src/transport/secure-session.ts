@@ -74,7 +74,7 @@ export class SecureSession<Peer = unknown> {
   decrypt(datagram: Uint8Array, header: DatagramHeader): Uint8Array | string {
     if (!this.#replayWindow.isFresh(header.counter)) return "replayed";
     const body = decryptDatagram(this.#receiveKey, datagram, header);
-    if (body === null) return "seal";
+    if (body === null) return "decryption failed";
     this.#replayWindow.record(header.counter);
     return body;
   }

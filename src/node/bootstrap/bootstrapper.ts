@@ -84,7 +84,10 @@ export class Founding {
   /** A member's committed configuration. It admits this node when it names this very incarnation
    *  and no other founding is known here; else this node stands outside: wiped, doubled, removed or
    *  never let in. */
-  takeFence(hello: NodeHello, fence: Extract<Frame, { type: "fence" }>): BootstrapRecord | null {
+  takeFence(
+    hello: NodeHello,
+    fence: Extract<Frame, { type: "membershipNotice" }>,
+  ): BootstrapRecord | null {
     const { directory, formation, peers, self, emit } = this.#parts;
     const core = peers.membership?.core;
     const { clusterId, configuration } = fence;
@@ -299,7 +302,7 @@ export class Founding {
     const named = configuration.members.find((member) => member.id === hello.id);
     const settled = named?.incarnation === hello.incarnation && hello.isMember;
     if (settled || commitIndex < configuration.index) return;
-    endpoint.send(connection, { type: "fence", clusterId, term, configuration });
+    endpoint.send(connection, { type: "membershipNotice", clusterId, term, configuration });
   }
 }
 

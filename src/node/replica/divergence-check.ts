@@ -37,16 +37,16 @@ export class ChainCheck {
       const chain = this.#log.checksumAt(index);
       if (index === 0 || term === undefined || chain?.lastIndex !== index) continue;
       assertTermHeld(this.#core, this.#log, index);
-      checks.push({ to, frame: { type: "check", index, term, checksum: chain.checksum } });
+      checks.push({ to, frame: { type: "logChecksum", index, term, checksum: chain.checksum } });
       const { firstEntry } = this.#log;
-      if (firstEntry > 1) checks.push({ to, frame: { type: "first", firstEntry } });
+      if (firstEntry > 1) checks.push({ to, frame: { type: "trimNotice", firstEntry } });
     }
     return checks;
   }
 
   /** True when a member's (index, term, chain) contradicts this log where both know it
    *  committed. */
-  differs(check: Extract<Frame, { type: "check" }>): boolean {
+  differs(check: Extract<Frame, { type: "logChecksum" }>): boolean {
     if (check.index > this.#core.commitIndex) return false;
     const term = this.#core.termAt(check.index);
     const here = this.#log.checksumAt(check.index);

@@ -23,7 +23,7 @@ export const SILENT_MS = 3_000;
 /** In place of a size: below all of them. */
 const SILENT = -1;
 
-type MachineFrame = Extract<Frame, { type: "machine" }>;
+type MachineFrame = Extract<Frame, { type: "resourceReport" }>;
 
 type Parts = Pick<MemberParts, "core" | "log" | "directory" | "clock" | "self">;
 
@@ -61,7 +61,7 @@ export class Machines {
     const { clock, log, directory } = this.#parts;
     const fullAtBytes = Math.floor(log.grownBytes + directory.roomBytes);
     return {
-      type: "machine",
+      type: "resourceReport",
       wallMs: clock.wallMs(),
       fullAtBytes: Math.min(fullAtBytes, Number.MAX_SAFE_INTEGER),
     };

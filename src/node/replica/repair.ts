@@ -33,25 +33,25 @@ export class Repair {
     this.#nextAskMs = nowMs + ASK_AGAIN_MS;
     const connection = peers[this.#turn++ % peers.length];
     if (connection === undefined) return null;
-    return { connection, frame: { type: "needRecords", from: range.from, to: range.to } };
+    return { connection, frame: { type: "repairRequest", from: range.from, to: range.to } };
   }
 
   /** Records that another member asked for, as far as this log has them. Of what was let go: the
    *  head that the log begins with. */
-  supply(frame: Extract<Frame, { type: "needRecords" }>): Frame | null {
+  supply(frame: Extract<Frame, { type: "repairRequest" }>): Frame | null {
     const { baseIndex, firstEntry } = this.#log;
     if (frame.from <= baseIndex && baseIndex < firstEntry) {
       const bytes = this.#log.readSnapshot();
-      return bytes === null ? null : { type: "heal", firstIndex: baseIndex + 1, bytes };
+      return bytes === null ? null : { type: "repairResponse", firstIndex: baseIndex + 1, bytes };
     }
     const read = this.#log.read(frame.from, buggify("small append") ? 1 : ANSWER_BYTES_MAX);
     if (read === null) return null;
-    return { type: "heal", firstIndex: read.firstIndex, bytes: read.bytes };
+    return { type: "repairResponse", firstIndex: read.firstIndex, bytes: read.bytes };
   }
 
   /** `repaired`: the range that these records closed is whole again. */
   take(
-    frame: Extract<Frame, { type: "heal" }>,
+    frame: Extract<Frame, { type: "repairResponse" }>,
     repaired: (from: LogIndex, to: LogIndex) => void,
   ): void {
     const [range] = this.#log.corruptRanges;

@@ -241,19 +241,19 @@ export class Member {
     switch (frame.type) {
       case "raft":
         return this.#takeRaft(peer, frame, nowMs);
-      case "check":
+      case "logChecksum":
         if (this.#chainCheck.differs(frame)) this.core.reportDivergence(peer.id, frame.index);
         return;
-      case "needRecords": {
+      case "repairRequest": {
         const supply = this.#repair.supply(frame);
         if (supply !== null) this.#parts.endpoint.send(from, supply);
         return;
       }
-      case "first":
+      case "trimNotice":
         return this.#chainCheck.letGo(frame.firstEntry);
-      case "machine":
+      case "resourceReport":
         return this.#machines.heard(peer.incarnation, frame, nowMs);
-      case "heal":
+      case "repairResponse":
         return this.#repair.take(frame, (from, to) => {
           this.#repairedEntries += this.#countEntries(from, to);
           this.#repairedRanges += 1;

@@ -178,7 +178,7 @@ export class FakeCluster {
   stop(id: number): void {
     const connection = this.#connectionTo(id);
     if (connection !== undefined)
-      this.#listener?.onFrame(connection, { type: "bye", reason: "stopped" }, this.time.nowMs);
+      this.#listener?.onFrame(connection, { type: "shutdown", reason: "stopped" }, this.time.nowMs);
     this.kill(id);
   }
 

@@ -170,13 +170,13 @@ export class WireFuzz {
     const { rolls, world } = this;
     const { session, party, from } = rolls.pick(this.#holds);
     const whole = packHostile(disfigure(rolls, rolls.pick(this.#fields)));
-    const partBytes = Math.max(64, Math.ceil(whole.length / (1 + rolls.below(3))));
+    const chunkBytes = Math.max(64, Math.ceil(whole.length / (1 + rolls.below(3))));
     const stream = rolls.oneIn(64) ? rolls.pick([0, 2 ** 32, 2 ** 53 - 1]) : rolls.below(100_000);
-    for (let part = 0; part * partBytes < whole.length; part++) {
+    for (let part = 0; part * chunkBytes < whole.length; part++) {
       if (rolls.oneIn(16)) continue;
-      const bytes = whole.subarray(part * partBytes, (part + 1) * partBytes);
+      const bytes = whole.subarray(part * chunkBytes, (part + 1) * chunkBytes);
       const totalBytes = rolls.oneIn(32) ? 1 + rolls.below(2_621_440) : whole.length;
-      const chunk = { type: "chunk" as const, stream, totalBytes, partBytes, part, bytes };
+      const chunk = { type: "chunk" as const, stream, totalBytes, chunkBytes, index: part, bytes };
       const body = pack([7, null, encodeFrame(chunk)]);
       party.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, world.nowMs);
     }

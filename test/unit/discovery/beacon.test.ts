@@ -61,6 +61,6 @@ describe("beacons and questions", () => {
     expect(decodeDiscovery(forged([...fieldsOf(), 1], 2))).toEqual(
       decodeDiscovery(forged(fieldsOf(), 2)),
     );
-    expect(decodeDiscovery(forged(fieldsOf(), 3))).toBe("unknown kind");
+    expect(decodeDiscovery(forged(fieldsOf(), 3))).toBe("unknown message type");
   });
 });

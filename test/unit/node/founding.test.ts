@@ -62,7 +62,12 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
       isMember: true,
       createdAtMs: 42,
     });
-    return founding.takeFence(hello, { type: "fence", clusterId, term: 1, configuration: shown });
+    return founding.takeFence(hello, {
+      type: "membershipNotice",
+      clusterId,
+      term: 1,
+      configuration: shown,
+    });
   };
   const hear = (hello: NodeHello) => {
     met.splice(0, Infinity, ...met.filter(({ bootId }) => bootId !== hello.bootId), hello);

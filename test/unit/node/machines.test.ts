@@ -22,7 +22,7 @@ function leader(count: number, roomBytes = Infinity) {
     self: { id: 1, incarnation: "1" },
   } as unknown as MemberParts);
   const hear = (id: number, fullAtBytes: number, nowMs = 0): void =>
-    machines.heard(String(id), { type: "machine", wallMs: 0, fullAtBytes }, nowMs);
+    machines.heard(String(id), { type: "resourceReport", wallMs: 0, fullAtBytes }, nowMs);
   return { machines, log, hear, time };
 }
 
@@ -83,7 +83,7 @@ it.each([
   const { machines, log, time } = leader(3);
   log.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
   time.wallMs = ownMs;
-  machines.heard("2", { type: "machine", wallMs: otherMs, fullAtBytes: 0 }, 0);
+  machines.heard("2", { type: "resourceReport", wallMs: otherMs, fullAtBytes: 0 }, 0);
   expect(machines.timeMs()).toBe(YEAR_MS);
 });
 

@@ -8,7 +8,7 @@ import type { Connection } from "../../../src/transport/types.ts";
 import { appendText, begun, flipInside, flushed } from "../../support/storage/log-fixture.ts";
 
 const PEERS = [{}, {}] as unknown as readonly Connection[];
-const ANSWER = { type: "heal", firstIndex: 5, bytes: new Uint8Array(0) } as const;
+const ANSWER = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(0) } as const;
 
 /** A log whose entries `from` to 7 are missing; an answer brings `brings` of them. */
 function setUp(): { repair: Repair; log: { from: number; brings: number } } {
@@ -57,8 +57,8 @@ describe("repair", () => {
 it("what was let go is answered with the head of this log, up to the last entry in front of it", () => {
   const log = { baseIndex: 10, firstEntry: 12, readSnapshot: () => ANSWER.bytes, read: () => null };
   const repair = new Repair(log as unknown as LogStore);
-  const supplied = [10, 11].map((from) => repair.supply({ type: "needRecords", from, to: 20 }));
-  expect(supplied).toMatchObject([{ type: "heal", firstIndex: 11 }, null]);
+  const supplied = [10, 11].map((from) => repair.supply({ type: "repairRequest", from, to: 20 }));
+  expect(supplied).toMatchObject([{ type: "repairResponse", firstIndex: 11 }, null]);
 });
 
 // ---------------------------------------------------------------------------------------------

@@ -200,7 +200,7 @@ describe("a node that remembers wrong terms", () => {
     expect(wrong([1, 0, 2], 3)).toThrow(WRONG);
     expect(wrong([1, 1, 1], 4)).toThrow(WRONG);
     const { core, log } = follower(held, [1, 1, 1], null);
-    const check = { type: "check", index: 3, term: 2, checksum: chainOf(third) } as const;
+    const check = { type: "logChecksum", index: 3, term: 2, checksum: chainOf(third) } as const;
     expect(() => new ChainCheck(core, log).differs(check)).toThrow(WRONG);
   });
 });
@@ -275,7 +275,7 @@ describe("the comparison of committed chains", () => {
     const { core, log } = follower([first, second], [1, 1], null);
     const check = new ChainCheck(core, log);
     const at = (index: number, chain: number) =>
-      ({ type: "check", index, term: 1, checksum: chain }) as const;
+      ({ type: "logChecksum", index, term: 1, checksum: chain }) as const;
     expect(check.differs(at(2, chainOf(second)))).toBe(false);
     expect(check.differs(at(2, chainOf(second) ^ 1))).toBe(true);
     expect(check.differs(at(3, 1))).toBe(false);
@@ -289,7 +289,7 @@ describe("the comparison of committed chains", () => {
     const { core, log, done } = follower([first, second, third], [1, 1, 2], null);
     const check = new ChainCheck(core, log);
     const differs = (chain: number): boolean =>
-      check.differs({ type: "check", index: 2, term: 1, checksum: chain });
+      check.differs({ type: "logChecksum", index: 2, term: 1, checksum: chain });
     check.letGo(9);
     expect([differs(chainOf(second) ^ 1), differs(chainOf(second))]).toEqual([true, false]);
     check.letGo(9);
@@ -302,7 +302,7 @@ describe("the comparison of committed chains", () => {
     const leader = { commitIndex: 2, termAt: () => 1 } as unknown as Core;
     const check = new ChainCheck(leader, log);
     const sent = () =>
-      check.due().map(({ to, frame }) => [to, frame.type === "check" && frame.index]);
+      check.due().map(({ to, frame }) => [to, frame.type === "logChecksum" && frame.index]);
     check.peerCommitted(2, 1);
     check.peerCommitted(3, 5);
     expect(sent()).toEqual([

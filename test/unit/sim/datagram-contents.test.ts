@@ -19,7 +19,7 @@ function send(contents: DatagramContents, ...frames: WireFrame[]): readonly stri
 function fragment(frame: WireFrame, stream: number, part: number): WireFrame {
   const whole = pack(encodeFrame(frame));
   const bytes = whole.subarray(part * 1_000, (part + 1) * 1_000);
-  return { type: "chunk", stream, totalBytes: whole.length, partBytes: 1_000, part, bytes };
+  return { type: "chunk", stream, totalBytes: whole.length, chunkBytes: 1_000, index: part, bytes };
 }
 
 describe("DatagramContents", () => {

@@ -41,7 +41,7 @@ function stage(unaskedBytes?: number, shared = flow()) {
     whole,
     /** What leaves, as "stream:part". */
     sent: (...how: Parameters<typeof leave>) =>
-      leave(...how).map(({ stream, part }) => `${stream}:${part}`),
+      leave(...how).map(({ stream, index }) => `${stream}:${index}`),
     exchange: (nowMs: number, isLost: (chunk: Chunk) => boolean = () => false): Chunk[] => {
       const chunks = leave(nowMs);
       for (const chunk of chunks) {
@@ -71,20 +71,20 @@ describe("a chunk stream", () => {
     const faults = fc.record({
       seed: fc.nat(1_000_000),
       sizes: fc.array(fc.oneof(anySize, nearWindow, nearParts), { minLength: 1, maxLength: 4 }),
-      partBytes: fc.integer({ min: 64, max: 1_200 }),
+      chunkBytes: fc.integer({ min: 64, max: 1_200 }),
       loss: fc.constantFrom(0, 0.1, 0.3, 0.6),
       copies: fc.constantFrom(1, 2),
     });
     fc.assert(
-      fc.property(faults, ({ seed, sizes, partBytes, loss, copies }) => {
+      fc.property(faults, ({ seed, sizes, chunkBytes, loss, copies }) => {
         const random = seededRandom(seed);
         const frames = sizes.map(({ parts, bytes }, i) =>
-          Uint8Array.from({ length: parts * partBytes + bytes }, (_, k) => k * 7 + i),
+          Uint8Array.from({ length: parts * chunkBytes + bytes }, (_, k) => k * 7 + i),
         );
         const shared = flow();
         const [sender, receiver] = [new ChunkSender(), receiverFor(shared)];
         for (const frame of frames)
-          expect(sender.add(new Uint8Array(frame), null, partBytes, 0)).toBe(true);
+          expect(sender.add(new Uint8Array(frame), null, chunkBytes, 0)).toBe(true);
         const whole: Uint8Array[] = [];
         let wire: Chunk[] = [];
         let nowMs = 0;
@@ -117,11 +117,11 @@ describe("a chunk stream", () => {
   it("shares one bound with all others, and gives back what it held", () => {
     const shared = flow(3_000_000);
     const [first, second] = [receiverFor(shared), receiverFor(shared)];
-    const size = { totalBytes: 2_000_000, partBytes: 1_000 };
-    const chunk = { type: "chunk", stream: 1, ...size, part: 0, bytes: new Uint8Array(1_000) };
+    const size = { totalBytes: 2_000_000, chunkBytes: 1_000 };
+    const chunk = { type: "chunk", stream: 1, ...size, index: 0, bytes: new Uint8Array(1_000) };
     const accept = (at: ChunkReceiver) => at.handleChunk(chunk as Chunk, 1);
     expect(accept(first)).toBeNull();
-    expect(accept(second)).toBe("chunk: too much unfinished in all");
+    expect(accept(second)).toBe("total reassembly limit exceeded");
     first.expireStalled(Infinity);
     expect(accept(second)).toBeNull();
     expect(second.expireStalled(20_000)).toBe(1);
@@ -193,7 +193,7 @@ describe("a chunk stream", () => {
     const receiver = receiverFor(flow(undefined, held));
     const bytes = new Uint8Array(1_000);
     receiver.handleChunk(
-      { type: "chunk", stream: 1, totalBytes, partBytes: 1_000, part: 0, bytes },
+      { type: "chunk", stream: 1, totalBytes, chunkBytes: 1_000, index: 0, bytes },
       0,
     );
     expect(receiver.hasPendingAcks).toBe(isAnswered);

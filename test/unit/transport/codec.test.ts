@@ -63,9 +63,9 @@ describe("a hello", () => {
       successors: [],
     };
     const encoded = encodeFrame({
-      type: "introduction",
+      type: "peerInfo",
       sequence: big,
-      introduction: introductionOf(said),
+      peerInfo: introductionOf(said),
     });
     expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThan(1_200 - 84);
     const read = decode(peerInfoSchema, encode(peerInfoSchema, introductionOf(said)));
@@ -165,7 +165,7 @@ describe("hostile bytes", () => {
     ["bytes after the end", Uint8Array.of(0x92, 1, 0xc0, 0xc0), "unexpected trailing bytes"],
     ["nothing", new Uint8Array(0), "unreadable"],
     ["a number alone", Uint8Array.of(1), "not an array"],
-    ["a list of one", Uint8Array.of(0x91, 1), "not a body"],
+    ["a list of one", Uint8Array.of(0x91, 1), "invalid body"],
     ["a list of one, and a null", Uint8Array.of(0x91, 1, 0xc0), "unexpected trailing bytes"],
   ])("%s is no body", (_, body, reason) => {
     expect(decodeBody(body)).toBe(reason);
@@ -209,7 +209,7 @@ describe("hostile bytes", () => {
   });
 
   it("one bad frame drops its whole datagram, and no frame of it is delivered", () => {
-    const good: Frame = { type: "check", index: 1, term: 1, checksum: 1 };
+    const good: Frame = { type: "logChecksum", index: 1, term: 1, checksum: 1 };
     expect(decodeBody(Uint8Array.from(pack([1, null, encodeFrame(good), [99]])))).toBe(
       "unknown type",
     );

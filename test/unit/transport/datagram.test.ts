@@ -129,14 +129,14 @@ describe("the test vectors", () => {
 
 describe("a sealed datagram", () => {
   it.each([
-    ["short", (d: Uint8Array) => d.slice(0, 31)],
-    ["not raft", (d: Uint8Array) => d.with(0, 0)],
-    ["version", (d: Uint8Array) => d.with(2, WIRE_VERSION + 1)],
-    ["kind", (d: Uint8Array) => d.with(3, 9)],
-    ["counter", (d: Uint8Array) => d.with(8, 255)],
-    ["length", (d: Uint8Array) => d.with(3, MESSAGE_TYPE.cookieRequest)],
+    ["too short", (d: Uint8Array) => d.slice(0, 31)],
+    ["wrong magic number", (d: Uint8Array) => d.with(0, 0)],
+    ["wrong version", (d: Uint8Array) => d.with(2, WIRE_VERSION + 1)],
+    ["unknown message type", (d: Uint8Array) => d.with(3, 9)],
+    ["counter out of range", (d: Uint8Array) => d.with(8, 255)],
+    ["wrong length", (d: Uint8Array) => d.with(3, MESSAGE_TYPE.cookieRequest)],
     [
-      "short",
+      "too short",
       (d: Uint8Array) => Buffer.concat([d.with(3, MESSAGE_TYPE.initiation), Buffer.alloc(46)]),
     ],
   ])("is dropped before any crypto: %s", (reason, change) => {

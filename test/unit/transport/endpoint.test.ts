@@ -135,16 +135,16 @@ describe("a frame larger than a datagram", () => {
     a.endpoint.send(toB, append(1, pattern(1_000_000, 1)));
     network.run(15_000);
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(3_000_000);
-    expect(a.endpoint.counters.dropped["chunk stream given up"]).toBe(1);
+    expect(a.endpoint.counters.dropped["outbound stream timed out"]).toBe(1);
     for (let round = 0; round < 100; round++)
       a.endpoint.send(toB, append(round, new Uint8Array(1_000_000)));
-    expect(a.endpoint.counters.dropped["chunk streams full"]).toBe(92);
+    expect(a.endpoint.counters.dropped["send queue full"]).toBe(92);
   });
 
   it("larger than the largest frame is not sent", () => {
     const { a, toB } = metPair();
     a.endpoint.send(toB, append(1, new Uint8Array(4_300_000)));
-    expect(a.endpoint.counters.dropped["frame too large to send"]).toBe(1);
+    expect(a.endpoint.counters.dropped["not sent: frame too large"]).toBe(1);
   });
 });
 
@@ -185,8 +185,8 @@ describe("clients", () => {
     client.endpoint.send(connection, { type: "response", requestId: 1, body: new Uint8Array(1) });
     network.run(10);
     expect(node.frames.length).toBe(1);
-    expect(client.endpoint.counters.dropped["not sent: other cluster id"]).toBe(1);
-    expect(node.endpoint.counters.dropped["not a client's frame"]).toBe(1);
+    expect(client.endpoint.counters.dropped["not sent: cluster ID mismatch"]).toBe(1);
+    expect(node.endpoint.counters.dropped["frame not allowed from a client"]).toBe(1);
   });
 
   it("that are gone are sent nothing more, forgotten after a minute, and come back by dialing", () => {
@@ -239,7 +239,7 @@ describe("clients", () => {
     network.run(2_000);
     sayOnEach();
     expect(node.endpoint.connections().length).toBe(1);
-    expect(node.endpoint.counters.dropped).toEqual({ "no such connection": 15 });
+    expect(node.endpoint.counters.dropped).toEqual({ "unknown session": 15 });
   });
 });
 
@@ -262,7 +262,7 @@ describe("datagrams sealed with the right keys", () => {
     const body = Uint8Array.from(pack([1, null, [1, 8, 1, 1]]));
     speakerTo(network, b, null)(body);
     expect(b.frames).toEqual([]);
-    expect(b.endpoint.counters.dropped).toEqual({ "raft frame without a common cluster id": 1 });
+    expect(b.endpoint.counters.dropped).toEqual({ "cluster ID mismatch": 1 });
     say(body);
     expect(b.frames.map(({ frame }) => frame)).toEqual([
       { type: "raft", message: { type: "timeoutNow", term: 1, round: 1 } },
@@ -277,16 +277,16 @@ describe("datagrams sealed with the right keys", () => {
     };
     const part = new Uint8Array(1_000);
     for (let stream = 1; stream <= 100; stream++) chunk(stream, 2_621_440, 1_000, 0, part);
-    expect(b.endpoint.counters.dropped["chunk: too much unfinished"]).toBe(97);
+    expect(b.endpoint.counters.dropped["connection reassembly limit exceeded"]).toBe(97);
     chunk(1, 2_621_440, 1_000, 2_622, part);
     chunk(1, 2_621_439, 1_000, 1, part);
     chunk(1, 2_621_440, 999, 1, part.slice(1));
     chunk(1, 2_621_440, 1_000, 1, part.slice(1));
-    expect(b.endpoint.counters.dropped["chunk: does not fit its stream"]).toBe(4);
+    expect(b.endpoint.counters.dropped["chunk inconsistent with its stream"]).toBe(4);
     chunk(200, 2_621_440, 1, 0, part.slice(0, 1));
-    expect(b.endpoint.counters.dropped["chunk: parts too small"]).toBe(1);
+    expect(b.endpoint.counters.dropped["chunks too small"]).toBe(1);
     network.run(12_000);
-    expect(b.endpoint.counters.dropped["chunk stream stalled"]).toBe(3);
+    expect(b.endpoint.counters.dropped["inbound stream timed out"]).toBe(3);
     chunk(300, 1_000, 1_000, 0, part);
     chunk(301, 10, 10, 0, Uint8Array.from(pack([12, 1, 2, 0, new Uint8Array(3)])).slice(0, 10));
     expect(b.frames).toEqual([]);
@@ -299,7 +299,7 @@ describe("datagrams sealed with the right keys", () => {
     const say = speakerTo(network, b);
     say(Uint8Array.from(pack([1, null, [9, 99, [new Uint8Array(16), 5, null]]])));
     say(Uint8Array.of(0x91, 1));
-    const dropped = { "introduction: names another": 1, "not a body": 1 };
+    const dropped = { "peer info changes identity": 1, "invalid body": 1 };
     expect(b.endpoint.counters.dropped).toEqual(dropped);
     expect(b.hellos.length).toBe(2);
   });
@@ -315,8 +315,8 @@ describe("a dropped connection", () => {
     network.run(10);
     expect(a.frames).toEqual([]);
     expect(a.endpoint.counters.dropped).toEqual({
-      "sent to a connection that ended": 1,
-      "no such connection": 1,
+      "not sent: connection closed": 1,
+      "unknown session": 1,
     });
   });
 });

@@ -37,7 +37,15 @@ describe("flow control of large frames", () => {
     const { flow, incomer, begun } = stage();
     const all = [1, 2, 3, 4, 5, 6, 7].map((id) => incomer(id));
     const entered = all.map((one) => flow.register(one, 0));
-    expect(entered).toEqual(["begun", "begun", "begun", "begun", "wait", "wait", "wait"]);
+    expect(entered).toEqual([
+      "admitted",
+      "admitted",
+      "admitted",
+      "admitted",
+      "queued",
+      "queued",
+      "queued",
+    ]);
     const windows = all.map((one) => flow.windowBytes(one));
     expect(windows).toEqual([100_000, 100_000, 100_000, 100_000, 0, 0, 0]);
     flow.turn(1);
@@ -63,20 +71,20 @@ describe("flow control of large frames", () => {
   it("makes none wait that is no larger than what is sent unasked", () => {
     const { flow, incomer } = stage(() => 100 * MIB);
     for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
-    expect(flow.register(incomer(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("begun");
+    expect(flow.register(incomer(7, MAX_INITIAL_WINDOW_BYTES), 0)).toBe("admitted");
   });
 
   it("lets nothing more in while its owner holds much, but always one when it holds nothing", () => {
     let held = 7.5 * MIB;
     const { flow, incomer, begun } = stage(() => held);
-    expect(flow.register(incomer(1), 0)).toBe("wait");
+    expect(flow.register(incomer(1), 0)).toBe("queued");
     flow.turn(1);
     expect(begun).toEqual([]);
     held = 6.5 * MIB;
     flow.turn(2);
     expect(begun).toEqual([1]);
     const other = stage(() => 0);
-    expect(other.flow.register(other.incomer(1, 20 * MIB), 0)).toBe("begun");
+    expect(other.flow.register(other.incomer(1, 20 * MIB), 0)).toBe("admitted");
   });
 
   it("passes on the turn of one that fell silent, and counts it again when it is heard", () => {
@@ -86,16 +94,16 @@ describe("flow control of large frames", () => {
     for (const one of all.slice(1)) flow.handleChunk(one, 600);
     const waiting = incomer(5);
     waiting.lastChunkMs = 600;
-    expect(flow.register(waiting, 600)).toBe("begun");
+    expect(flow.register(waiting, 600)).toBe("admitted");
     expect(begun).toEqual([]);
     flow.handleChunk(all[0]!, 700);
     flow.handleChunk(waiting, 700);
-    expect(flow.register(incomer(6), 700)).toBe("wait");
+    expect(flow.register(incomer(6), 700)).toBe("queued");
   });
 
   it("lets in the first that waits after a while, however much its owner holds", () => {
     const { flow, incomer, begun } = stage(() => 100 * MIB);
-    for (const id of [1, 2]) expect(flow.register(incomer(id), 0)).toBe("wait");
+    for (const id of [1, 2]) expect(flow.register(incomer(id), 0)).toBe("queued");
     flow.turn(249);
     expect(begun).toEqual([]);
     flow.turn(250);
@@ -111,7 +119,7 @@ describe("flow control of large frames", () => {
     const slow = [1, 2, 3, 4].map((id) => incomer(id));
     for (const one of slow) flow.register(one, 0);
     const [fifth, sixth] = [incomer(5), incomer(6)];
-    expect(flow.register(fifth, 0)).toBe("wait");
+    expect(flow.register(fifth, 0)).toBe("queued");
     for (let nowMs = 100; nowMs <= 1_000; nowMs += 100) {
       for (const one of [...slow, fifth]) flow.handleChunk(one, nowMs);
       flow.turn(nowMs);
@@ -121,7 +129,7 @@ describe("flow control of large frames", () => {
     flow.turn(1_100);
     expect(begun).toEqual([5]);
     for (const one of slow) flow.handleChunk(one, 1_200);
-    expect(flow.register(sixth, 1_200)).toBe("begun");
+    expect(flow.register(sixth, 1_200)).toBe("admitted");
     expect(flow.windowBytes(sixth)).toBe(WINDOW_BYTES / 2);
   });
 
@@ -136,7 +144,7 @@ describe("flow control of large frames", () => {
   it("has no turns for nodes, and the whole window for each of their streams", () => {
     const { flow, incomer } = stage(null);
     const all = Array.from({ length: 20 }, (_, id) => incomer(id));
-    expect(all.map((one) => flow.register(one, 0))).toEqual(all.map(() => "begun"));
+    expect(all.map((one) => flow.register(one, 0))).toEqual(all.map(() => "admitted"));
     expect(flow.windowBytes(all[19]!)).toBe(WINDOW_BYTES);
   });
 });

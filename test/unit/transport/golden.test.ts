@@ -150,8 +150,22 @@ interface Sample {
   readonly isText?: true;
 }
 
+/** The labels in golden.txt of the frame types that were renamed after the file was written. */
+const FRAME_LABELS: Partial<Record<WireFrame["type"], string>> = {
+  logChecksum: "check",
+  membershipNotice: "fence",
+  repairRequest: "needRecords",
+  repairResponse: "heal",
+  shutdown: "bye",
+  resourceReport: "machine",
+  trimNotice: "first",
+  peerInfo: "introduction",
+  peerInfoAck: "introductionAck",
+};
+
 function frameSample(frame: WireFrame): Sample {
-  const name = frame.type === "raft" ? `raft ${frame.message.type}` : frame.type;
+  const name =
+    frame.type === "raft" ? `raft ${frame.message.type}` : (FRAME_LABELS[frame.type] ?? frame.type);
   const value = { timeUs: 1, echoUs: null, frames: [frame] };
   return { name, value, written: pack([1, null, encodeFrame(frame)]), read: decodeBody };
 }
@@ -197,7 +211,7 @@ const samples: readonly Sample[] = [
     read: decodeResponse,
   })),
   ...beacons.map((one) => ({
-    name: `beacon ${one.state.type}`,
+    name: `beacon ${one.state.type === "nonMember" ? "outside" : one.state.type}`,
     value: { type: "beacon", beacon: one },
     written: encodeBeacon(one, none),
     read: decodeDiscovery,

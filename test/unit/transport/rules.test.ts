@@ -68,7 +68,7 @@ describe("rule 1: an ASK", () => {
     network.run(1);
     expect(a.endpoint.counters).toMatchObject({
       datagramsOut: 0,
-      dropped: { "other cluster or key": 1 },
+      dropped: { "wrong cluster or key": 1 },
     });
   });
 });
@@ -85,11 +85,11 @@ describe("rule 2: a COOKIE", () => {
 
 describe("rule 3: an OPEN is dropped by the cheapest check that it fails", () => {
   it.each([
-    ["a cookie of somebody else", ELSEWHERE, (open: Uint8Array) => open],
-    ["a cookie of somebody else", null, (open: Uint8Array) => open.with(4, open[4]! ^ 1)],
-    ["other cluster or key", null, (open: Uint8Array) => open.with(30, open[30]! ^ 1)],
-    ["other cluster or key", null, (open: Uint8Array) => open.with(60, open[60]! ^ 1)],
-    ["seal", null, (open: Uint8Array) => open.with(70, open[70]! ^ 1)],
+    ["invalid cookie", ELSEWHERE, (open: Uint8Array) => open],
+    ["invalid cookie", null, (open: Uint8Array) => open.with(4, open[4]! ^ 1)],
+    ["wrong cluster or key", null, (open: Uint8Array) => open.with(30, open[30]! ^ 1)],
+    ["wrong cluster or key", null, (open: Uint8Array) => open.with(60, open[60]! ^ 1)],
+    ["decryption failed", null, (open: Uint8Array) => open.with(70, open[70]! ^ 1)],
   ])("%s", (reason, from, change) => {
     const { network, a, b } = twoNodes();
     network.filter = (datagram) => kindOf(datagram) !== MESSAGE_TYPE.initiation;
@@ -123,7 +123,7 @@ describe("a changed copy of an OPEN", () => {
     const [open] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
     for (let i = 0; i < 100; i++)
       b.endpoint.receive(open!.with(70, open![70]! ^ (i + 1)), a.address, network.nowMs);
-    expect(b.endpoint.counters.dropped).toEqual({ seal: 100 });
+    expect(b.endpoint.counters.dropped).toEqual({ "decryption failed": 100 });
     b.endpoint.receive(open!, a.address, network.nowMs);
     expect(b.hellos.length).toBe(1);
     expect(made).toBe(1);
@@ -244,7 +244,10 @@ describe("rule 6: a counter", () => {
     ahead[15]! += 100;
     for (const datagram of [...copies, ahead]) network.inject(datagram, a.address, b.address);
     network.run(100);
-    expect(b.endpoint.counters.dropped).toEqual({ replayed: copies.length, seal: 1 });
+    expect(b.endpoint.counters.dropped).toEqual({
+      replayed: copies.length,
+      "decryption failed": 1,
+    });
     network.repeat(120, 1, (round) => sendTo(a, 2, 20 + round));
     const rounds = b.frames.map(({ frame }) => (frame.type === "raft" ? frame.message.round : -1));
     expect(rounds).toEqual(Array.from({ length: 140 }, (_, round) => round));
@@ -502,7 +505,7 @@ describe("rule 11: a later boot of a data directory", () => {
     }
     expect(a.hellos.filter(({ first }) => first).length).toBe(2);
     expect(a.frames.every(({ connection }) => connection.remote.address === address)).toBe(true);
-    expect(a.endpoint.counters.dropped["an earlier boot"]).toBeGreaterThan(0);
+    expect(a.endpoint.counters.dropped["earlier boot"]).toBeGreaterThan(0);
   });
 
   it("is not what a client says of itself", () => {
@@ -511,7 +514,7 @@ describe("rule 11: a later boot of a data directory", () => {
     const hello = helloOf(identity, { bootCount: 9 });
     const posed = network.stranger(a.address, hello, toClientKey(unauthenticatedKey("test")));
     expect(posed.sessions).toEqual([]);
-    expect(a.endpoint.counters.dropped["a client that says it is a node"]).toBeGreaterThan(0);
+    expect(a.endpoint.counters.dropped["node hello without the node key"]).toBeGreaterThan(0);
     expect(a.hellos.length).toBe(1);
     expect(network.stranger(a.address, hello).sessions.length).toBe(1);
     expect(a.hellos.length).toBe(2);
@@ -531,7 +534,7 @@ describe("rule 11: a later boot of a data directory", () => {
     network.run(1_000);
     expect(a.endpoint.connections()).toEqual([]);
     expect([a.hellos, a.doubles]).toEqual([[], []]);
-    expect(a.endpoint.counters.dropped["own voice"]).toBeGreaterThan(0);
+    expect(a.endpoint.counters.dropped["connection to self"]).toBeGreaterThan(0);
   });
 });
 
@@ -555,7 +558,7 @@ describe("rule 12: raft frames", () => {
     sendTo(a, 2, 4);
     network.run(100);
     expect(b.frames.map(({ frame }) => frame)).toEqual([heartbeat(4)]);
-    expect(a.endpoint.counters.dropped["not sent: other cluster id"]).toBe(3);
+    expect(a.endpoint.counters.dropped["not sent: cluster ID mismatch"]).toBe(3);
   });
 });
 

@@ -79,14 +79,15 @@ it.each<[string, readonly unknown[], (spoil: unknown) => unknown, readonly strin
   ],
   [
     "a goodbye",
-    [encodeFrame({ type: "bye", reason: "stopped" })],
+    [encodeFrame({ type: "shutdown", reason: "stopped" })],
     (spoil) => decodeBody(packed([1, null, spoil])),
     ["reason"],
   ],
   [
     "a beacon",
     beacons.map(({ state: _state, ...rest }) => rest),
-    (spoil) => decodeDiscovery(encodeBeacon({ ...(spoil as Beacon), state: { type: "outside" } })),
+    (spoil) =>
+      decodeDiscovery(encodeBeacon({ ...(spoil as Beacon), state: { type: "nonMember" } })),
     ["userHost"],
   ],
 ])("every text of %s is harmless, or all of it is refused", (_, samples, decode, expected) => {
