@@ -34,7 +34,7 @@ export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackV
   if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
   if (frame.type !== "raft") return allFrames.write(frame);
-  const { message, prevChecksum: prevChecksum = 0, bytes = NO_BYTES } = frame;
+  const { message, prevChecksum = 0, bytes = NO_BYTES } = frame;
   if (message.type === "append") {
     const { term, round, prevLogIndex, prevLogTerm, leaderCommit } = message;
     const row: MsgpackValue[] = [RAFT_CODE, APPEND_CODE, term, round];

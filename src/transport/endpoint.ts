@@ -60,13 +60,7 @@ export class Endpoint {
   #nextSweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
-    const {
-      self,
-      entropy,
-      key,
-      maxDatagramBytes: datagramBytesMax,
-      pendingRequestBytes: heldBytes = () => 0,
-    } = options;
+    const { self, entropy, key, maxDatagramBytes, pendingRequestBytes = () => 0 } = options;
     this.#options = options;
     this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(entropy);
     const windowBytes = bulkWindowBytes(options.receiveWindowBytes);
@@ -79,10 +73,10 @@ export class Endpoint {
     this.#peerOptions = {
       ...context,
       selfId: self.kind === "node" ? self.identity.id : null,
-      datagramBytesMax,
+      maxDatagramBytes,
       flowControls: {
         node: new FlowControl({ ...common, pendingRequestBytes: null }),
-        client: new FlowControl({ ...common, pendingRequestBytes: heldBytes }),
+        client: new FlowControl({ ...common, pendingRequestBytes }),
       },
       onAckPending: (peer) => void this.#dirty.add(peer),
     };

@@ -172,10 +172,10 @@ export class FlowControl {
 
   /** One always has: there are frames that are larger than the window. */
   #hasCapacity(stream: InboundStream, nowMs: MonotonicMs): boolean {
-    const { windowBytes, pendingRequestBytes: heldBytes } = this.#options;
+    const { windowBytes, pendingRequestBytes } = this.#options;
     if (this.#activeStreams > 0 && this.#reservedWindowBytes + minWindowBytes(stream) > windowBytes)
       return false;
-    const usedBytes = this.#activeBytes + (heldBytes?.() ?? 0);
+    const usedBytes = this.#activeBytes + (pendingRequestBytes?.() ?? 0);
     if (usedBytes === 0 || usedBytes + stream.totalBytes <= CLIENT_BUDGET_BYTES) return true;
     return this.#waiting.has(stream) && nowMs - this.#queueHeadSinceMs >= MAX_QUEUE_HEAD_WAIT_MS;
   }

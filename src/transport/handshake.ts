@@ -1,5 +1,5 @@
 /** The connections of a process and how they are made: the five datagrams of WIRE.md, and its rules
- *  1 to 5. Whom a connection leads to, and on which of them data goes, is the endpoint's. */
+ *  1 to 5. Whom a sessionIndex leads to, and on which of them data goes, is the endpoint's. */
 
 import { timingSafeEqual } from "node:crypto";
 import { type Address, formatAddress, isSameAddress } from "../base/hosts.ts";
@@ -60,7 +60,7 @@ export interface HandshakeOptions extends EndpointContext {
     peerInfo: PeerInfo,
     nowMs: MonotonicMs,
   ) => void;
-  /** It asks whether this side still uses the connection that it uses: an answer on it says so. */
+  /** It asks whether this side still uses the sessionIndex that it uses: an answer on it says so. */
   readonly onProbe: (peer: Peer, nowMs: MonotonicMs) => void;
   /** What a process that was met says. */
   readonly onData: (
@@ -86,7 +86,7 @@ interface PendingHandshake {
   redirectsLeft: number;
   retryDelayMs: number;
   nextAttemptMs: MonotonicMs;
-  /** One for each cookie that came, the latest last. Whichever is accepted is the connection: the
+  /** One for each cookie that came, the latest last. Whichever is accepted is the sessionIndex: the
    *  other side changes its cookies, and may take longer than that to answer. */
   readonly candidates: {
     readonly session: SecureSession<Peer>;
@@ -130,7 +130,7 @@ export class Handshake {
   }
 
   /** Asks whoever is at that address so many times, unless it is being asked. `currentSession`: the
-   *  connection that leads there and may stay. Whoever still has it answers on it, and no other one
+   *  sessionIndex that leads there and may stay. Whoever still has it answers on it, and no other one
    *  is made: that costs both sides ten times as much, and thousands of clients ask at once when a
    *  node has stood still. */
   initiate(
@@ -143,18 +143,18 @@ export class Handshake {
     const handshakes = [...this.#pending.values()];
     const existing = handshakes.find((handshake) => isSameAddress(handshake.address, address));
     const isInProgress = existing !== undefined && existing.attemptsLeft > 0;
-    const attempt = existing ?? this.#addPending(address, handshakes);
-    if (attempt.candidates.length > 0) return;
-    attempt.attemptsLeft = Math.max(attempt.attemptsLeft, maxAttempts);
-    attempt.redirectsLeft = Math.max(attempt.redirectsLeft, maxRedirects);
-    attempt.currentSession = currentSession;
+    const handshake = existing ?? this.#addPending(address, handshakes);
+    if (handshake.candidates.length > 0) return;
+    handshake.attemptsLeft = Math.max(handshake.attemptsLeft, maxAttempts);
+    handshake.redirectsLeft = Math.max(handshake.redirectsLeft, maxRedirects);
+    handshake.currentSession = currentSession;
     if (isInProgress) return;
     const retryDelayMs =
       currentSession === null || this.#options.isNode
         ? MIN_RETRY_DELAY_MS
         : CLIENT_PROBE_RETRY_DELAY_MS;
-    Object.assign(attempt, { retryDelayMs, startedMs: nowMs });
-    this.#sendAttempt(attempt, nowMs);
+    Object.assign(handshake, { retryDelayMs, startedMs: nowMs });
+    this.#sendAttempt(handshake, nowMs);
     // A millisecond in a fresh process, while the question is on its way.
     if (currentSession === null) this.#currentEpoch(nowMs);
   }
@@ -180,9 +180,9 @@ export class Handshake {
   }
 
   receive(datagram: Uint8Array, from: Address, nowMs: MonotonicMs): void {
-    const { countDrop: drop, onData } = this.#options;
+    const { countDrop, onData } = this.#options;
     const header = readHeader(datagram);
-    if (typeof header === "string") return drop(header);
+    if (typeof header === "string") return countDrop(header);
     if (header.type === MESSAGE_TYPE.cookieRequest)
       return this.#handleCookieRequest(datagram, header, from, nowMs);
     if (header.type === MESSAGE_TYPE.cookieReply)
@@ -196,10 +196,10 @@ export class Handshake {
       // What overtakes the ACCEPT is lost, and no copy of it is news afterwards.
       for (const candidate of this.#pending.get(header.sessionIndex)?.candidates ?? [])
         candidate.session.decrypt(datagram, header);
-      return drop("unknown session");
+      return countDrop("unknown session");
     }
     const body = session.decrypt(datagram, header);
-    if (typeof body === "string") return drop(body);
+    if (typeof body === "string") return countDrop(body);
     // The opener says it again until it has heard that.
     if (header.type === MESSAGE_TYPE.initiation) return this.sendResponse(session);
     session.lastDataMs = nowMs;
@@ -226,13 +226,14 @@ export class Handshake {
     for (const session of [...this.#sessions.values()].toSorted(
       (a, b) => b.lastDataMs - a.lastDataMs,
     )) {
-      const { peer, lastDataMs: dataMs, parameters: start } = session;
+      const { peer, lastDataMs, parameters } = session;
       if (peer === null) continue;
       const isExpired = peer.closed || session.isExpired(nowMs);
       const isSpare = peer.current !== session;
       const newerSpares = spares.get(peer) ?? 0;
       if (isSpare) spares.set(peer, newerSpares + 1);
-      const isUnused = nowMs - Math.max(dataMs, start.createdMs) >= SPARE_SESSION_TIMEOUT_MS;
+      const isUnused =
+        nowMs - Math.max(lastDataMs, parameters.createdMs) >= SPARE_SESSION_TIMEOUT_MS;
       if (isExpired || (isSpare && (isUnused || newerSpares >= MAX_SPARE_SESSIONS)))
         this.discard(session);
     }
@@ -240,14 +241,14 @@ export class Handshake {
 
   #handleCookieRequest(
     datagram: Uint8Array,
-    { sessionIndex: connection }: DatagramHeader,
+    { sessionIndex }: DatagramHeader,
     from: Address,
     nowMs: MonotonicMs,
   ): void {
-    const { isNode, transmit, countDrop: drop, onProbe: onAsked } = this.#options;
-    if (!isNode) return drop("handshake sent to a client");
+    const { isNode, transmit, countDrop, onProbe } = this.#options;
+    if (!isNode) return countDrop("handshake sent to a client");
     const key = this.#keys.find(({ client }) => verifyCookieMessage(client, datagram));
-    if (key === undefined) return drop("wrong cluster or key");
+    if (key === undefined) return countDrop("wrong cluster or key");
     const currentSession = this.#sessions.get(readCurrentIndex(datagram));
     const peer = currentSession?.peer;
     if (
@@ -255,10 +256,10 @@ export class Handshake {
       peer.current === currentSession &&
       isSameAddress(from, currentSession.address)
     )
-      return onAsked(peer, nowMs);
+      return onProbe(peer, nowMs);
     const epoch = this.#currentEpoch(nowMs);
-    const content = [epoch.ephemeral.publicKey, computeCookie(epoch, from, connection)];
-    transmit(writeCookieMessage(key.client, MESSAGE_TYPE.cookieReply, connection, content), from);
+    const content = [epoch.ephemeral.publicKey, computeCookie(epoch, from, sessionIndex)];
+    transmit(writeCookieMessage(key.client, MESSAGE_TYPE.cookieReply, sessionIndex, content), from);
   }
 
   #handleCookieReply(
@@ -267,16 +268,16 @@ export class Handshake {
     from: Address,
     nowMs: MonotonicMs,
   ): void {
-    const { countDrop: drop } = this.#options;
+    const { countDrop } = this.#options;
     const handshake = this.#pending.get(header.sessionIndex);
-    if (handshake === undefined) return drop("unsolicited cookie reply");
+    if (handshake === undefined) return countDrop("unsolicited cookie reply");
     const key = this.#keys.find(({ client }) => verifyCookieMessage(client, datagram));
-    if (key === undefined) return drop("wrong cluster or key");
+    if (key === undefined) return countDrop("wrong cluster or key");
     // It has several addresses, or somebody hands on what others said.
     if (!isSameAddress(from, handshake.address))
       return handshake.redirectsLeft-- > 0
         ? this.initiate(from, nowMs, 1, null, 0)
-        : drop("replayed");
+        : countDrop("replayed");
     const isFirst = handshake.candidates.length === 0;
     if (!isFirst && handshake.attemptsLeft <= 0) return;
     const epoch = (handshake.epoch ??= this.#currentEpoch(nowMs));
@@ -286,7 +287,7 @@ export class Handshake {
     const cleartext = writeInitiationCleartext(handshake.localIndex, epoch.ephemeral.publicKey);
     const roleKey = key.node?.key ?? key.client;
     const shared = sharedSecret(epoch.ephemeral, responderPublicKey);
-    if (shared === null) return drop("invalid public key");
+    if (shared === null) return countDrop("invalid public key");
     const { address } = handshake;
     const indexes = { localIndex: handshake.localIndex, remoteIndex: readUint32(cookie), address };
     const session = new SecureSession<Peer>(
@@ -306,15 +307,15 @@ export class Handshake {
     this.#sendInitiation(handshake);
   }
 
-  /** An OPEN for a connection that is not there yet. */
+  /** An OPEN for a sessionIndex that is not there yet. */
   #handleInitiation(
     datagram: Uint8Array,
     header: DatagramHeader,
     from: Address,
     nowMs: MonotonicMs,
   ): void {
-    const { key, isNode, countDrop: drop } = this.#options;
-    if (!isNode || key.node === null) return drop("handshake sent to a client");
+    const { key, isNode, countDrop } = this.#options;
+    if (!isNode || key.node === null) return countDrop("handshake sent to a client");
     const cleartext = readInitiationCleartext(datagram);
     const remote = readUint32(cleartext);
     const epoch = this.#epochs.find(
@@ -322,7 +323,7 @@ export class Handshake {
         readUint32(computeCookie(candidate, from, remote)) === header.sessionIndex &&
         nowMs < candidate.createdMs + KEY_EPOCH_LIFETIME_MS,
     );
-    if (epoch === undefined) return drop("invalid cookie");
+    if (epoch === undefined) return countDrop("invalid cookie");
     const cookie = computeCookie(epoch, from, remote);
     const roles = this.#keys.flatMap(({ client, node }) =>
       node === null
@@ -333,9 +334,9 @@ export class Handshake {
           ],
     );
     const found = roles.find(({ role }) => verifyInitiationMac(role, cookie, datagram));
-    if (found === undefined) return drop("wrong cluster or key");
+    if (found === undefined) return countDrop("wrong cluster or key");
     const { node, role: roleKey } = found;
-    if (epoch.usedIndexes.has(header.sessionIndex)) return drop("replayed");
+    if (epoch.usedIndexes.has(header.sessionIndex)) return countDrop("replayed");
     const macHex = toHex(readInitiationMac(datagram));
     let keys = epoch.sessionKeys.get(macHex);
     if (keys === undefined) {
@@ -343,7 +344,7 @@ export class Handshake {
       const shared = [epoch.ephemeral, node.staticKeyPair].map((keyPair) =>
         sharedSecret(keyPair, initiatorPublicKey),
       );
-      if (!shared.every((secret) => secret !== null)) return drop("invalid public key");
+      if (!shared.every((secret) => secret !== null)) return countDrop("invalid public key");
       keys = deriveSessionKeys(roleKey, shared, [epoch.ephemeral.publicKey, cookie, cleartext]);
       epoch.sessionKeys.set(macHex, keys);
     }
@@ -362,7 +363,7 @@ export class Handshake {
     );
     const peerInfo = this.#decodePeerInfo(session.decrypt(datagram, header));
     if (peerInfo === null) return;
-    if (peerInfo.hello !== null && !hasNodeKey) return drop("node hello without the node key");
+    if (peerInfo.hello !== null && !hasNodeKey) return countDrop("node hello without the node key");
     epoch.usedIndexes.add(header.sessionIndex);
     this.#sessions.set(header.sessionIndex, session);
     this.#options.onEstablished(session, peerInfo, nowMs);
@@ -414,7 +415,7 @@ export class Handshake {
         attemptsLeft === 0 && opened.length === 0;
       this.#pending.delete((handshakes.find(isExhausted) ?? handshakes[0]!).localIndex);
     }
-    const connection = readUint32(this.#options.entropy(4));
+    const sessionIndex = readUint32(this.#options.entropy(4));
     const retries = {
       attemptsLeft: 0,
       redirectsLeft: 0,
@@ -424,23 +425,23 @@ export class Handshake {
     };
     const initialState = { currentSession: null, epoch: null, candidates: [] };
     const handshake: PendingHandshake = {
-      localIndex: connection,
+      localIndex: sessionIndex,
       address,
       ...retries,
       ...initialState,
     };
-    this.#pending.set(connection, handshake);
+    this.#pending.set(sessionIndex, handshake);
     return handshake;
   }
 
   #sendAttempt(handshake: PendingHandshake, nowMs: MonotonicMs): void {
     const { transmit } = this.#options;
-    const { localIndex: connection, currentSession, address } = handshake;
+    const { localIndex: sessionIndex, currentSession, address } = handshake;
     this.#scheduleRetry(handshake, nowMs);
     // Whoever understands both answers twice, with one cookie.
     for (const { client } of this.#keys)
       transmit(
-        writeCookieRequest(client, connection, currentSession?.parameters.remoteIndex ?? 0),
+        writeCookieRequest(client, sessionIndex, currentSession?.parameters.remoteIndex ?? 0),
         address,
       );
     // The cookie may be that of a process which has ended since, so both are said again.
@@ -486,7 +487,7 @@ function withJitter(delayMs: number, entropy: Entropy): number {
 function computeCookie(
   { cookieSecret: secret }: KeyEpoch,
   from: Address,
-  connection: number,
+  sessionIndex: number,
 ): Uint8Array {
-  return computeMac(secret, new TextEncoder().encode(`${formatAddress(from)} ${connection}`));
+  return computeMac(secret, new TextEncoder().encode(`${formatAddress(from)} ${sessionIndex}`));
 }

@@ -58,7 +58,7 @@ type EncodedFrame = readonly MsgpackValue[];
 export interface PeerOptions extends EndpointContext {
   /** Of the node that this process is; null: it is a client, whose large frames take turns. */
   readonly selfId: NodeId | null;
-  readonly datagramBytesMax: (address: Address) => number;
+  readonly maxDatagramBytes: (address: Address) => number;
   readonly flowControls: Readonly<Record<Remote["kind"], FlowControl>>;
   /** It owes an acknowledgement, and nothing of it has arrived just now. */
   readonly onAckPending: (peer: Peer) => void;
@@ -111,7 +111,7 @@ export class Peer implements Connection {
     highestSequence: number,
     nowMs: MonotonicMs,
   ) {
-    const { selfId, flowControls, onAckPending: onOwes } = options;
+    const { selfId, flowControls, onAckPending } = options;
     this.#options = options;
     this.remote = remoteOf(session, hello);
     this.lastContactMs = nowMs;
@@ -120,7 +120,7 @@ export class Peer implements Connection {
     this.current = session;
     this.#rekeyAtMs = this.#rekeyTimeOf(session);
     this.receiveWindowBytes = receiveWindowBytes;
-    this.receiver = new ChunkReceiver(flowControls[this.remote.kind], () => onOwes(this));
+    this.receiver = new ChunkReceiver(flowControls[this.remote.kind], () => onAckPending(this));
     this.sender = new ChunkSender(this.#initialWindowBytes, highestSequence);
     this.#peerInfoSequence = highestSequence + 1;
     // What this node said of itself when it asked may have changed since.
@@ -145,7 +145,7 @@ export class Peer implements Connection {
 
   /** Queues a frame, or starts a chunk stream. `bytes` in it must not change before the flush. */
   enqueue(frame: OutgoingFrame, nowMs: MonotonicMs, isBackground = false): void {
-    const { countDrop: drop } = this.#options;
+    const { countDrop } = this.#options;
     const encoded = encodeFrame(frame);
     const bytes = packedBytes(encoded);
     const capacity = this.#maxBodyBytes - BODY_HEADER_BYTES;
@@ -154,11 +154,11 @@ export class Peer implements Connection {
       if (this.#queuedBytes >= EARLY_FLUSH_BYTES) this.#flushQueue(nowMs);
       return;
     }
-    if (bytes > MAX_FRAME_BYTES) return drop("not sent: frame too large");
+    if (bytes > MAX_FRAME_BYTES) return countDrop("not sent: frame too large");
     const chunkBytes = Math.min(capacity - CHUNK_HEADER_BYTES, this.#initialWindowBytes);
     const packed = pack(encoded, acquireBuffer(bytes));
     const isQueued = this.sender.add(packed, dedupKeyOf(frame), chunkBytes, nowMs, isBackground);
-    if (!isQueued) drop("send queue full");
+    if (!isQueued) countDrop("send queue full");
   }
 
   /** The transport's own frames: small, or cut to fit. */
@@ -218,11 +218,11 @@ export class Peer implements Connection {
 
   /** When `current` has served for long enough. */
   #rekeyTimeOf(session: SecureSession<Peer>): MonotonicMs {
-    const { createdMs: madeMs, localIndex: local } = session.parameters;
+    const { createdMs, localIndex } = session.parameters;
     return (
-      madeMs +
+      createdMs +
       (this.#isAdvertised(session)
-        ? REKEY_AFTER_MS - (local % REKEY_JITTER_MS)
+        ? REKEY_AFTER_MS - (localIndex % REKEY_JITTER_MS)
         : UNADVERTISED_REKEY_AFTER_MS)
     );
   }
@@ -390,7 +390,7 @@ export class Peer implements Connection {
   }
 
   get #maxBodyBytes(): number {
-    return this.#options.datagramBytesMax(this.current.address) - HEADER_BYTES - TAG_BYTES;
+    return this.#options.maxDatagramBytes(this.current.address) - HEADER_BYTES - TAG_BYTES;
   }
 
   #push(encoded: EncodedFrame, bytes: number): void {

@@ -96,8 +96,8 @@ describe("clusters heard", () => {
         hint(3, { type: "leader", term: 5 }, { isShuttingDown: true }),
         hint(1, { type: "waiting", for: [2, 3] }, { cluster: "g5" }),
         hint(2, { type: "waiting", for: [3] }, { cluster: "g5" }),
-        hint(9, { type: "outside" }, { auth: "key", keyTag: keyTagOf(secret) }),
-        hint(8, { type: "outside" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
+        hint(9, { type: "nonMember" }, { auth: "key", keyTag: keyTagOf(secret) }),
+        hint(8, { type: "nonMember" }, { keyTag: 8, wireVersion: WIRE_VERSION + 1 }),
       ],
       own,
     );

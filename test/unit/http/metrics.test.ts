@@ -32,8 +32,8 @@ describe("the labels of dropped datagrams", () => {
     expect(known.filter((reason) => !transport.includes(`"${reason}"`))).toEqual([]);
   });
 
-  it("cover every reason that the transport passes to drop()", () => {
-    const reasons = [...transport.matchAll(/drop\("([^"]+)"/g)].map((match) => match[1]!);
+  it("cover every reason that the transport passes to countDrop()", () => {
+    const reasons = [...transport.matchAll(/countDrop\("([^"]+)"/g)].map((match) => match[1]!);
     expect(reasons.length).toBeGreaterThan(20);
     expect(reasons.filter((reason) => !known.includes(reason))).toEqual([]);
   });

@@ -178,7 +178,7 @@ describe("hostile bytes", () => {
     ["an index that is no integer", [2, 1.5, 2, 3], "index: integer out of range"],
     ["an index of 2^53", [2, 2 ** 53, 2, 3], "index: integer out of range"],
     ["an index that is not a number", [2, Number.NaN, 2, 3], "index: integer out of range"],
-    ["a chain of 2^32", [2, 1, 2, 2 ** 32], "chain: integer out of range"],
+    ["a chain of 2^32", [2, 1, 2, 2 ** 32], "checksum: integer out of range"],
     ["a text for an index", [2, "1", 2, 3], "index: integer out of range"],
     ["an incarnation of 15 bytes", [5, new Uint8Array(15), 1, [1, []]], "clusterId: not 16 bytes"],
     [
@@ -199,11 +199,7 @@ describe("hostile bytes", () => {
     ["a number for a flag", [1, 2, 1, 1, 1, 1, 1], "isLeadershipTransfer: not a boolean"],
     ["a long reason", [8, "x".repeat(257)], "reason: not a string of the allowed length"],
     ["a frame that is no array", 7, "not an array"],
-    [
-      "a hello of nobody",
-      [9, 1, [new Uint8Array(15), 0, null]],
-      "introduction: bootId: not 16 bytes",
-    ],
+    ["a hello of nobody", [9, 1, [new Uint8Array(15), 0, null]], "peerInfo: bootId: not 16 bytes"],
   ])("%s is refused with its reason", (_, wire, reason) => {
     expect(decodeBody(Uint8Array.from(pack([1, null, wire])))).toBe(reason);
   });
