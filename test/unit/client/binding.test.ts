@@ -151,7 +151,11 @@ describe("a bound client", () => {
     const { cluster, client } = await connectedWith("before");
     for (const id of [2, 3]) cluster.kill(id);
     const children = [{ clusterId: OLD, outlived: false }];
-    Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello: { children } });
+    Object.assign(cluster.node(3), {
+      alive: true,
+      clusterId: NEW,
+      hello: { successors: children },
+    });
     cluster.node(1).hearsClient = false;
     cluster.requests.length = 0;
     await failure(cluster, client.send("forwarded"));
@@ -217,7 +221,7 @@ describe("a new client", () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
     const children = [{ clusterId: NEW, outlived: false }];
-    Object.assign(cluster.node(1), { leader: null, hello: { children } });
+    Object.assign(cluster.node(1), { leader: null, hello: { successors: children } });
     cluster.answer("read", () => refusal("bad request", "read from the old cluster"), 1);
     cluster.node(2).clusterId = NEW;
     const client = await connect(cluster);
