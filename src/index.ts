@@ -6,21 +6,21 @@ import { DISCOVERY_PORT } from "./base/hosts.ts";
 import { startNode as start } from "./node/start.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "./node/types.ts";
 import { systemEntropy } from "./os/clock.ts";
-import { generateKey as makeKey, type ClusterKey } from "./transport/key.ts";
+import { generateKey as generateKeyFrom, type ClusterKey } from "./transport/key.ts";
 
 export { RaftClient } from "./client/client.ts";
-export type { Claimed, ClaimOptions, HoldsOptions } from "./client/leases.ts";
+export type { AcquireResult, AcquireOptions, RenewOptions } from "./client/leases.ts";
 export type { Entry, Session } from "./client/session.ts";
 export {
   type ClusterStatus,
-  type HeardCluster,
-  type KeptLog,
-  type LeaderAnswer,
+  type DiscoveredCluster,
+  type RetentionInfo,
+  type LeaderInfo,
   type LogEntry,
   type LogPage,
-  type NobodyAnswers,
-  type Receipt,
-  type StatusRow,
+  type UnreachableDetails,
+  type AppendResult,
+  type NodeStatus,
 } from "./client/types.ts";
 export {
   isRaftError,
@@ -50,8 +50,8 @@ export type { PeerName } from "./diagnostics/format.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 
 /** A fresh secret for a cluster of that name; `formatKeyFile` makes a file of it. */
-export function newKey(cluster: string): ClusterKey {
-  return makeKey(cluster, systemEntropy);
+export function generateKey(cluster: string): ClusterKey {
+  return generateKeyFrom(cluster, systemEntropy);
 }
 
 /** Id, key and directory must be given; the rest is as `raft up` has it without flags, and

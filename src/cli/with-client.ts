@@ -5,10 +5,10 @@ import { parseTimeout } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
 import { RaftError, isClusterReplaced } from "../client/errors.ts";
-import { HASTY_MS } from "../client/failures.ts";
+import { MIN_DISCOVERY_MS } from "../client/failures.ts";
 import { failureJson } from "../client/json.ts";
 import { statusFacts } from "../client/status.ts";
-import type { HeardCluster, NobodyAnswers } from "../client/types.ts";
+import type { DiscoveredCluster, UnreachableDetails } from "../client/types.ts";
 import type { Hints } from "../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../diagnostics/diagnostics.ts";
 import {
@@ -118,7 +118,7 @@ export async function withClient<Code extends number = ExitCode>(
     reloadKey: target.reloadKey,
     clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
     peers,
-    remembered: savedPeerAddresses(
+    knownAddresses: savedPeerAddresses(
       listDefaultNodes(context.machine),
       ofAllClusters ? null : cluster,
     ),
@@ -158,7 +158,7 @@ function tellLongWait(
   const tell = async (): Promise<void> => {
     await sleep(clock, LONG_MS, over.signal);
     if (over.signal.aborted) return;
-    const whom = await client.waitsFor(wanted, clock.monotonicMs() - startedMs);
+    const whom = await client.diagnoseDelay(wanted, clock.monotonicMs() - startedMs);
     if (whom === null) return tell();
     if (!over.signal.aborted)
       terminal.say(asParagraph(`still waiting: ${formatErrorSummary(whom, hints)}`));
@@ -268,7 +268,7 @@ export interface LocalNode {
  * @param typed - The command-line arguments after the executable.
  */
 export function nobodyAnswersText(
-  nobody: NobodyAnswers,
+  nobody: UnreachableDetails,
   here: readonly LocalNode[],
   typed: readonly string[],
   hints: Hints,
@@ -276,14 +276,14 @@ export function nobodyAnswersText(
   const voice = commandVoice(nobody.cluster, hints);
   return [
     ...searchLines(nobody),
-    ...nobody.facts.map((fact) => asParagraph(sentenceOf(fact, voice))),
+    ...nobody.diagnostics.map((fact) => asParagraph(sentenceOf(fact, voice))),
     ...otherClusterLines(nobody, hints),
     ...here.map((node) => asParagraph(node.text)),
     ...nextSteps(nobody, here, typed, hints),
   ].join("\n");
 }
 
-function searchLines({ interfaces, ways }: NobodyAnswers): readonly string[] {
+function searchLines({ interfaces, methods: ways }: UnreachableDetails): readonly string[] {
   const discovery = ways.filter((way) => way === "multicast" || way === "broadcast");
   const from = interfaces.length === 0 ? "" : ` from ${formatList(interfaces)}`;
   const methods = [
@@ -293,7 +293,10 @@ function searchLines({ interfaces, ways }: NobodyAnswers): readonly string[] {
   return methods.length === 0 ? [] : [`Searched for nodes ${methods.join(", and ")}.`];
 }
 
-function otherClusterLines({ heard, cluster }: NobodyAnswers, hints: Hints): readonly string[] {
+function otherClusterLines(
+  { discovered: heard, cluster }: UnreachableDetails,
+  hints: Hints,
+): readonly string[] {
   const others = heard.filter((one) => one.cluster !== cluster);
   if (others.length === 0) return [];
   const names = others.map((one) => `"${one.cluster}" (${stateText(one)})`);
@@ -304,13 +307,13 @@ function otherClusterLines({ heard, cluster }: NobodyAnswers, hints: Hints): rea
 }
 
 /** "leader bob@lab-21", "waiting for node 3" */
-export function stateText({ leader, waitingFor }: HeardCluster): string {
+export function stateText({ leader, waitingFor }: DiscoveredCluster): string {
   if (leader !== null) return `leader ${leader.userHost || `node ${leader.id}`}`;
   return waitingFor.length > 0 ? `waiting for ${formatNodes(waitingFor)}` : "no leader";
 }
 
 function nextSteps(
-  { seconds, facts, hasNodeKey }: NobodyAnswers,
+  { seconds, diagnostics: facts, hasNodeKey }: UnreachableDetails,
   here: readonly LocalNode[],
   [name = "", ...rest]: readonly string[],
   hints: Hints,
@@ -320,7 +323,7 @@ function nextSteps(
   const words = rest.length > 0 ? " ..." : "";
   const again = rest.length > 0 ? ' (replace "..." with your other arguments):' : ":";
   // Whoever was not waited for may well run.
-  const isHasty = seconds * 1_000 < HASTY_MS;
+  const isHasty = seconds * 1_000 < MIN_DISCOVERY_MS;
   if (isHasty) {
     const command = hints.command(`${name} --timeout ${USUAL_SECONDS}s`, words);
     steps.push(advice(`The timeout may have been too short. To wait longer${again}`, command));

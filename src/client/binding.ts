@@ -100,22 +100,22 @@ export class ClusterBinding {
     const responsive = this.#activeNodes().filter(
       (node) => node.lastContactMs >= sinceMs && !isUnresponsive(node, nowMs),
     );
-    const one = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
-    if (one === undefined) return null;
-    if (this.isForeign(one))
-      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(one);
-    const two = responsive.find((node) => clusterOf(node) !== clusterOf(one));
-    if (two === undefined) return null;
+    const first = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
+    if (first === undefined) return null;
+    if (this.isForeign(first))
+      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ? null : this.#replaced(first);
+    const second = responsive.find((node) => clusterOf(node) !== clusterOf(first));
+    if (second === undefined) return null;
     const newer = whichIsSuccessor(
-      one.remote.hello.bootstrapRecord,
-      two.remote.hello.bootstrapRecord,
+      first.remote.hello.bootstrapRecord,
+      second.remote.hello.bootstrapRecord,
     );
     // Nodes without a leader leave service as soon as they discover their successor. A client that
     // was already running waits for that, so that it reports the replacement and not a conflict.
     const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
     if (mayBeReplaced && nowMs - this.#contestedSinceMs < SUCCESSOR_GRACE_MS) return null;
     const advice = "Nothing was changed. Retry when only one of the clusters is running.";
-    const details = { peers: [nameOf(one), nameOf(two)], newer } as const;
+    const details = { peers: [peerNameOf(first), peerNameOf(second)], newer } as const;
     const summary = formatTwoClusters(details, this.#name);
     return new RaftError("AMBIGUOUS_CLUSTER", summary, { details, advice });
   }
@@ -142,14 +142,14 @@ export class ClusterBinding {
 
   #replaced(other: NodeConnection): RaftError {
     const [own, theirs] = [this.#clusterId, clusterOf(other)].map((id) => id && shortId(id));
-    const what =
+    const summary =
       `cluster "${this.#name}" has been replaced by a new cluster with the same name\n` +
       `This client was using the old cluster (ID ${own}), which no longer responds. ` +
-      `The client can reach only the new cluster (ID ${theirs}), through ${peerText(nameOf(other))}. ` +
+      `The client can reach only the new cluster (ID ${theirs}), through ${peerText(peerNameOf(other))}. ` +
       "The new cluster was restored, recovered or bootstrapped again, so it may lack entries of the old one.";
     const advice =
       "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then connect a new client.";
-    return new RaftError("CLUSTER_REPLACED", what, { advice });
+    return new RaftError("CLUSTER_REPLACED", summary, { advice });
   }
 }
 
@@ -178,6 +178,6 @@ function showsLog({ remote }: NodeConnection, response: Response): boolean {
   }
 }
 
-function nameOf({ remote: { hello, address } }: NodeConnection): PeerName {
+function peerNameOf({ remote: { hello, address } }: NodeConnection): PeerName {
   return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
 }

@@ -8,27 +8,33 @@ import type { RaftTimings } from "../raft/types.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { RaftError } from "./errors.ts";
-import { whomItMisses, rejectionOf } from "./failures.ts";
+import { delayReason, rejectionOf } from "./failures.ts";
 import { heardClusters } from "./leader-tracker.ts";
 import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./network.ts";
-import type { ClientOptions, FollowOptions, LogOptions, SendOptions } from "./options.ts";
+import type {
+  ClientOptions,
+  FollowOptions,
+  LogOptions,
+  SendOptions,
+  PagesOptions,
+} from "./options.ts";
 import { PointReads } from "./point-reads.ts";
 import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
 import { Calls } from "./rpc.ts";
 import { type Entry, Session, Sessions } from "./session.ts";
 import { Survey } from "./survey.ts";
-import type { HeardCluster, LogEntry, LogPage, Receipt } from "./types.ts";
+import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 
 /** How long beacons are collected for `clusters`. */
-const LISTEN_MS = 1_500;
+const DISCOVERY_DURATION_MS = 1_500;
 /** How long what nodes know is waited for, to say why a call waits. */
-const REPORTS_MS = 150;
+const STATUS_REPORT_WAIT_MS = 150;
 
 export class RaftClient extends AdminClient {
   readonly #wire: ClientWire;
   readonly #sessions: Sessions;
   /** The one that `send` uses. */
-  readonly #own: Session;
+  readonly #defaultSession: Session;
   readonly #options: ClientOptions;
   readonly #env: ClientEnvironment;
   readonly #pointReads: PointReads;
@@ -45,7 +51,7 @@ export class RaftClient extends AdminClient {
     this.#sessions = new Sessions(calls, env.entropy, options.timeoutMs);
     this.#options = options;
     this.#env = env;
-    this.#own = this.session();
+    this.#defaultSession = this.session();
     this.#pointReads = new PointReads(calls.clock, (indexes) => this.#readEntries(indexes));
   }
 
@@ -71,8 +77,8 @@ export class RaftClient extends AdminClient {
   }
 
   /** Adds entries, as one: all of them or none, with consecutive indexes. */
-  send(entries: Entry | readonly Entry[], options?: SendOptions): Promise<Receipt> {
-    return this.#own.send(entries, options);
+  send(entries: Entry | readonly Entry[], options?: SendOptions): Promise<AppendResult> {
+    return this.#defaultSession.send(entries, options);
   }
 
   /** A session beside the client's own: another order of entries over the same socket. What enters
@@ -111,7 +117,7 @@ export class RaftClient extends AdminClient {
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     try {
       const request = { type: "readEntries", indexes } as const;
-      return (await this.calls.ask(request, "leader", this.endMs())).payloads;
+      return (await this.calls.ask(request, "leader", this.deadlineMs())).payloads;
     } catch (error) {
       // A leader that runs an older version does not know the request.
       if (rejectionOf(error)?.code !== "bad request") throw error;
@@ -132,44 +138,44 @@ export class RaftClient extends AdminClient {
    * for await (const entry of client.follow()) apply(entry);
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void> {
-    return entriesOf(this.pages(options, true));
+    return entriesOf(this.pages({ ...options, follow: true }));
   }
 
   /** What `log` gives, or with `follows` what `follow` does, many entries at once. */
-  pages(options: FollowOptions = {}, follows = false): AsyncGenerator<LogPage, void> {
-    if (follows) return this.#follow(options);
+  pages(options: PagesOptions = {}): AsyncGenerator<LogPage, void> {
+    if (options.follow === true) return this.#follow(options);
     return readLog((request) => this.#read(request, options), options);
   }
 
   async *#follow(options: FollowOptions): AsyncGenerator<LogPage, void> {
-    let heard = false;
-    let isLeft = false;
-    const ask = async (request: ReadRequest): Promise<Records> => {
+    let hasReceivedPage = false;
+    let isFinished = false;
+    const readPage = async (request: ReadRequest): Promise<Records> => {
       for (;;) {
         try {
           const page = await this.#read(request, options);
-          heard = true;
-          if (!isLeft) options.onSilence?.(null);
+          hasReceivedPage = true;
+          if (!isFinished) options.onUnavailable?.(null);
           return page;
         } catch (error) {
           // An election passes, and once it ran, every silence does.
-          const passes =
+          const isTransient =
             error instanceof RaftError &&
             error.isRetryable &&
-            (heard || error.code !== "UNREACHABLE");
-          const isOver = isLeft || this.#closed || options.signal?.aborted === true;
-          if (!passes || isOver) throw error;
-          options.onSilence?.(error);
+            (hasReceivedPage || error.code !== "UNREACHABLE");
+          const shouldStop = isFinished || this.#closed || options.signal?.aborted === true;
+          if (!isTransient || shouldStop) throw error;
+          options.onUnavailable?.(error);
         }
       }
     };
     try {
-      yield* readLog(ask, options, POLL_MS);
+      yield* readLog(readPage, options, POLL_MS);
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;
     } finally {
       // The next page may still be asked for.
-      isLeft = true;
+      isFinished = true;
     }
   }
 
@@ -187,7 +193,7 @@ export class RaftClient extends AdminClient {
    */
   async sessionTable(): Promise<Uint8Array> {
     try {
-      const { rows } = await this.calls.ask({ type: "sessions" }, "leader", this.endMs());
+      const { rows } = await this.calls.ask({ type: "sessions" }, "leader", this.deadlineMs());
       return rows;
     } catch (error) {
       if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
@@ -205,7 +211,7 @@ export class RaftClient extends AdminClient {
   }
 
   /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
-  get founding(): BootstrapRecord | null {
+  get bootstrapRecord(): BootstrapRecord | null {
     const { finder } = this.calls;
     return (
       finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.bootstrapRecord ?? null
@@ -225,19 +231,19 @@ export class RaftClient extends AdminClient {
 
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
-  async waitsFor(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
+  async diagnoseDelay(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
     const startedMs = this.nowMs - waitedMs;
-    if (whomItMisses(id, this.calls.around(startedMs)) === null) return null;
+    if (delayReason(id, this.calls.around(startedMs)) === null) return null;
     this.calls.askWhy();
-    await sleep(this.calls.clock, REPORTS_MS);
-    return whomItMisses(id, this.calls.around(startedMs));
+    await sleep(this.calls.clock, STATUS_REPORT_WAIT_MS);
+    return delayReason(id, this.calls.around(startedMs));
   }
 
   /** Every cluster that is heard on this network within a second and a half. */
-  async clusters(): Promise<readonly HeardCluster[]> {
-    for (let half = 0; half < 2; half++) {
+  async clusters(): Promise<readonly DiscoveredCluster[]> {
+    for (let round = 0; round < 2; round++) {
       this.#wire.query();
-      await sleep(this.calls.clock, LISTEN_MS / 2);
+      await sleep(this.calls.clock, DISCOVERY_DURATION_MS / 2);
     }
     return heardClusters(this.#wire.report().discovered, this.calls.finder.key);
   }
@@ -251,7 +257,7 @@ export class RaftClient extends AdminClient {
    */
   survey<T>(
     use: (survey: Survey) => Promise<T>,
-    target: Pick<HeardCluster, "cluster" | "auth"> = this.calls.finder.key,
+    target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.calls.finder.key,
   ): Promise<T> {
     const { cluster, auth } = target;
     const key =
@@ -272,6 +278,6 @@ export class RaftClient extends AdminClient {
   #read(request: ReadRequest, options: LogOptions): Promise<Records> {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
-    return this.calls.ask(request, target, this.endMs(options) + request.waitMs, { signal });
+    return this.calls.ask(request, target, this.deadlineMs(options) + request.waitMs, { signal });
   }
 }

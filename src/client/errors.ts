@@ -3,13 +3,13 @@
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { DiskFullFact } from "../diagnostics/request-failures.ts";
-import type { ClusterStatus, NobodyAnswers } from "./types.ts";
+import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
  *  that code have no details. */
 export interface RaftErrorDetails {
   /** No node of the cluster responded. The details report where the client searched. */
-  UNREACHABLE: NobodyAnswers;
+  UNREACHABLE: UnreachableDetails;
   /** The client could not open its UDP socket. */
   SOCKET_FAILED: undefined;
   /** Some nodes respond, but the client cannot reach a leader. */

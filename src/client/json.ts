@@ -4,7 +4,13 @@
 import { formatAddress } from "../base/hosts.ts";
 import type { LeaseChange, LeaseKind } from "../protocol/leases.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
-import type { ClusterStatus, LeaderAnswer, LogEntry, NobodyAnswers, StatusRow } from "./types.ts";
+import type {
+  ClusterStatus,
+  LeaderInfo,
+  LogEntry,
+  UnreachableDetails,
+  NodeStatus,
+} from "./types.ts";
 
 /** The JSON name of each kind of entry. */
 const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
@@ -23,18 +29,18 @@ const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
 /** One entry: text, or base64 for bytes that are not UTF-8. `kind` only with --all. */
 export function entryJson(entry: LogEntry, withKind: boolean): Record<string, unknown> {
   const { index, term, timeMs, kind, bytes } = entry;
-  const said: Record<string, unknown> = { index, term, timeMs };
-  if (withKind) said["kind"] = KIND_NAMES[kind];
-  if (kind === "configuration") said["members"] = entry.configuration?.members ?? [];
-  else if (kind === "trim") said["firstEntry"] = entry.firstEntry;
-  else if (kind === "keep") said["retention"] = entry.keep;
-  else if (kind === "format") said["format"] = entry.format;
+  const json: Record<string, unknown> = { index, term, timeMs };
+  if (withKind) json["kind"] = KIND_NAMES[kind];
+  if (kind === "configuration") json["members"] = entry.configuration?.members ?? [];
+  else if (kind === "trim") json["firstEntry"] = entry.firstEntry;
+  else if (kind === "keep") json["retention"] = entry.keep;
+  else if (kind === "format") json["format"] = entry.format;
   else if (kind === "entry") {
-    const text = textOf(bytes);
-    if (text === null) said["base64"] = base64Of(bytes);
-    else said["entry"] = text;
-  } else if (entry.change !== undefined) said["change"] = changeJson(entry.change);
-  return said;
+    const text = decodeUtf8(bytes);
+    if (text === null) json["base64"] = encodeBase64(bytes);
+    else json["entry"] = text;
+  } else if (entry.change !== undefined) json["change"] = changeJson(entry.change);
+  return json;
 }
 
 /** Returns the JSON form of a change to a lock, consumer or run-once job. */
@@ -63,7 +69,7 @@ function changeJson(change: LeaseChange): Record<string, unknown> {
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** The text of UTF-8 bytes; null for any others. */
-export function textOf(bytes: Uint8Array): string | null {
+export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return UTF8.decode(bytes);
   } catch {
@@ -71,16 +77,16 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-function base64Of(bytes: Uint8Array): string {
+function encodeBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
 }
 
-export function leaderJson({ id, address, term }: LeaderAnswer): Record<string, unknown> {
+export function leaderJson({ id, address, term }: LeaderInfo): Record<string, unknown> {
   return { id, address: address === null ? null : formatAddress(address), term };
 }
 
 /** Returns the name by which tables and JSON show a role. */
-export function publicRole(role: StatusRow["role"]): string {
+export function publicRole(role: NodeStatus["role"]): string {
   if (role === "outside") return "non-member";
   return role === "unheard" ? "undiscovered" : role;
 }
@@ -105,30 +111,30 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     healthy: status.healthy,
     voters: status.voters,
     reachableVoters: status.reachableVoters,
-    failureTolerance: status.canLose,
-    bootstrapped: status.founded,
-    nodes: status.rows.map((row) => ({
-      id: row.id,
-      member: row.member,
-      role: publicRole(row.role),
-      stopped: row.stopped,
-      term: row.term,
-      lastIndex: row.lastIndex,
-      commitIndex: row.commitIndex,
-      lag: row.lag,
-      lastContactMs: row.lastContactMs,
-      rttMs: row.rttMs,
-      fsyncMs: row.fsyncMs,
-      longestPauseMs: row.longestPauseMs,
-      address: row.address === null ? null : formatAddress(row.address),
-      host: row.host,
-      uptimeS: row.uptimeMs === null ? null : Math.floor(row.uptimeMs / 1_000),
-      version: row.version,
-      firstIndex: row.firstIndex,
-      diskFull: row.diskFull,
-      stalledMs: row.stalledMs,
-      corrupt: row.corrupt,
-      scrubbedMs: row.disk?.scrubbedMs ?? null,
+    failureTolerance: status.failureTolerance,
+    bootstrapped: status.bootstrapped,
+    nodes: status.nodes.map((node) => ({
+      id: node.id,
+      member: node.member,
+      role: publicRole(node.role),
+      stopped: node.stopped,
+      term: node.term,
+      lastIndex: node.lastIndex,
+      commitIndex: node.commitIndex,
+      lag: node.lag,
+      lastContactMs: node.lastContactMs,
+      rttMs: node.rttMs,
+      fsyncMs: node.fsyncMs,
+      longestPauseMs: node.longestPauseMs,
+      address: node.address === null ? null : formatAddress(node.address),
+      host: node.host,
+      uptimeS: node.uptimeMs === null ? null : Math.floor(node.uptimeMs / 1_000),
+      version: node.version,
+      firstIndex: node.firstIndex,
+      diskFull: node.diskFull,
+      stalledMs: node.stalledMs,
+      corrupt: node.corrupt,
+      scrubbedMs: node.disk?.scrubbedMs ?? null,
     })),
   };
 }
@@ -136,17 +142,19 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
 /** What a failure has beside its sentence. */
 export function failureJson(error: RaftError): Record<string, unknown> {
   if (isClusterReplaced(error)) return { clusterReplaced: true };
-  if (error.code === "UNREACHABLE") return nobodyAnswersJson(error.details);
+  if (error.code === "UNREACHABLE") return unreachableJson(error.details);
   if (error.code === "LAST_INDEX_MISMATCH") return { lastIndex: error.details.lastIndex };
   return error.code === "TRIMMED" ? { first: error.details.firstIndex } : {};
 }
 
-export function nobodyAnswersJson(nobody: NobodyAnswers): Record<string, unknown> {
-  const problems = nobody.facts.flatMap((fact) => (fact.type === "problem" ? [fact.text] : []));
+export function unreachableJson(details: UnreachableDetails): Record<string, unknown> {
+  const problems = details.diagnostics.flatMap((diagnostic) =>
+    diagnostic.type === "problem" ? [diagnostic.text] : [],
+  );
   return {
     error: "cluster unreachable",
-    cluster: nobody.cluster,
-    discovered: [...new Set(nobody.heard.map((heard) => heard.cluster))],
+    cluster: details.cluster,
+    discovered: [...new Set(details.discovered.map((discovered) => discovered.cluster))],
     ...(problems.length === 0 ? {} : { problems }),
   };
 }

@@ -16,7 +16,7 @@ import type { Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { ClientWire } from "./network.ts";
 import type { Heard } from "./status.ts";
-import type { HeardCluster } from "./types.ts";
+import type { DiscoveredCluster } from "./types.ts";
 
 /** The network is asked no more often than this. */
 const QUERY_EVERY_MS = 1_000;
@@ -216,7 +216,7 @@ function isBefore(node: NodeConnection, other: NodeConnection): boolean {
 export function heardClusters(
   hints: readonly DiscoveredNode[],
   own: ClusterKey,
-): readonly HeardCluster[] {
+): readonly DiscoveredCluster[] {
   const groups = new Map<string, DiscoveredNode[]>();
   for (const hint of hints) {
     if (hint.beacon.isShuttingDown) continue;
@@ -240,7 +240,7 @@ function splitByClusterId(
 }
 
 /** `hints`: one at least. */
-function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): HeardCluster {
+function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): DiscoveredCluster {
   const nodes = hints.toSorted((a, b) => a.beacon.id - b.beacon.id);
   const beacons = nodes.map(({ beacon }) => beacon);
   const first = beacons[0]!;
@@ -263,7 +263,7 @@ function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): HeardClu
 }
 
 /** The leader of the highest term that anybody announces. */
-function leaderOf(beacons: readonly Beacon[]): HeardCluster["leader"] {
+function leaderOf(beacons: readonly Beacon[]): DiscoveredCluster["leader"] {
   let best: { readonly id: number; readonly term: number } | null = null;
   for (const { id, state } of beacons) {
     if (state.type !== "leader" && state.type !== "member") continue;

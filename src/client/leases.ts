@@ -18,54 +18,54 @@ import {
   UNKNOWN_OUTCOME,
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
-import { sinceText } from "./failures.ts";
-import type { TimeOptions } from "./options.ts";
+import { withSinceTime } from "./failures.ts";
+import type { CallOptions } from "./options.ts";
 import type { AskOptions, Calls } from "./rpc.ts";
 
-const CALL_TIMEOUT_MS = 2_000;
+const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
 /** Who changes the same name at the same moment is done by then. */
-const AGAIN_MS = 20;
+const CONFLICT_RETRY_DELAY_MS = 20;
 /** Whoever waits for another's token looks at it so often. */
-const WAIT_MS = 1_000;
+const MAX_RELEASE_WAIT_MS = 1_000;
 /** Of the period: how long a question waits for its answer before a copy follows. */
-const COPIES = 100;
+const RENEWAL_ATTEMPTS_PER_TTL = 100;
 
-export interface ClaimOptions extends TimeOptions {
+export interface AcquireOptions extends CallOptions {
   /** 32 hex digits, random, the same in all claims of one process. */
-  readonly process: string;
+  readonly holderId: string;
   /** "ana@lab-07" */
   readonly userHost: string;
   /** T: the name is given to nobody else before its holder was silent for so long; 5,000 to
    *  600,000. Where elections take long the row that comes back has more. */
   readonly ttlMs: number;
   /** Of a new reader: entries up to it are done. Without it those before its first claim are. */
-  readonly position?: LogIndex;
+  readonly offset?: LogIndex;
   /** Waits until that token of another is given up, a second at most. */
-  readonly waitFor?: LogIndex;
+  readonly waitForToken?: LogIndex;
   /** Ends that waiting. */
   readonly signal?: AbortSignal;
 }
 
-export interface Claimed {
-  /** By what is committed: an answer may be old, so ask with `holds` before anything depends on
+export interface AcquireResult {
+  /** By what is committed: an answer may be old, so ask with `renew` before anything depends on
    *  it. */
-  readonly isYours: boolean;
-  readonly row: Lease;
+  readonly acquired: boolean;
+  readonly lease: Lease;
 }
 
-export interface HoldsOptions {
+export interface RenewOptions {
   /** Of the row. */
   readonly ttlMs: number;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
 
-export class LockClient {
+export class LeaseClientBase {
   protected readonly calls: Calls;
   readonly #timeoutMs: number;
 
-  constructor(calls: Calls, timeoutMs = CALL_TIMEOUT_MS) {
+  constructor(calls: Calls, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
     this.calls = calls;
     this.#timeoutMs = timeoutMs;
   }
@@ -75,42 +75,54 @@ export class LockClient {
   }
 
   /** When the time of a call is over that begins now. */
-  protected endMs({ timeoutMs }: TimeOptions = {}): MonotonicMs {
+  protected deadlineMs({ timeoutMs }: CallOptions = {}): MonotonicMs {
     return this.nowMs + (timeoutMs ?? this.#timeoutMs);
   }
 
   /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
    *  the claim may count or come to count: ask again until somebody has the name. */
-  async claim(name: string, kind: LeaseKind, options: ClaimOptions): Promise<Claimed> {
+  async acquire(name: string, kind: LeaseKind, options: AcquireOptions): Promise<AcquireResult> {
     if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
-    const { process, ttlMs, position = null, waitFor, signal } = options;
-    const waitMs = waitFor === undefined ? 0 : WAIT_MS;
-    const endMs = this.endMs(options) + waitMs;
+    const {
+      holderId: process,
+      ttlMs: ttlMs,
+      offset: position = null,
+      waitForToken: waitFor,
+      signal,
+    } = options;
+    const waitMs = waitFor === undefined ? 0 : MAX_RELEASE_WAIT_MS;
+    const deadlineMs = this.deadlineMs(options) + waitMs;
     const holder = { process, userHost: truncateUserHost(options.userHost) };
-    const claim = { type: "acquire", name, kind, holder, ttlMs, offset: position } as const;
+    const acquire = { type: "acquire", name, kind, holder, ttlMs, offset: position } as const;
     const look = { type: "get", name, token: 0 } as const;
-    let question: LeaseRequest =
+    let query: LeaseRequest =
       waitFor === undefined ? look : { type: "wait", name, token: waitFor, waitMs };
-    for (; ; question = look) {
-      const seen = await this.#ask(question, endMs, { signal });
-      let [row] = seen.rows;
+    for (; ; query = look) {
+      const observed = await this.#request(query, deadlineMs, { signal });
+      let [row] = observed.rows;
       checkKind(row, kind);
       if (row === undefined || row.holder === null)
-        [row] = (await this.#ask({ ...claim, afterIndex: seen.commitIndex }, endMs)).rows;
+        [row] = (
+          await this.#request({ ...acquire, afterIndex: observed.commitIndex }, deadlineMs)
+        ).rows;
       // Else somebody's claim or release is not decided yet.
       if (row !== undefined && row.holder !== null)
-        return { isYours: row.holder.process === process && row.done === null, row };
-      await sleep(this.calls.clock, AGAIN_MS);
+        return { acquired: row.holder.process === process && row.done === null, lease: row };
+      await sleep(this.calls.clock, CONFLICT_RETRY_DELAY_MS);
     }
   }
 
   /** Whether that token has the name, as a majority confirms it now. Who is told so may count on it
    *  for less than the period from the moment before this call: ask every tenth of it, and end what
    *  depends on it in time. False: certainly not. Throws when nobody says either in time. */
-  async holds(name: string, token: LogIndex, options: HoldsOptions): Promise<boolean> {
-    const { ttlMs, signal } = options;
-    const pace = { everyMs: ttlMs / COPIES, signal };
-    const { rows } = await this.#ask({ type: "get", name, token }, this.endMs(options), pace);
+  async renew(name: string, token: LogIndex, options: RenewOptions): Promise<boolean> {
+    const { ttlMs: periodMs, signal } = options;
+    const pace = { everyMs: periodMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
+    const { rows } = await this.#request(
+      { type: "get", name, token },
+      this.deadlineMs(options),
+      pace,
+    );
     return isHeldBy(rows[0], token);
   }
 
@@ -118,17 +130,17 @@ export class LockClient {
    *  no more afterwards. */
   async release(name: string, token: LogIndex): Promise<void> {
     // Any answer says that the token has the name no more.
-    await this.#ask({ type: "release", name, token, deletes: false });
+    await this.#request({ type: "release", name, token, deletes: false });
   }
 
   /** Of a reader: the entries up to `position` are done. It never falls. */
-  setPosition(name: string, token: LogIndex, position: LogIndex): Promise<void> {
+  saveOffset(name: string, token: LogIndex, position: LogIndex): Promise<void> {
     const change = { type: "offset", name, token, offset: position } as const;
-    return this.#change(change, (row) => (row.offset ?? 0) >= position);
+    return this.#recordProgress(change, (row) => (row.offset ?? 0) >= position);
   }
 
   /** A job has ended: nobody runs it again while it is among the last 10,000. `exit`: 0 to 255. */
-  done(
+  completeJob(
     name: string,
     token: LogIndex,
     { exit, tookMs }: { readonly exit: number; readonly tookMs: number },
@@ -136,7 +148,7 @@ export class LockClient {
     // The record has room for about 49 days.
     const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
-    return this.#change(change, (row) => row.done !== null);
+    return this.#recordProgress(change, (row) => row.done !== null);
   }
 
   /**
@@ -147,52 +159,58 @@ export class LockClient {
    * @example
    * const position = (await client.lookup("mailer"))?.position;
    */
-  async lookup(name: string, options: TimeOptions = {}): Promise<Lease | undefined> {
+  async lease(name: string, options: CallOptions = {}): Promise<Lease | undefined> {
     if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
-    const { rows } = await this.#ask({ type: "get", name, token: 0 }, this.endMs(options));
+    const { rows } = await this.#request({ type: "get", name, token: 0 }, this.deadlineMs(options));
     return rows[0];
   }
 
   /** Everything that is claimed, and readers that nobody runs. */
-  async names(kind?: LeaseKind): Promise<readonly Lease[]> {
-    const { rows } = await this.#ask({ type: "get", name: null, token: 0 });
+  async leases(kind?: LeaseKind): Promise<readonly Lease[]> {
+    const { rows } = await this.#request({ type: "get", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
 
   /** Forgets a reader that nobody runs with its position, or a job that was begun and did not
    *  end. */
-  async forget(name: string, kind: LeaseKind): Promise<void> {
-    const endMs = this.endMs();
-    const [row] = (await this.#ask({ type: "get", name, token: 0 }, endMs)).rows;
+  async deleteLease(name: string, kind: LeaseKind): Promise<void> {
+    const deadlineMs = this.deadlineMs();
+    const [row] = (await this.#request({ type: "get", name, token: 0 }, deadlineMs)).rows;
     if (row === undefined)
       throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
     checkKind(row, kind);
     const { token } = row;
-    const [left] = (await this.#ask({ type: "release", name, token, deletes: true }, endMs)).rows;
-    if (left?.token !== token) return;
-    throw notDeleted(left);
+    const [remaining] = (
+      await this.#request({ type: "release", name, token, deletes: true }, deadlineMs)
+    ).rows;
+    if (remaining?.token !== token) return;
+    throw notDeletedError(remaining);
   }
 
   /** Again until it is done, as long as the token counts. */
-  async #change(
+  async #recordProgress(
     change: Exclude<LeaseChange, { type: "acquire" }>,
-    isDone: (row: Lease) => boolean,
+    isApplied: (row: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;
-    for (const endMs = this.endMs(); ; await sleep(this.calls.clock, AGAIN_MS)) {
-      const [row] = (await this.#ask(change, endMs)).rows;
-      if (row?.token === token && isDone(row)) return;
+    for (
+      const deadlineMs = this.deadlineMs();
+      ;
+      await sleep(this.calls.clock, CONFLICT_RETRY_DELAY_MS)
+    ) {
+      const [row] = (await this.#request(change, deadlineMs)).rows;
+      if (row?.token === token && isApplied(row)) return;
       if (isHeldBy(row, token)) continue;
       const what = change.type === "done" ? "the result of job" : "the offset of consumer";
       throw new RaftError(
         "LEASE_LOST",
-        `cannot save ${what} "${name}": token ${token} is no longer valid\nCurrently, ${belongsText(name, row)}.`,
+        `cannot save ${what} "${name}": token ${token} is no longer valid\nCurrently, ${formatCurrentHolder(name, row)}.`,
       );
     }
   }
 
-  #ask(ask: LeaseRequest, endMs = this.endMs(), options?: AskOptions) {
-    return this.calls.ask({ type: "names", ask }, "leader", endMs, options);
+  #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: AskOptions) {
+    return this.calls.ask({ type: "names", ask }, "leader", deadlineMs, options);
   }
 }
 
@@ -204,7 +222,7 @@ function checkKind(row: Lease | undefined, kind: LeaseKind): void {
     );
 }
 
-function notDeleted(row: Lease): RaftError {
+function notDeletedError(row: Lease): RaftError {
   const { done, holder, sinceMs } = row;
   const heading = `cannot delete ${formatLease(row)}`;
   if (done !== null)
@@ -214,10 +232,10 @@ function notDeleted(row: Lease): RaftError {
   const [reason, advice] =
     holder === null
       ? ["another client changed it at the same time", "It is safe to retry."]
-      : [sinceText(`it is in use by ${holder.userHost}`, sinceMs), "Stop that process first."];
+      : [withSinceTime(`it is in use by ${holder.userHost}`, sinceMs), "Stop that process first."];
   return new RaftError("LEASE_IN_USE", `${heading}: ${reason}`, { advice });
 }
 
-function belongsText(name: string, row: Lease | undefined): string {
-  return sinceText(formatHolder(name, row), row?.sinceMs ?? null);
+function formatCurrentHolder(name: string, row: Lease | undefined): string {
+  return withSinceTime(formatHolder(name, row), row?.sinceMs ?? null);
 }

@@ -144,7 +144,7 @@ async function openWire(
   const lookAround: DiscoveryOptions = {
     host,
     peers: options.peers ?? [],
-    remembered: options.remembered ?? [],
+    remembered: options.knownAddresses ?? [],
     beacon: null,
     onDiscovered: onHint,
     onAddress: listener.onAddress,

@@ -22,7 +22,7 @@ export interface ClientOptions {
   /** HOST, HOST:PORT or ID=HOST:PORT; [] = discovery only. */
   readonly peers?: readonly string[];
   /** Last good addresses, when known (from a data directory on this machine). */
-  readonly remembered?: readonly Address[];
+  readonly knownAddresses?: readonly Address[];
   /** How long one call may take, ms; default 5,000 for send and 2,000 for the others. */
   readonly timeoutMs?: number;
   readonly loopbackOnly?: boolean;
@@ -32,7 +32,7 @@ export interface ClientOptions {
   readonly userHost?: string;
 }
 
-export interface TimeOptions {
+export interface CallOptions {
   /** How long the call may take, ms. */
   readonly timeoutMs?: number;
 }
@@ -68,7 +68,7 @@ export interface LogOptions {
 export interface FollowOptions extends LogOptions {
   /** Called each time that a question for what is new fails, with the reason, and with null when
    *  one is answered again. */
-  readonly onSilence?: (reason: RaftError | null) => void;
+  readonly onUnavailable?: (reason: RaftError | null) => void;
 }
 
 /** How a call goes on after which a member is joining. */
@@ -76,7 +76,11 @@ export interface JoinOptions {
   /** How long to look on, ms; else until nothing has come of it for a minute. */
   readonly timeoutMs?: number;
   /** Told again and again how far the member is. */
-  readonly onJoining?: (fact: JoiningFact) => void;
+  readonly onProgress?: (fact: JoiningFact) => void;
   /** Ends the looking on: the member becomes a voter all the same. */
   readonly signal?: AbortSignal;
+}
+
+export interface PagesOptions extends FollowOptions {
+  readonly follow?: boolean;
 }

@@ -28,7 +28,7 @@ import { type Connection, isNode, type NodeConnection, type Remote } from "../tr
 import { ClusterBinding, isSuperseded } from "./binding.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
 import { RaftError } from "./errors.ts";
-import { callFailure, changes, type Circumstances } from "./failures.ts";
+import { requestError, isMutating, type FailureContext } from "./failures.ts";
 import { isUnresponsive, FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
 import { Finder, type NodeFilter } from "./leader-tracker.ts";
 import type { ClientWire, ClientEnvironment } from "./network.ts";
@@ -116,7 +116,7 @@ export class Calls {
       const call: Question<R> = new Question(request, target, deadlineMs, (answer) => {
         signal?.removeEventListener("abort", abort);
         if (answer !== null) resolve(answer);
-        else reject(callFailure(call, this.around(call.startedMs)));
+        else reject(requestError(call, this.around(call.startedMs)));
       });
       call.everyMs = everyMs ?? null;
       const abort = (): void => {
@@ -152,7 +152,7 @@ export class Calls {
   }
 
   /** By what a failure now is explained. */
-  around(startedMs: MonotonicMs): Circumstances {
+  around(startedMs: MonotonicMs): FailureContext {
     const nowMs = this.clock.monotonicMs();
     return { finder: this.finder, nowMs, waitedMs: nowMs - startedMs };
   }
@@ -567,7 +567,7 @@ function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
 
 /** Reports whether the call asks the leader for a change, and none of its copies is in flight. */
 function isUnsentWrite({ request, target, open }: Call): boolean {
-  return target === "leader" && open.length === 0 && ("payloads" in request || changes(request));
+  return target === "leader" && open.length === 0 && ("payloads" in request || isMutating(request));
 }
 
 /** That process got it, as far as is known: one that has moved may have, and answers to nowhere. */

@@ -7,7 +7,7 @@ import type { Clock } from "../os/clock.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import { payloadBytes } from "../protocol/record.ts";
 import { RaftError } from "./errors.ts";
-import type { Receipt } from "./types.ts";
+import type { AppendResult } from "./types.ts";
 
 /** What one merged request holds at most; a larger call goes alone. */
 const MERGED_ENTRIES_MAX = 1_000;
@@ -32,7 +32,7 @@ export interface Submission {
   readonly startedMs: MonotonicMs;
   /** Moved to now when the caller gives up. */
   deadlineMs: MonotonicMs;
-  readonly resolve: (receipt: Receipt) => void;
+  readonly resolve: (receipt: AppendResult) => void;
   readonly reject: (error: RaftError) => void;
   settled: boolean;
   /** Called when it is settled: its caller can no longer give up. */

@@ -17,11 +17,11 @@ import { freeMemory } from "../transport/buffer-pool.ts";
 import { toHex } from "../transport/bytes.ts";
 import { type AnswerTo, Call, type Refusal, REFUSALS } from "./call.ts";
 import { RaftError } from "./errors.ts";
-import { notAdded, sendFailure } from "./failures.ts";
+import { notAppendedError, appendError } from "./failures.ts";
 import type { SendOptions } from "./options.ts";
 import type { Calls } from "./rpc.ts";
 import { checkEntries, isAlone, SendQueue, type Submission } from "./send-queue.ts";
-import type { Receipt } from "./types.ts";
+import type { AppendResult } from "./types.ts";
 import { appendRequest, UnknownCalls } from "./unknown-calls.ts";
 
 /** The default timeout of an append, in the library, the command line and the HTTP gateway. */
@@ -63,7 +63,10 @@ export class Session {
 
   /** Adds entries, as one: all of them or none, with consecutive indexes. Calls of one session
    *  enter the log in the order of the calls as long as none of them fails. */
-  send(entries: Entry | readonly Entry[], options: SendOptions = NO_OPTIONS): Promise<Receipt> {
+  send(
+    entries: Entry | readonly Entry[],
+    options: SendOptions = NO_OPTIONS,
+  ): Promise<AppendResult> {
     return new Promise((resolve, reject) => {
       const { calls, timeoutMs } = this.#shared;
       calls.check();
@@ -186,7 +189,7 @@ export class Session {
       const tookMs = nowMs - submission.startedMs;
       if (!submission.settled) {
         this.#settle(submission);
-        submission.resolve({ index, count, term, timeMs, duplicate, holders, tookMs });
+        submission.resolve({ index, count, term, timeMs, duplicate, persistedOn: holders, tookMs });
       }
       index += count;
     }
@@ -281,7 +284,7 @@ export class Session {
     const requestId = request?.idOf(submission) ?? null;
     if (request?.verdict === "unknown" && !isAlone(submission)) this.#pin(request, submission);
     const around = this.#shared.calls.around(submission.startedMs);
-    submission.reject(sendFailure(request, submission, requestId, around));
+    submission.reject(appendError(request, submission, requestId, around));
   }
 
   /** Ensures that a retry under the request ID of `submission` can finish: all earlier sequence
@@ -474,7 +477,7 @@ export class Sessions {
     const { payloads, bytes } = submission;
     const entries = this.#entries + payloads.length;
     if (entries > HELD_ENTRIES_MAX || this.#bytes + bytes > HELD_BYTES_MAX)
-      throw notAdded(
+      throw notAppendedError(
         new RaftError(
           "QUEUE_FULL",
           `this client's send queue is full (${entriesText(this.#entries)} not acknowledged yet)`,

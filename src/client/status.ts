@@ -15,7 +15,7 @@ import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { countEntriesBetween } from "../storage/directory/successor.ts";
 import type { ClusterKey } from "../transport/key.ts";
-import type { ClusterStatus, StatusRow } from "./types.ts";
+import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /** A node's report and what this client measured of it. */
 export interface Heard {
@@ -55,7 +55,7 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
   );
   const context: Context = { heard, leader, reports, aliveMs: aliveMs(heard) };
   // Strangers stand below the members; before founding nobody is one.
-  const isStranger = ({ member }: StatusRow): boolean => member === "none" && members.length > 0;
+  const isStranger = ({ member }: NodeStatus): boolean => member === "none" && members.length > 0;
   const rows = [
     ...members.map((member) => memberRow(member, context)),
     ...founders.map((id) => founderRow(id, context)),
@@ -74,7 +74,7 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
   return {
     cluster: key.cluster,
     auth: key.auth,
-    founded: configuration !== null,
+    bootstrapped: configuration !== null,
     leader: leader?.id ?? null,
     leaderSinceMs: leader?.leaderSinceMs ?? null,
     term: Math.max(0, ...reports.map(({ term }) => term)),
@@ -85,33 +85,33 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
       votersMeant(voting.length, reports) === voting.length,
     voters: voting.length,
     reachableVoters: reachable.length,
-    canLose,
+    failureTolerance: canLose,
     waitingFor: founders.filter((id) =>
       rows.some((row) => row.id === id && row.role === "unheard"),
     ),
     disagreement: said.length > 1 ? said : null,
-    lost: isLost ? renewed.map(({ id }) => id) : [],
-    rows,
+    votersWithoutData: isLost ? renewed.map(({ id }) => id) : [],
+    nodes: rows,
     reports,
   };
 }
 
-function mayVote({ member, role, mute, cutOff }: StatusRow): boolean {
+function mayVote({ member, role, votingDisabledReason: mute, cutOff }: NodeStatus): boolean {
   return member === "voter" && role !== "unreachable" && mute === null && cutOff === null;
 }
 
 /** Returns whether a member counts toward the quorum that must remain after a failure. */
-function isDependable(row: StatusRow): boolean {
+function isDependable(row: NodeStatus): boolean {
   return mayVote(row) && canStore(row) && !row.corrupt;
 }
 
 /** Lists the pairs of these voters in which one has long received nothing from the other. Such a
  *  pair replicates normally, but cannot hold an election together. */
 function brokenLinks(
-  voters: readonly StatusRow[],
+  voters: readonly NodeStatus[],
   reports: readonly NodeReport[],
 ): readonly (readonly [NodeId, NodeId])[] {
-  const silentMs = (from: StatusRow, to: StatusRow): number => {
+  const silentMs = (from: NodeStatus, to: NodeStatus): number => {
     const own = reports.find(({ id, state }) => id === to.id && state === "member");
     const seen = own?.peers.find(({ id, member }) => id === from.id && member);
     const lastContactMs = seen === undefined ? 0 : (seen.lastContactMs ?? Infinity);
@@ -128,7 +128,7 @@ function brokenLinks(
 }
 
 /** Counts the voters that remain if one end of every broken link is left out. */
-function countConnected(voters: readonly StatusRow[], reports: readonly NodeReport[]): number {
+function countConnected(voters: readonly NodeStatus[], reports: readonly NodeReport[]): number {
   let count = voters.length;
   for (let links = brokenLinks(voters, reports); links.length > 0; count -= 1) {
     const ends = [...groupBy(links.flat(), (id) => id).values()];
@@ -139,7 +139,7 @@ function countConnected(voters: readonly StatusRow[], reports: readonly NodeRepo
 }
 
 /** Returns false if a member's disk is full or its replication is stalled. */
-export function canStore({ diskFull, stalledMs }: StatusRow): boolean {
+export function canStore({ diskFull, stalledMs }: NodeStatus): boolean {
   return !diskFull && stalledMs === null;
 }
 
@@ -188,7 +188,7 @@ function newestConfiguration(reports: readonly NodeReport[]): NodeReport["config
   return (committed ?? known[0])?.configuration ?? null;
 }
 
-function memberRow({ id, incarnation, role }: Member, context: Context): StatusRow {
+function memberRow({ id, incarnation, role }: Member, context: Context): NodeStatus {
   const isOwn = ({ report }: Heard) => report.id === id && report.incarnation === incarnation;
   const own = context.heard.find(isOwn);
   return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
@@ -196,9 +196,9 @@ function memberRow({ id, incarnation, role }: Member, context: Context): StatusR
 
 function reachableRow(
   { report, rttMs }: Heard,
-  member: StatusRow["member"],
+  member: NodeStatus["member"],
   { leader, reports, aliveMs: withinMs }: Context,
-): StatusRow {
+): NodeStatus {
   const seen = leader?.peers.find(
     ({ id, incarnation }) => id === report.id && incarnation === report.incarnation,
   );
@@ -210,15 +210,24 @@ function reachableRow(
   const cutOff = isMember && leader !== null && isCutOff(report, leader, withinMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
   const { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir } = report;
-  const own = { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir };
+  const own = {
+    address,
+    uptimeMs,
+    version,
+    votingDisabledReason: mute,
+    lostData,
+    networkDisk,
+    disk,
+    dataDir,
+  };
   return {
     ...emptyRow(report.id, member, role),
     ...own,
     ...(founded && { term, lastIndex, commitIndex, firstIndex }),
     lag: leads || leader === null || !isMember ? null : lagOf(leader, commitIndex),
     lastContactMs: leads ? null : (seen?.lastContactMs ?? null),
-    lastHeardWallMs: seen?.lastHeardWallMs ?? null,
-    there: true,
+    lastContactWallMs: seen?.lastHeardWallMs ?? null,
+    reachable: true,
     cutOff: cutOff ? hearersOf(report.id, reports) : null,
     rttMs: leads ? null : (seen?.rttMs ?? rttMs),
     fsyncMs: report.syncMs,
@@ -234,14 +243,15 @@ function healthOf(
   { id, health, mute, uptimeMs }: NodeReport,
   leader: NodeReport | null,
   withinMs: number,
-): Pick<StatusRow, "stalledMs" | "corrupt" | "mute"> {
+): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
   const seenMs = leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
   // The leader also counts the time before the member was restarted.
   const stalledMs = Math.max(Math.min(seenMs, uptimeMs), health?.writePendingMs ?? 0);
   return {
     stalledMs: stalledMs < Math.max(STALLED_MS, withinMs) ? null : Math.round(stalledMs),
     corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
-    mute: mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED : null),
+    votingDisabledReason:
+      mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED : null),
   };
 }
 
@@ -274,9 +284,9 @@ function hearersOf(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
  *  other. */
 function unreachableRow(
   id: NodeId,
-  member: StatusRow["member"],
+  member: NodeStatus["member"],
   { reports, leader, aliveMs: withinMs }: Context,
-): StatusRow {
+): NodeStatus {
   const latest = lastSeen(id, reports);
   const seen = lastSeen(id, leader === null ? reports : [leader]) ?? latest;
   // 0: this leader has never heard from it.
@@ -289,8 +299,8 @@ function unreachableRow(
     commitIndex: lastIndex,
     lag: leader === null || lastIndex === null ? null : lagOf(leader, lastIndex),
     lastContactMs: latest?.lastContactMs ?? null,
-    lastHeardWallMs: latest?.lastHeardWallMs ?? null,
-    there: !stopped && (seen?.lastContactMs ?? Infinity) < withinMs,
+    lastContactWallMs: latest?.lastHeardWallMs ?? null,
+    reachable: !stopped && (seen?.lastContactMs ?? Infinity) < withinMs,
     stopped,
     successor: seen?.successor ?? latest?.successor,
     dataDir: seen?.dataDir ?? latest?.dataDir ?? null,
@@ -299,7 +309,7 @@ function unreachableRow(
   };
 }
 
-function founderRow(id: NodeId, context: Context): StatusRow {
+function founderRow(id: NodeId, context: Context): NodeStatus {
   const own = context.heard.find(({ report }) => report.id === id);
   const seen = lastSeen(id, context.reports);
   if (own !== undefined)
@@ -311,7 +321,7 @@ function founderRow(id: NodeId, context: Context): StatusRow {
   if (seen === null || seen.lastContactMs === null) return emptyRow(id, "none", "unheard");
   const there = seen.lastContactMs < CONTACT_MS;
   const role = there ? "waiting" : "unreachable";
-  return { ...unreachableRow(id, "none", context), there, role };
+  return { ...unreachableRow(id, "none", context), reachable: there, role };
 }
 
 /** Strangers that only the leader hears, and heard lately; also one under a member's id. */
@@ -334,10 +344,10 @@ function unheardStrangers(
   });
 }
 
-function strangerRow(peer: PeerReport): StatusRow {
+function strangerRow(peer: PeerReport): NodeStatus {
   return {
     ...emptyRow(peer.id, "none", "outside"),
-    there: true,
+    reachable: true,
     dataDir: peer.dataDir,
     lastContactMs: peer.lastContactMs,
     rttMs: peer.rttMs,
@@ -357,9 +367,9 @@ function lastSeen(id: NodeId, reports: readonly NodeReport[]): PeerReport | null
 
 export function emptyRow(
   id: NodeId,
-  member: StatusRow["member"],
-  role: StatusRow["role"],
-): StatusRow {
+  member: NodeStatus["member"],
+  role: NodeStatus["role"],
+): NodeStatus {
   return {
     id,
     member,
@@ -369,8 +379,8 @@ export function emptyRow(
     commitIndex: null,
     lag: null,
     lastContactMs: null,
-    lastHeardWallMs: null,
-    there: false,
+    lastContactWallMs: null,
+    reachable: false,
     cutOff: null,
     stopped: false,
     rttMs: null,
@@ -381,7 +391,7 @@ export function emptyRow(
     uptimeMs: null,
     version: null,
     firstIndex: null,
-    mute: null,
+    votingDisabledReason: null,
     lostData: false,
     networkDisk: false,
     diskFull: false,
@@ -444,7 +454,7 @@ export function statusFacts(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): readonly Fact[] {
-  const { founded, rows, disagreement, waitingFor } = status;
+  const { bootstrapped: founded, nodes: rows, disagreement, waitingFor } = status;
   if (!founded) {
     const outside = rows.filter(({ role }) => role === "outside").map(({ id }) => id);
     const founders = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
@@ -475,18 +485,18 @@ export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId 
 }
 
 /** There is a leader, but without those whose disks are full it has no majority. */
-export function lacksRoom({ leader, rows, voters }: ClusterStatus): boolean {
-  const there = rows.filter((row) => row.member === "voter" && row.there);
+export function lacksRoom({ leader, nodes: rows, voters }: ClusterStatus): boolean {
+  const there = rows.filter((row) => row.member === "voter" && row.reachable);
   const withRoom = there.filter(({ diskFull }) => !diskFull).length;
   return leader !== null && there.length >= majorityOf(voters) && withRoom < majorityOf(voters);
 }
 
 /** Explains why a member is stalled or corrupt, unless another fact already does. */
 function storageFacts(
-  row: StatusRow,
-  { leader, reports, rows, voters }: ClusterStatus,
+  row: NodeStatus,
+  { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): readonly Fact[] {
-  const { id, stalledMs, diskFull, cutOff, mute } = row;
+  const { id, stalledMs, diskFull, cutOff, votingDisabledReason: mute } = row;
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
   const own = healthOfNode(id);
@@ -518,8 +528,8 @@ function storageFacts(
  *  remedy can be carried out and the member's data may be needed. The same holds if too few other
  *  members vote, because an election would then leave the cluster without a leader. */
 function voteRemedy(
-  { id, mute }: StatusRow,
-  { leader, reports, rows, voters }: ClusterStatus,
+  { id, votingDisabledReason: mute }: NodeStatus,
+  { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
   const health = reports.find((report) => report.id === id && report.mute !== null)?.health;
   if (leader === null || mute === SUPERSEDED || health === undefined) return {};
@@ -528,7 +538,7 @@ function voteRemedy(
 }
 
 /** Members without room on their disks; or, while all have some, the one that is full first. */
-export function diskFacts({ rows }: ClusterStatus): readonly Fact[] {
+export function diskFacts({ nodes: rows }: ClusterStatus): readonly Fact[] {
   const members = rows.filter(({ member }) => member !== "none");
   const uses = members.flatMap((row) => {
     return row.disk === null ? [] : { ...row.disk, peer: nameOf(row), isFull: row.diskFull };
@@ -543,17 +553,17 @@ function troubles({ reports }: ClusterStatus): readonly Fact[] {
   return [...said].map(([text, id]) => ({ type: "trouble", id, text }));
 }
 
-export function nameOf({ id, host, address, dataDir }: StatusRow): PeerName {
+export function nameOf({ id, host, address, dataDir }: NodeStatus): PeerName {
   return { id, userHost: host, address, dataDir };
 }
 
 function rowFacts(
-  row: StatusRow,
+  row: NodeStatus,
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string>,
 ): readonly Fact[] {
-  const { rows, lost, leader, reports } = status;
-  const { id, member, role, mute, lostData, cutOff } = row;
+  const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
+  const { id, member, role, votingDisabledReason: mute, lostData, cutOff } = row;
   const peer = nameOf(row);
   if (member !== "none" && role === "unreachable") {
     // Whoever waits under its id says what to do.
@@ -562,7 +572,7 @@ function rowFacts(
       const { clusterId: successor, userHost, dataDir } = row.successor;
       return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
     }
-    const { stopped, lastHeardWallMs: sinceMs, lastContactMs } = row;
+    const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
     const silence = { sinceMs, silentMs: lastContactMs ?? 0, stopped };
     return [{ type: "silent", peer, ...silence, suspended: suspended.get(id) ?? null, left: null }];
   }
@@ -604,7 +614,7 @@ export function joiningFact(
 /** It belongs to another cluster, such as the one on whose log this one was founded: it says itself
  *  what to do. */
 function isForeign(
-  { id }: StatusRow,
+  { id }: NodeStatus,
   leader: NodeId | null,
   reports: readonly NodeReport[],
 ): boolean {
@@ -613,18 +623,22 @@ function isForeign(
   return own !== null && theirs !== null && own !== theirs;
 }
 
-function strangerFact(row: StatusRow, rows: readonly StatusRow[]): Fact {
+function strangerFact(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
   const { id } = row;
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
-  if (own?.there === true) return { type: "second node", peer: nameOf(row) };
+  if (own?.reachable === true) return { type: "second node", peer: nameOf(row) };
   if (own !== undefined) return { type: "fenced", id, foundedMs: null };
   const ids = members.map((other) => other.id);
   return { type: "outside", id, members: ids };
 }
 
 /** Too few voters still have their data: what would help, and who holds most of the rest. */
-function dataGone({ lost, voters, rows }: ClusterStatus): readonly Fact[] {
+function dataGone({
+  votersWithoutData: lost,
+  voters,
+  nodes: rows,
+}: ClusterStatus): readonly Fact[] {
   if (lost.length === 0) return [];
   // They have a term: members' logs are there.
   const copies = rows.filter(({ member, id, term }) => {

@@ -9,7 +9,7 @@ import type { LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
-export interface Receipt {
+export interface AppendResult {
   /** Index of the first entry. */
   readonly index: LogIndex;
   readonly count: number;
@@ -18,7 +18,7 @@ export interface Receipt {
   /** It was there already: an earlier copy of this request had arrived. */
   readonly duplicate: boolean;
   /** On the disks of these nodes when it was acknowledged. */
-  readonly holders: readonly NodeId[];
+  readonly persistedOn: readonly NodeId[];
   /** From the call to the answer, ms. */
   readonly tookMs: number;
 }
@@ -56,8 +56,8 @@ export interface LogPage {
 }
 
 /** What a cluster keeps of its log. */
-export interface KeptLog {
-  readonly rule: RetentionPolicy;
+export interface RetentionInfo {
+  readonly policy: RetentionPolicy;
   /** Entries before it were let go: whoever asks for them is refused (exit code 8). */
   readonly firstIndex: LogIndex;
   /** The last one that is committed. */
@@ -69,7 +69,7 @@ export interface KeptLog {
 }
 
 /** One row of `raft status`. */
-export interface StatusRow {
+export interface NodeStatus {
   readonly id: NodeId;
   readonly member: Member["role"] | "none";
   /** unheard: a founder that was never met. */
@@ -87,10 +87,10 @@ export interface StatusRow {
   readonly commitIndex: LogIndex | null;
   readonly lag: number | null;
   readonly lastContactMs: number | null;
-  readonly lastHeardWallMs: WallMs | null;
+  readonly lastContactWallMs: WallMs | null;
   /** It answers, or another node heard it within several of the cluster's heartbeats: a voter that
    *  is there counts for a majority, even if this client cannot reach it. */
-  readonly there: boolean;
+  readonly reachable: boolean;
   /** It answers, and nothing gets through between it and the leader, in one direction at least: who
    *  hears it all the same. Null: that is not so. */
   readonly cutOff: readonly NodeId[] | null;
@@ -106,7 +106,7 @@ export interface StatusRow {
   readonly uptimeMs: number | null;
   readonly version: string | null;
   readonly firstIndex: LogIndex | null;
-  readonly mute: string | null;
+  readonly votingDisabledReason: string | null;
   /** Its disk lost what it had acknowledged: it must be wiped and replaced. */
   readonly lostData: boolean;
   readonly networkDisk: boolean;
@@ -129,7 +129,7 @@ export interface StatusRow {
 export interface ClusterStatus {
   readonly cluster: string;
   readonly auth: "open" | "key";
-  readonly founded: boolean;
+  readonly bootstrapped: boolean;
   readonly leader: NodeId | null;
   readonly leaderSinceMs: number | null;
   readonly term: Term;
@@ -140,25 +140,25 @@ export interface ClusterStatus {
   readonly reachableVoters: number;
   /** The number of voters that may fail without loss of quorum. Only voters that meet the
    *  conditions of `healthy` count toward the quorum. */
-  readonly canLose: number;
+  readonly failureTolerance: number;
   /** Founders not yet met, before founding. */
   readonly waitingFor: readonly NodeId[];
   /** Before founding: who was told to found with whom; null when they agree. */
   readonly disagreement: readonly FoundersSaid[] | null;
   /** Voters whose processes came back without their data, where the others are no majority. */
-  readonly lost: readonly NodeId[];
-  readonly rows: readonly StatusRow[];
+  readonly votersWithoutData: readonly NodeId[];
+  readonly nodes: readonly NodeStatus[];
   readonly reports: readonly NodeReport[];
 }
 
-export interface LeaderAnswer {
+export interface LeaderInfo {
   readonly id: NodeId;
   readonly address: Address | null;
   readonly term: Term;
 }
 
 /** A cluster heard on this network, for `raft clusters` and for errors. */
-export interface HeardCluster {
+export interface DiscoveredCluster {
   readonly cluster: string;
   /** The cluster ID (32 hex digits), or null before bootstrap. */
   readonly clusterId: string | null;
@@ -176,14 +176,14 @@ export interface HeardCluster {
   }[];
 }
 
-export interface NobodyAnswers {
+export interface UnreachableDetails {
   readonly cluster: string;
   /** Whoever asked could start a node with the key in use. */
   readonly hasNodeKey: boolean;
   readonly interfaces: readonly string[];
-  readonly ways: readonly string[];
+  readonly methods: readonly string[];
   readonly seconds: number;
-  readonly heard: readonly HeardCluster[];
+  readonly discovered: readonly DiscoveredCluster[];
   /** What was in the way: a firewall, another key, a typed host that has no address. */
-  readonly facts: readonly Fact[];
+  readonly diagnostics: readonly Fact[];
 }

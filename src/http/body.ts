@@ -5,7 +5,7 @@
 
 import { MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
-import { textOf } from "../client/json.ts";
+import { decodeUtf8 } from "../client/json.ts";
 import { checkEntries } from "../client/send-queue.ts";
 import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./limits.ts";
 import { Problem } from "./problem.ts";
@@ -88,7 +88,7 @@ function checkHeaders(headers: Headers): void {
 function checkCharset(contentType: string, body: Uint8Array): void {
   const charset = /;\s*charset\s*=\s*"?([^";,\s]+)/.exec(contentType)?.[1] ?? "utf-8";
   if (charset === "utf-8" || charset === "utf8" || charset === "binary") return;
-  if (decodeAs(charset, body) === textOf(body)) return;
+  if (decodeAs(charset, body) === decodeUtf8(body)) return;
   throw new Problem(
     415,
     `Nothing was appended, because the body uses the charset "${charset}", but readers decode entries as UTF-8. Convert the body to UTF-8, or send 'Content-Type: application/octet-stream' to store the bytes unchanged.`,

@@ -181,7 +181,7 @@ export class Following {
     try {
       // The last entry tells where the log ends now.
       const options = { last: 1, all: true, signal, onSilence };
-      for await (const page of this.#client.pages(options, true)) {
+      for await (const page of this.#client.pages({ ...options, follow: true })) {
         if (signal.aborted) return;
         const all = page.entries();
         const entries = all.filter(({ kind }) => kind === "entry");

@@ -195,7 +195,7 @@ function sendEntries(cluster: Cluster, entries: number, say: Say): Sending {
     const text = `entry ${number}`;
     say(`client sends "${text}"`, true);
     try {
-      const { index, term, holders, tookMs } = await client.send(text);
+      const { index, term, persistedOn: holders, tookMs } = await client.send(text);
       acknowledged.set(index, text);
       const where = `index ${index}, term ${term}, stored on ${disksOf(holders)}`;
       say(

@@ -60,7 +60,7 @@ export function runConsumer(
       }
     }
     for (;;) {
-      const { row: lease } = await supervisor.acquire(name, request);
+      const { lease } = await supervisor.acquire(name, request);
       const startOffset = Math.max(lease.offset ?? 0, from === null ? 0 : from - 1);
       onEvent({ type: "consumer started", lease, nextIndex: startOffset + 1 });
       const heldLease = new HeldLease(supervisor, lease);
@@ -100,17 +100,17 @@ export async function moveConsumer(
   from: LogIndex,
 ): Promise<MoveConsumerResult> {
   // Check for the consumer first, because acquiring its lease would create it.
-  const consumers = (await client.names("consumer")).map((lease) => lease.name);
+  const consumers = (await client.leases("consumer")).map((lease) => lease.name);
   if (!consumers.includes(name)) return { type: "not found", consumers };
   const options = {
-    process: randomId(systemEntropy),
+    holderId: randomId(systemEntropy),
     userHost: userAtHost(),
     ttlMs: DEFAULT_TTL_MS,
   };
-  const { isYours, row: lease } = await client.claim(name, "consumer", options);
+  const { acquired: isYours, lease } = await client.acquire(name, "consumer", options);
   const nextIndex = (lease.offset ?? 0) + 1;
   try {
-    if (nextIndex < from) await client.setPosition(name, lease.token, from - 1);
+    if (nextIndex < from) await client.saveOffset(name, lease.token, from - 1);
     return { type: "moved", nextIndex: Math.max(nextIndex, from) };
   } finally {
     if (isYours) await client.release(name, lease.token);
@@ -124,7 +124,7 @@ export async function moveConsumer(
  * @throws {RaftError} If the entry has been trimmed.
  */
 async function checkStartIndex(client: LeaseClient, name: string, from: LogIndex): Promise<void> {
-  if ((await client.lookup(name)) !== undefined) return;
+  if ((await client.lease(name)) !== undefined) return;
   const pages = client.pages({ from, to: from });
   await pages.next();
   await pages.return();
@@ -168,7 +168,7 @@ class ConsumerLoop {
       if (offset === null) return;
       const { name, token } = this.#lease;
       await this.#dependencies.client
-        .setPosition(name, token, offset)
+        .saveOffset(name, token, offset)
         .then(() => this.#tracker.markSaved(offset))
         .catch(ignoreRaftError);
     });
@@ -180,7 +180,7 @@ class ConsumerLoop {
     const { client, onUnavailable } = this.#dependencies;
     const from = this.offset + 1;
     const options = { from, all: true, signal: this.#stopping, onSilence: onUnavailable };
-    for await (const page of client.pages(options, true))
+    for await (const page of client.pages({ ...options, follow: true }))
       for (const entry of page.entries()) {
         if (entry.kind !== "entry") this.#tracker.skipTo(entry.index);
         else if (!(await this.#processEntry(entry))) return;
@@ -226,7 +226,7 @@ class ConsumerLoop {
   async #maybeAdoptMovedOffset(index: LogIndex): Promise<boolean> {
     const { client, onEvent } = this.#dependencies;
     const { name } = this.#lease;
-    const savedOffset = (await client.lookup(name).catch(ignoreRaftError))?.offset ?? 0;
+    const savedOffset = (await client.lease(name).catch(ignoreRaftError))?.offset ?? 0;
     if (savedOffset < index) return false;
     this.#tracker.skipTo(savedOffset);
     this.#tracker.markSaved(savedOffset);

@@ -68,7 +68,7 @@ export class HeldLease {
     while (!this.ended.aborted) {
       const sentMs = sinceBootMs();
       try {
-        if (await client.holds(name, token, options)) {
+        if (await client.renew(name, token, options)) {
           this.#renewalSentMs = sentMs;
           this.#runningCommand?.recordRenewal(sentMs);
         } else this.#handleLoss();

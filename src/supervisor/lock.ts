@@ -32,7 +32,7 @@ export function runWithLock(
   const request = { kind: "lock", ttlMs, shouldWait, retryTimeoutMs } as const;
   return supervisor.untilInterrupted(async () => {
     for (;;) {
-      const { isYours, row: lease } = await supervisor.acquire(name, request);
+      const { acquired: isYours, lease } = await supervisor.acquire(name, request);
       if (!isYours) return { type: "lock busy", lease };
       onEvent({ type: "lock acquired", lease });
       const heldLease = new HeldLease(supervisor, lease);

@@ -19,7 +19,7 @@ const LEADER_WAIT_TIMEOUT_MS = 600_000;
 export function runOnce(supervisor: Supervisor, key: string): Promise<SupervisorOutcome> {
   const { client, clock, onEvent } = supervisor.dependencies;
   return supervisor.untilInterrupted(async () => {
-    const { isYours, row: lease } = await supervisor.acquire(key, {
+    const { acquired: isYours, lease } = await supervisor.acquire(key, {
       kind: "once",
       ttlMs: DEFAULT_TTL_MS,
       shouldWait: false,
@@ -43,7 +43,10 @@ export function runOnce(supervisor: Supervisor, key: string): Promise<Supervisor
     // If the watchdog died, the job stays listed as unfinished, because its exit code is unknown.
     if (isLost) return { type: "job outcome unknown", key };
     const completion = { exit: exitCode, tookMs: clock.monotonicMs() - startMs };
-    await supervisor.retry(() => client.done(key, lease.token, completion), LEADER_WAIT_TIMEOUT_MS);
+    await supervisor.retry(
+      () => client.completeJob(key, lease.token, completion),
+      LEADER_WAIT_TIMEOUT_MS,
+    );
     return { type: "exited", exitCode };
   });
 }

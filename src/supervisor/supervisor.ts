@@ -7,7 +7,7 @@ import { constants } from "node:os";
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError, isClusterReplaced } from "../client/errors.ts";
-import type { Claimed, ClaimOptions } from "../client/leases.ts";
+import type { AcquireResult, AcquireOptions } from "../client/leases.ts";
 import { type Clock, randomId, sleep, systemEntropy } from "../os/clock.ts";
 import type { LeaseKind } from "../protocol/leases.ts";
 import { ignoreRaftError, isNameConflict, isTransient } from "./client-errors.ts";
@@ -32,7 +32,15 @@ const CONFLICT_GRACE_MS = 30_000;
 /** The client methods that the supervisor calls. */
 export type LeaseClient = Pick<
   RaftClient,
-  "claim" | "done" | "forget" | "holds" | "lookup" | "names" | "pages" | "release" | "setPosition"
+  | "acquire"
+  | "completeJob"
+  | "deleteLease"
+  | "renew"
+  | "lease"
+  | "leases"
+  | "pages"
+  | "release"
+  | "saveOffset"
 >;
 
 /** The supervisor's access to the cluster, the clocks and the command. Tests supply fakes. */
@@ -123,35 +131,35 @@ export class Supervisor {
    *
    * @throws {RaftError} If the cluster rejects the request or stays unavailable for too long.
    */
-  async acquire(name: string, request: LeaseRequest): Promise<Claimed> {
+  async acquire(name: string, request: LeaseRequest): Promise<AcquireResult> {
     const { client, userHost, onEvent } = this.dependencies;
     const { kind, ttlMs, offset, shouldWait, retryTimeoutMs } = request;
     this.#isConsumer = kind === "consumer";
     // The cluster recognizes a retry by this ID, even if the first response was lost. Each
     // acquisition has a new ID, so that it cannot get back a fencing token that was given up.
     const holderId = randomId(systemEntropy);
-    const options: ClaimOptions = {
-      process: holderId,
+    const options: AcquireOptions = {
+      holderId,
       userHost,
       ttlMs,
-      ...(offset !== undefined && { position: offset }),
+      ...(offset !== undefined && { offset }),
     };
     // `lock --no-wait` exits without undoing anything, because its lock expires after the TTL.
     const needsUndo = shouldWait || kind === "once";
     const undo = needsUndo ? () => this.undoAcquire(name, kind, holderId) : null;
-    let waitOptions: Partial<ClaimOptions> = {};
+    let waitOptions: Partial<AcquireOptions> = {};
     for (;;) {
-      const result: Claimed = await this.retry(
-        () => client.claim(name, kind, { ...options, ...waitOptions }),
+      const result: AcquireResult = await this.retry(
+        () => client.acquire(name, kind, { ...options, ...waitOptions }),
         retryTimeoutMs,
         undo,
       );
-      if (result.isYours || !shouldWait) return result;
-      const { row: lease } = result;
-      if (lease.token !== waitOptions.waitFor) onEvent({ type: "waiting", lease });
+      if (result.acquired || !shouldWait) return result;
+      const { lease } = result;
+      if (lease.token !== waitOptions.waitForToken) onEvent({ type: "waiting", lease });
       if (offset !== undefined && offset > (lease.offset ?? 0))
-        await client.setPosition(name, lease.token, offset).catch(ignoreRaftError);
-      waitOptions = { waitFor: lease.token, signal: this.stopping };
+        await client.saveOffset(name, lease.token, offset).catch(ignoreRaftError);
+      waitOptions = { waitForToken: lease.token, signal: this.stopping };
     }
   }
 
@@ -200,12 +208,12 @@ export class Supervisor {
     const { client, clock } = this.dependencies;
     const deadlineMs = clock.monotonicMs() + UNDO_TIMEOUT_MS;
     for (; clock.monotonicMs() < deadlineMs; await sleep(clock, UNDO_POLL_INTERVAL_MS)) {
-      const leases = await client.names(kind).catch(ignoreRaftError);
+      const leases = await client.leases(kind).catch(ignoreRaftError);
       const lease = leases?.find((other) => other.name === name && other.holder !== null);
       if (lease === undefined) continue;
       if (lease.holder?.process !== holderId) return;
       const request =
-        kind === "once" ? client.forget(name, kind) : client.release(name, lease.token);
+        kind === "once" ? client.deleteLease(name, kind) : client.release(name, lease.token);
       if (await request.then(() => true, ignoreRaftError)) return;
     }
   }

@@ -5,9 +5,9 @@ import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
 import { randomId, systemEntropy } from "../../src/os/clock.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
-import { median } from "../support/quantile.ts";
-import { cluster, Flow, sleep, until, type World } from "../support/e2e/cluster-fixture.ts";
 import { beaconAt, Ear, flood, Relay } from "../support/e2e/attacker.ts";
+import { cluster, Flow, sleep, until, type World } from "../support/e2e/cluster-fixture.ts";
+import { median } from "../support/quantile.ts";
 
 /** A machine that is busy otherwise may spoil one of them. */
 const ROUNDS = 3;
@@ -26,7 +26,7 @@ async function victims(): Promise<{
 }> {
   const made = await cluster(3, "--election-timeout", "2s");
   const client = await made.client();
-  const { rows, leader } = await client.status();
+  const { nodes: rows, leader } = await client.status();
   const inOrder = rows.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
   const [first = 0, second = 0, ...others] = inOrder.map(({ address }) => address?.port ?? 0);
   return { made, client, ports: [first, second, ...others] };

@@ -107,21 +107,21 @@ it("founds a new cluster that goes on far behind the old one, and lets others in
 it("begun after entries have gone knows where readers are, who has a lock, and what is done", async () => {
   const made = await cluster(1);
   const client = await made.client();
-  const wish = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
+  const wish = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
   const claim = async (name: string, kind: LeaseKind = "consumer") =>
-    (await client.claim(name, kind, wish)).row.token;
+    (await client.acquire(name, kind, wish)).lease.token;
   const [runs, rests, back] = [await claim("runs"), await claim("rests"), await claim("back")];
   await claim("vip", "lock");
-  await client.done("job", await claim("job", "once"), { exit: 0, tookMs: 1 });
+  await client.completeJob("job", await claim("job", "once"), { exit: 0, tookMs: 1 });
   await client.release("rests", rests);
   await client.release("back", back);
   const { index } = await client.send("stays");
   await made.must(["trim", "--before", String(index), "--yes"]);
-  await client.setPosition("runs", runs, index);
+  await client.saveOffset("runs", runs, index);
   // Its claim is in the backup, and does not say how far behind it is.
   await claim("back");
   const known = async (by: typeof client) =>
-    new Set((await by.names()).map((row) => ({ ...row, live: null })));
+    new Set((await by.leases()).map((row) => ({ ...row, live: null })));
   const before = await known(client);
   const directory = join(made.directory, "backup");
   expect(await made.must(["backup", directory])).toMatch(`entries ${index} to `);

@@ -44,21 +44,21 @@ it("keeps similar lock names and request IDs apart, also after a restart", async
   const claimant = { userHost: "ana@lab-07", ttlMs: 600_000 };
   for (const [at, name] of SIMILAR_NAMES.entries()) {
     const process = at.toString(16).padStart(32, "a");
-    expect(await client.claim(name, "lock", { ...claimant, process })).toMatchObject({
-      isYours: true,
-      row: { name },
+    expect(await client.acquire(name, "lock", { ...claimant, holderId: process })).toMatchObject({
+      acquired: true,
+      lease: { name },
     });
     expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
   }
-  const tooLong = client.claim(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
+  const tooLong = client.acquire(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
     ...claimant,
-    process: "b".repeat(32),
+    holderId: "b".repeat(32),
   });
   await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
   await made.node(1).kill();
   await made.again(1).ready();
-  const names = (await client.names("lock")).map(({ name }) => name);
+  const names = (await client.leases("lock")).map(({ name }) => name);
   expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
   for (const requestId of SIMILAR_NAMES)
     expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });
@@ -69,8 +69,8 @@ it("tells readers that need the whole log that its start has been trimmed", asyn
   const client = await made.client({ timeoutMs });
   await client.send("trimmed");
   const { index } = await client.send("kept");
-  await client.keepFrom(index);
-  await until("the log is trimmed", async () => (await client.kept()).firstIndex === index);
+  await client.trim(index);
+  await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
 
   await expect(client.follow().next()).rejects.toMatchObject({
     code: "TRIMMED",
@@ -80,7 +80,7 @@ it("tells readers that need the whole log that its start has been trimmed", asyn
   expect(await made.must(["log", "--raw"])).toBe("kept\n");
   await refused(made, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
   await refused(made, ["consume", "index", "--from", "1", "--", "cat"], 8, `--from ${index}`);
-  expect(await client.names("consumer")).toEqual([]);
+  expect(await client.leases("consumer")).toEqual([]);
 
   // A consumer that is past the trimmed entries can be restarted with its original command line.
   for (const from of [index, 1]) {

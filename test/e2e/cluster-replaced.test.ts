@@ -98,13 +98,13 @@ it("binds a client that connected before bootstrap, and keeps it out of a recove
   const made = world();
   made.up(1, "--size", "2");
   const client = await made.client({ timeoutMs: 20_000 });
-  expect((await client.status()).founded).toBe(false);
+  expect((await client.status()).bootstrapped).toBe(false);
   expect(client.clusterId).toBeNull();
   made.up(2, "--size", "2");
   await client.send("before");
   const { clusterId } = client;
   expect((await client.status()).reports.map((report) => report.clusterId)).toContain(clusterId);
-  expect(client.founding?.founders).toHaveLength(2);
+  expect(client.bootstrapRecord?.founders).toHaveLength(2);
 
   await made.node(2).kill();
   await made.must(["wipe", "2", "--yes"]);
@@ -124,8 +124,8 @@ it("counts no entries in the index gap of a restored cluster", async () => {
   const backup = join(made.directory, "backup");
   await made.must(["send", "one", "two"]);
   const client = await made.client({ timeoutMs: 20_000 });
-  const claimant = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-  const { row } = await client.claim("mailer", "consumer", { ...claimant, position: 2 });
+  const claimant = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+  const { lease: row } = await client.acquire("mailer", "consumer", { ...claimant, offset: 2 });
   await client.release("mailer", row.token);
   await made.must(["backup", backup]);
   await made.node(1).stop();

@@ -23,7 +23,7 @@ describe.skipIf(process.platform === "win32")("raft consume --from", () => {
     expect(consumer.stdoutLines).toEqual(["a", "c"]);
 
     made.start([...from(5), "--", ...COMMAND]);
-    await until("it is moved", async () => (await client.lookup("mailer"))?.offset === index + 4);
+    await until("it is moved", async () => (await client.lease("mailer"))?.offset === index + 4);
     finish("c");
     await consumer.waitForLine(/^[d-f]$/);
     expect(consumer.stdoutLines).toEqual(["a", "c", "f"]);

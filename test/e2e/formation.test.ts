@@ -4,8 +4,8 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
-import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
 import { refused, sleep, until, world } from "../support/e2e/cluster-fixture.ts";
+import { golden, goldenLines } from "../support/e2e/normalize-output.ts";
 
 describe("a cluster on one machine", () => {
   it("is found by --peers where no multicast is heard", async () => {
@@ -112,13 +112,13 @@ describe("the members", () => {
     // It becomes a voter whatever becomes of the terminal that asked.
     const asking = made.start(["members", "add", "17"]);
     await until("it is let in", async () => {
-      const { rows } = await client.status();
+      const { nodes: rows } = await client.status();
       return rows.some(({ id, member }) => id === 17 && member !== "none");
     });
     await asking.kill();
     await stranger.waitForLine(/this node is now a voter/);
     expect(await made.must(["members", "add", "17"])).toMatch(/^ *17 +follower/m);
-    expect(await client.status()).toMatchObject({ voters: 4, canLose: 1 });
+    expect(await client.status()).toMatchObject({ voters: 4, failureTolerance: 1 });
     for (const id of [1, 2, 3])
       expect(made.node(id).lines.join("\n")).not.toMatch(/node 17 has not responded/);
     const before = stranger.lines.length;

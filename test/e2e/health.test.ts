@@ -37,7 +37,7 @@ describe("a corrupt segment header", () => {
     const client = await made.client({ timeoutMs: 30_000 });
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));
     const { index } = await client.send("last");
-    await client.keepFrom(index);
+    await client.trim(index);
     const oldest = join(made.dataOf(1), "0000000001.log");
     await until("node 3 needs a snapshot", () => !existsSync(oldest));
     corruptFirstHeader(made, 1);
@@ -93,7 +93,7 @@ describe("raft retention", () => {
     expect(await offline("trimmed")).toEqual(["second", "third"]);
 
     const rule = { bytes: null, ageMs: 3_600 };
-    const hasExpired = async () => (await client.keep(rule, { isTrial: true })) > index + 2;
+    const hasExpired = async () => (await client.setRetention(rule, { dryRun: true })) > index + 2;
     await until("the entries expire", hasExpired);
     await made.node(1).stop();
     await made.again(1).ready();

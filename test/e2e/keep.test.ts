@@ -21,7 +21,7 @@ it("lets the oldest entries go, everywhere and for good, and nobody skips them",
   const done = /^Retention policy: keep up to 5 MB\.\nEntries before index \d+ have been trimmed/;
   expect(await made.must(["retention", "5MB", "--yes"])).toMatch(done);
   const firstOf = async (): Promise<number | null> => {
-    const firsts = new Set((await client.status()).rows.map(({ firstIndex }) => firstIndex));
+    const firsts = new Set((await client.status()).nodes.map(({ firstIndex }) => firstIndex));
     const [first = null] = firsts;
     return firsts.size === 1 && (first ?? 0) > 1 ? first : null;
   };

@@ -5,9 +5,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { temporaryFolder } from "../support/temporary-directory.ts";
-import { boundSocket } from "../support/sockets.ts";
 import { cluster, sleep, until, world } from "../support/e2e/cluster-fixture.ts";
+import { boundSocket } from "../support/sockets.ts";
+import { temporaryFolder } from "../support/temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -63,7 +63,7 @@ it("RaftClient sends, reads, follows until it is told to stop, asks, and stops t
   const client = await (await cluster(3)).client({ timeoutMs: 10_000 });
   const together = await client.send(["a", "b"]);
   expect(together).toMatchObject({ count: 2, duplicate: false });
-  expect(together.holders.length).toBeGreaterThanOrEqual(2);
+  expect(together.persistedOn.length).toBeGreaterThanOrEqual(2);
   const textOf = ({ bytes }: { bytes: Uint8Array }) => new TextDecoder().decode(bytes);
   const texts: string[] = [];
   for await (const entry of client.log()) texts.push(textOf(entry));

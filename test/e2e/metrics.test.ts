@@ -5,9 +5,9 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { noProcReason, processUse } from "../bench/process-use.ts";
-import { hasPromtool, promtool } from "../support/http/promtool.ts";
 import { equalLogs, until, World } from "../support/e2e/cluster-fixture.ts";
 import { Api } from "../support/e2e/http-fixture.ts";
+import { hasPromtool, promtool } from "../support/http/promtool.ts";
 
 const docs = join(import.meta.dirname, "../../src/docs");
 const page = readFileSync(join(docs, "metrics.md"), "utf8");
@@ -55,7 +55,7 @@ describe("the metrics of a healthy cluster", () => {
     await expectSoon(1, { [series]: 0 });
     await consumer.stop();
     const last = await client.send("unread");
-    const lag = last.index - (await client.lookup('mail "x"'))!.offset!;
+    const lag = last.index - (await client.lease('mail "x"'))!.offset!;
     expect(lag).toBeGreaterThan(0);
     for (const id of made.ids) await expectSoon(id, { [series]: lag });
     await made.must([...consume, "--delete"]);

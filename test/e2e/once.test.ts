@@ -7,10 +7,10 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
   it("runs a new job after 1,024 unfinished ones, and repeats none of them", async () => {
     const made = await cluster(1);
     const client = await made.client({ timeoutMs: 60_000 });
-    const claimant = { process: "ab".repeat(16), userHost: "cron@lab", ttlMs: 5_000 };
-    await client.claim("oldest", "once", claimant);
+    const claimant = { holderId: "ab".repeat(16), userHost: "cron@lab", ttlMs: 5_000 };
+    await client.acquire("oldest", "once", claimant);
     const keys = Array.from({ length: 1_023 }, (_, at) => `job ${at}`);
-    await Promise.all(keys.map((key) => client.claim(key, "once", claimant)));
+    await Promise.all(keys.map((key) => client.acquire(key, "once", claimant)));
 
     expect(await made.must(["once", "new", "--", "echo", "ran"])).toBe("ran\n");
 
@@ -43,7 +43,7 @@ describe.skipIf(process.platform === "win32")("raft once", () => {
     const job = ["once", "orphan", "--", "sh", "-c", "kill -9 $PPID"];
     await refused(made, job, 125, /watchdog process .* exited unexpectedly.*may still be running/s);
     const client = await made.client({ timeoutMs: 30_000 });
-    expect(await client.lookup("orphan")).toMatchObject({ done: null });
+    expect(await client.lease("orphan")).toMatchObject({ done: null });
   });
 
   it("states in its help how many keys it remembers", async () => {

@@ -10,7 +10,7 @@ import {
   type World,
 } from "../support/e2e/cluster-fixture.ts";
 
-const HOLDER = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
+const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
 
 /** Starts a cluster whose commands have a timeout that a busy machine can meet. */
 async function patientCluster(size: number): Promise<World> {
@@ -83,7 +83,7 @@ describe("a restored cluster", () => {
     const made = await patientCluster(1);
     const [first, second] = [join(made.directory, "first"), join(made.directory, "second")];
     const client = await made.client({ timeoutMs: 20_000 });
-    await client.release("slow", (await client.claim("slow", "consumer", HOLDER)).row.token);
+    await client.release("slow", (await client.acquire("slow", "consumer", HOLDER)).lease.token);
     await made.must(["send", "before the gap"]);
     await made.must(["backup", first]);
     await made.node(1).stop();
@@ -175,9 +175,9 @@ describe("raft trim", () => {
   it("names the consumers that have not processed the entries it would delete", async () => {
     const made = await patientCluster(1);
     const client = await made.client({ timeoutMs: 20_000 });
-    await client.claim("slow", "consumer", HOLDER);
-    const { token } = (await client.claim("fast", "consumer", HOLDER)).row;
-    await client.setPosition("fast", token, (await client.send("deleted")).index);
+    await client.acquire("slow", "consumer", HOLDER);
+    const { token } = (await client.acquire("fast", "consumer", HOLDER)).lease;
+    await client.saveOffset("fast", token, (await client.send("deleted")).index);
     const { index } = await client.send("kept");
     const question = await refused(made, ["trim", "--before", `${index}`], 2, /consumer "slow" /);
     expect(question).not.toContain("fast");

@@ -52,8 +52,8 @@ describe("a restored cluster", () => {
     const ids = Array.from({ length: 3_000 }, (_, at) => `trimmed-${at}`);
     await Promise.all(ids.map((requestId) => client.send("old", { requestId, timeoutMs: 30_000 })));
     const { index } = await client.send("kept", { requestId: "kept" });
-    await client.keepFrom(index);
-    await until("the log is trimmed", async () => (await client.kept()).firstIndex === index);
+    await client.trim(index);
+    await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
     await made.must(["backup", backup]);
     await client.send("later", { requestId: "later" });
     await made.must(["backup", backup]);
@@ -81,8 +81,8 @@ describe("a restored cluster", () => {
     const made = await singleNode();
     const backup = join(made.directory, "backup");
     await made.must(["backup", backup]);
-    const holder = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const old = await (await made.client({ timeoutMs: 20_000 })).claim("vip", "lock", holder);
+    const holder = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+    const old = await (await made.client({ timeoutMs: 20_000 })).acquire("vip", "lock", holder);
     await made.node(1).kill();
     const lostMs = Date.now();
     await made.must(["restore", backup, "--id", "2"]);
@@ -92,7 +92,7 @@ describe("a restored cluster", () => {
     const entries = parseLog(await made.must(["log", "--all", "--json"]));
     const claim = entries.find(({ kind }) => kind === "acquire");
     expect(claim?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
-    expect(claim?.index).toBeGreaterThan(old.row.token);
+    expect(claim?.index).toBeGreaterThan(old.lease.token);
   });
 });
 

@@ -15,7 +15,7 @@ it("a node that stood still says why, and for how long", async () => {
     await sleep(500);
     return said.test(node.lines.join("\n"));
   });
-  const { rows } = await (await made.client()).status();
+  const { nodes: rows } = await (await made.client()).status();
   expect(rows.find(({ id }) => id === 1)?.longestPauseMs).toBeGreaterThan(800);
 });
 

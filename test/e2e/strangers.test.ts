@@ -63,7 +63,7 @@ it("no name, reason or entry of others moves a terminal or writes a line of its 
   ];
   const told = await Promise.all(questions.map(ask));
   told.push(await ask("members add 4 --timeout 2s"), await ask("stop 4"));
-  await client.stop(3);
+  await client.stopNode(3);
   await made.node(3).waitForLine(/\(raft stop 3\)/);
   const all = [status, json, ...told, made.printed()].join("\n");
   expect(all.match(/[^\n\P{Cc}]|[\u202e]/u)).toBeNull();

@@ -42,7 +42,7 @@ describe("the leader", () => {
   it("reports a leadership transfer from the request to the election", async () => {
     const { stage, client, eventsOf } = await start();
     const { id } = stage.follower();
-    await stage.settled("the transfer", client.transfer(id));
+    await stage.settled("the transfer", client.transferLeadership(id));
     expect(eventsOf("admin", "transfer", "leads").slice(0, 3)).toMatchObject([
       { type: "admin", action: { type: "transfer", to: id }, outcome: { type: "done" } },
       { type: "transfer", to: id, outcome: "ordered" },
@@ -52,7 +52,7 @@ describe("the leader", () => {
 
   it("reports each trim that the retention policy causes", async () => {
     const { stage, client, eventsOf } = await start();
-    await stage.settled("the policy", client.keep({ bytes: 30_000, ageMs: null }));
+    await stage.settled("the policy", client.setRetention({ bytes: 30_000, ageMs: null }));
     for (let count = 0; count < 40; count++) await stage.send(client, ".".repeat(2_000));
     await stage.pass(30);
     const { firstEntry } = stage.member(stage.leader()!.id).log;

@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { ExpirySearches } from "../../src/node/replica/expiry.ts";
-import { contentsOf } from "../support/storage/log-fixture.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
+import { contentsOf } from "../support/storage/log-fixture.ts";
 
 const AGE_MS = 10_000;
 const RULE = { bytes: null, ageMs: AGE_MS };
@@ -25,7 +25,7 @@ async function textsOf(client: RaftClient): Promise<readonly string[]> {
 describe("retention by age", () => {
   it("deletes each entry when it expires, also after a leader change", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.keep(RULE));
+    await stage.settled("a policy", client.setRetention(RULE));
     await stage.send(client, "old");
     await passMs(6_000);
     await stage.send(client, "new");
@@ -40,7 +40,7 @@ describe("retention by age", () => {
 
   it("removes the bytes of expired entries from every disk, and then stops writing", async () => {
     const { stage, client, passMs } = await startCluster();
-    await stage.settled("a policy", client.keep(RULE));
+    await stage.settled("a policy", client.setRetention(RULE));
     await stage.send(client, "confidential");
     await passMs(2.5 * AGE_MS);
     for (const { disk } of stage.cluster.machines.values())
@@ -53,7 +53,7 @@ describe("retention by age", () => {
 
   it("stops writing after entries that expired at different times are gone", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.keep(RULE));
+    await stage.settled("a policy", client.setRetention(RULE));
     await stage.send(client, "older");
     await passMs(4_000);
     await stage.send(client, "newer");
@@ -71,19 +71,26 @@ describe("retention by age", () => {
     const last = await stage.send(client, "old");
     await passMs(AGE_MS + 100);
     await stage.send(client, "new");
-    expect(await stage.settled("a trial", client.keep(RULE, { isTrial: true }))).toBe(last + 1);
+    expect(await stage.settled("a trial", client.setRetention(RULE, { dryRun: true }))).toBe(
+      last + 1,
+    );
     expect(await read()).toHaveLength(5);
-    expect(await stage.settled("a policy", client.keep(RULE))).toBe(last + 1);
+    expect(await stage.settled("a policy", client.setRetention(RULE))).toBe(last + 1);
     expect(stage.member(stage.leader()!.id).log.firstEntry).toBe(last + 1);
     expect(await read()).toEqual(["new"]);
   });
 
   it("does not trim past a consumer that has processed every entry", async () => {
     const { stage, client, passMs, read } = await startCluster();
-    await stage.settled("a policy", client.keep(RULE));
+    await stage.settled("a policy", client.setRetention(RULE));
     const position = await stage.send(client, "processed");
-    const options = { process: "1".repeat(32), userHost: "ann@lab", ttlMs: 60_000, position };
-    await stage.settled("a consumer", client.claim("consumer", "consumer", options));
+    const options = {
+      holderId: "1".repeat(32),
+      userHost: "ann@lab",
+      ttlMs: 60_000,
+      offset: position,
+    };
+    await stage.settled("a consumer", client.acquire("consumer", "consumer", options));
     await passMs(2.5 * AGE_MS);
     expect(await read()).toEqual([]);
     expect(stage.member(1).log.firstEntry).toBe(position + 1);

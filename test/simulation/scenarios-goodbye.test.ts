@@ -35,7 +35,7 @@ it("a client whose order to stop was taken, and the answer lost, hears the goodb
     taken = true;
     network.cut(host, here);
   };
-  const stopping = client.stop(id, { timeoutMs: 1_000 });
+  const stopping = client.stopNode(id, { timeoutMs: 1_000 });
   await stage.until("it is ordered", () => taken);
   network.mendAll();
   await stage.settled("it is done", stopping);

@@ -49,14 +49,14 @@ describe("cluster health", () => {
     await stage.send(client, "second");
     await passSeconds(5);
     const degraded = await status();
-    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(checkExitCode(degraded)).toBe(6);
     expect(textOf(degraded)).toMatch(
       new RegExp(`Node ${one.id} has stored no new entries .* its disk`),
     );
     one.diskQuality = FAST_DISK;
     await passSeconds(4);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
   it.each([
@@ -71,11 +71,11 @@ describe("cluster health", () => {
     // This client runs on a machine of its own, so it reaches every node.
     const observer = await stage.client();
     const degraded = await stage.settled("a status", observer.status());
-    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toMatch(advice);
     stage.cluster.network.mendAll();
     await passSeconds(3);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
   it("stays healthy while a follower with a slow disk lags but makes progress", async () => {
@@ -83,7 +83,7 @@ describe("cluster health", () => {
     setSyncMs(one, 1_500);
     for (const entry of numbered(1, 30)) {
       await stage.send(client, entry);
-      expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+      expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
       await passSeconds(0.3);
     }
   });
@@ -94,7 +94,7 @@ describe("cluster health", () => {
     setSyncMs(one, 2_000);
     await stage.send(client, "second");
     await passSeconds(1.5);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
   it("is degraded while the only copies of a follower's missing entries are corrupt", async () => {
@@ -106,16 +106,16 @@ describe("cluster health", () => {
     two.start();
     await passSeconds(12);
     const degraded = await status();
-    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toContain(`Node ${two.id} has stored no new entries`);
     // The search for a copy made the other follower read its own corrupt record.
     const advised = [...textOf(degraded).matchAll(/raft trim --before (\d+)/g)].map(
       ([, from]) => from,
     );
     expect(advised).toHaveLength(2);
-    await stage.settled("a trim", client.keepFrom(Math.max(...advised.map(Number))));
+    await stage.settled("a trim", client.trim(Math.max(...advised.map(Number))));
     await passSeconds(5);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 });
 
@@ -126,7 +126,7 @@ describe("a corrupt header in the leader's first segment", () => {
     const { stage, client, leader, two, passSeconds } = cluster;
     two.kill();
     await sendLarge(stage, client, 40);
-    await stage.settled("a trim", client.keepFrom(stage.member(leader.id).log.lastIndex));
+    await stage.settled("a trim", client.trim(stage.member(leader.id).log.lastIndex));
     await passSeconds(2);
     const file = leader.disk.list().find((name) => name.endsWith(".log"))!;
     const hasCaughtUp = (): boolean =>
@@ -155,7 +155,7 @@ describe("a corrupt header in the leader's first segment", () => {
     await stage.until("the follower catches up", hasCaughtUp);
     await stage.pass(2);
     const degraded = await status();
-    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toContain(`raft members replace ${leader.id}`);
   });
 });
@@ -196,7 +196,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     const { stage, leader, passSeconds, status } = await loseUncommittedEntries();
     leader.start();
     await passSeconds(3);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
     expect(leader.disk.exists("damaged")).toBe(false);
     stage.leader()!.kill();
     await stage.until("the other two elect a leader", () => stage.leader() !== null);
@@ -232,10 +232,10 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
   it("needs the advised election if it restarted after it had learned of the new term", async () => {
     const { stage, client, passSeconds, status } = await restartInNewTerm();
     const degraded = await status();
-    expect(degraded).toMatchObject({ healthy: false, canLose: 0 });
+    expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
     expect(textOf(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer-leader$/m);
-    await stage.settled("a transfer", client.transfer());
+    await stage.settled("a transfer", client.transferLeadership());
     await passSeconds(1);
-    expect(await status()).toMatchObject({ healthy: true, canLose: 1 });
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 });

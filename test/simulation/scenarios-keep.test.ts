@@ -25,7 +25,7 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
   await send(40);
   const bytes = 30_000;
   const rule = { bytes, ageMs: null };
-  expect(await stage.settled("a rule", client.keep(rule))).toBeGreaterThan(10);
+  expect(await stage.settled("a rule", client.setRetention(rule))).toBeGreaterThan(10);
   for (let round = 0; round < 5; round++) {
     // Each record that lets entries go begins a segment: a size by files would let all of them go.
     await stage.pass(30);
@@ -37,8 +37,8 @@ it("a log keeps what its rule says, busy or quiet, whoever leads, and never less
     await stage.replaceLeader();
     await send(15);
   }
-  const kept = await stage.settled("what is kept", client.kept());
-  expect(kept).toMatchObject({ rule });
+  const kept = await stage.settled("what is kept", client.retention());
+  expect(kept).toMatchObject({ policy: rule });
   const read = client.log({ from: kept.firstIndex - 1 }).next();
   await expect(stage.settled("it is refused", read)).rejects.toMatchObject({
     code: "TRIMMED",
@@ -69,7 +69,7 @@ it("disks that fill up are never too full for the rule that cures them, nor for 
   expect(refused).toMatch(/^the entr.* not appended: .* enough free disk space\n.*odes \d and \d /);
   for (const { disk } of followers) expect(disk.space().freeBytes).toBeGreaterThan(0);
   const rule = { bytes: 40_000, ageMs: null };
-  const first = await stage.settled("a rule", client.keep(rule));
+  const first = await stage.settled("a rule", client.setRetention(rule));
   await send();
   // Whoever had no room for the record that lets entries go hears of it all the same.
   await stage.until("all have let them go, and go on", () =>

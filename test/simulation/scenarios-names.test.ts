@@ -3,12 +3,12 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import type { Claimed } from "../../src/client/leases.ts";
+import type { AcquireResult } from "../../src/client/leases.ts";
 import type { Response } from "../../src/protocol/requests.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 
-const ANA = { process: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-const BEN = { process: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: 5_000 };
+const ANA = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+const BEN = { holderId: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: 5_000 };
 
 let stage: Stage;
 
@@ -18,8 +18,8 @@ async function settled<T>(what: string, promise: Promise<T>): Promise<T> {
   return stage.settled(what, promise);
 }
 
-function claim(client: RaftClient, who: typeof ANA): Promise<Claimed> {
-  return settled(`${who.userHost} claims`, client.claim("vip", "lock", who));
+function claim(client: RaftClient, who: typeof ANA): Promise<AcquireResult> {
+  return settled(`${who.userHost} claims`, client.acquire("vip", "lock", who));
 }
 
 /** With what it is rejected. */
@@ -36,7 +36,8 @@ describe("a lock", () => {
     const old = stage.leader()!;
     const ben = await stage.client();
     stage.cluster.part([old], stage.cluster.others(old));
-    const { ttlMs, ...holder } = ANA;
+    const { ttlMs, holderId: process, userHost } = ANA;
+    const holder = { process, userHost };
     const rest = { holder, ttlMs, offset: null, afterIndex: 1_000 };
     const told: Response[] = [];
     const answer = (response: Response): void => void told.push(response);
@@ -45,7 +46,7 @@ describe("a lock", () => {
     stage.member(old.id).offerName(ask, answer, stage.cluster.nowMs);
     expect(log.names.get("vip")?.holder).toEqual(holder);
     await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);
-    expect((await claim(ben, BEN)).isYours).toBe(true);
+    expect((await claim(ben, BEN)).acquired).toBe(true);
     stage.cluster.network.mendAll();
     const holderHere = (): string | undefined => log.names.get("vip")?.holder?.userHost;
     await stage.until("the claim is lost", () => holderHere() === "ben@lab-08");
@@ -57,19 +58,19 @@ describe("a lock", () => {
     const host = "10.0.1.201";
     const ana = await stage.client(host);
     const { names } = stage.member(stage.leader()!.id).log;
-    const claimed = ana.claim("vip", "lock", { ...ANA, timeoutMs: 300 });
+    const claimed = ana.acquire("vip", "lock", { ...ANA, timeoutMs: 300 });
     await stage.until("it is in the log", () => names.get("vip") !== undefined);
     stage.cluster.part([{ host }], [...stage.cluster.machines.values()]);
     expect(await failure("no answer", claimed)).toMatchObject({ code: "OUTCOME_UNKNOWN" });
     const { token } = names.get("vip")!;
     stage.cluster.network.mendAll();
-    expect(await claim(ana, ANA)).toMatchObject({ isYours: true, row: { token } });
+    expect(await claim(ana, ANA)).toMatchObject({ acquired: true, lease: { token } });
   });
 
   it("that is lost takes entries along, and says whose it is", async () => {
     stage = await Stage.founded();
     const client = await stage.client();
-    const { token } = (await claim(client, ANA)).row;
+    const { token } = (await claim(client, ANA)).lease;
     const lock = { name: "vip", token };
     const both = [client.send("one", { lock }), client.send("two", { lock }), client.send("three")];
     const receipts = await settled("entries", Promise.all(both));

@@ -4,7 +4,7 @@
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
-import type { Receipt } from "../../client/types.ts";
+import type { AppendResult } from "../../client/types.ts";
 import { advice, entriesText, labeled, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
@@ -192,7 +192,7 @@ export class StdinSender {
   }
 
   async #handleOutcome(
-    outcome: { readonly receipt: Receipt } | { readonly error: unknown },
+    outcome: { readonly receipt: AppendResult } | { readonly error: unknown },
     lines: number,
   ): Promise<void> {
     this.#batchesInFlight -= 1;
@@ -212,7 +212,7 @@ export class StdinSender {
     }
   }
 
-  async #handleAcknowledgment(receipt: Receipt): Promise<void> {
+  async #handleAcknowledgment(receipt: AppendResult): Promise<void> {
     const { terminal } = this.#context;
     const acknowledged = this.#acknowledged;
     if (acknowledged.entries === 0) acknowledged.firstIndex = receipt.index;

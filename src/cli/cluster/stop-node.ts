@@ -48,7 +48,7 @@ export async function stopNode(
       throw new CommandError(`cannot stop node ${target} gracefully because it is ${suspended}`, 4);
     signalNode(unresponsiveNode, kill);
   } else if (target !== "leader") {
-    await client.stop(target, { kill }).catch((error: unknown) => {
+    await client.stopNode(target, { kill }).catch((error: unknown) => {
       // A second cluster of the same name may be discovered only after `before` was fetched.
       const isConflict = isRaftError(error, "AMBIGUOUS_CLUSTER");
       const local = here.find((node) => node.id === target);

@@ -4,7 +4,7 @@ import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
 import type { LogOptions } from "../../client/options.ts";
-import type { KeptLog } from "../../client/types.ts";
+import type { RetentionInfo } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
@@ -22,8 +22,8 @@ import {
  * and asks for confirmation, unless `isConfirmed` is set.
  */
 export async function confirmTrim(
-  client: Pick<RaftClient, "log" | "names">,
-  current: KeptLog,
+  client: Pick<RaftClient, "log" | "leases">,
+  current: RetentionInfo,
   firstIndex: LogIndex,
   isConfirmed: boolean,
   context: CommandContext,
@@ -46,11 +46,11 @@ export async function confirmTrim(
 
 /** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */
 async function consumerWarnings(
-  client: Pick<RaftClient, "names">,
+  client: Pick<RaftClient, "leases">,
   lastDeleted: LogIndex,
 ): Promise<readonly string[]> {
   try {
-    const consumers = await client.names("consumer");
+    const consumers = await client.leases("consumer");
     return consumers
       .filter(({ offset: position }) => (position ?? 0) < lastDeleted)
       .map(

@@ -124,7 +124,7 @@ async function addTo(
   // Where there is none it says why.
   await client.leader({ wait: true });
   const sources = sourcesOf(await client.status());
-  const { founding } = client;
+  const { bootstrapRecord: founding } = client;
   if (founding === null)
     throw new CommandError(
       `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`,
@@ -172,7 +172,7 @@ async function copyLog(
   const isNew = lastIndex < copy.firstIndex;
   const entriesUpTo = (index: LogIndex): number =>
     countEntriesBetween(
-      client.founding?.parent ?? null,
+      client.bootstrapRecord?.parent ?? null,
       Math.max(lastIndex, copy.firstIndex - 1),
       index,
     );
@@ -181,7 +181,7 @@ async function copyLog(
     for await (const page of pagesOf(client, sources, isNew ? undefined : lastIndex + 1, signal)) {
       const isFirstPage = isNew && bytes === 0;
       // Not before it is known where the copy begins: they must not be older than that.
-      const names = isFirstPage ? await client.names() : [];
+      const names = isFirstPage ? await client.leases() : [];
       if (isFirstPage && page.firstIndex > 1)
         copy.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
       // The first record may begin with entries that have been trimmed.
@@ -225,7 +225,7 @@ async function copyLog(
 
 /** Returns the leader's first retained index, or 0 if it is unknown. Unlike `client.kept`, a status
  *  is available even if this machine reaches only a follower. */
-function firstRetainedIndex({ rows, leader }: ClusterStatus): LogIndex {
+function firstRetainedIndex({ nodes: rows, leader }: ClusterStatus): LogIndex {
   return rows.find(({ id }) => id === leader)?.firstIndex ?? 0;
 }
 
@@ -248,9 +248,10 @@ async function checkLastEntry(copy: BackupWriter, pages: AsyncIterable<Records>)
 type Source = NodeId | undefined;
 
 /** Followers first, so that the leader is not slowed. */
-function sourcesOf({ rows }: ClusterStatus): Source[] {
+function sourcesOf({ nodes: rows }: ClusterStatus): Source[] {
   const followers = rows.filter(
-    ({ role, member, mute }) => role === "follower" && member !== "none" && mute === null,
+    ({ role, member, votingDisabledReason: mute }) =>
+      role === "follower" && member !== "none" && mute === null,
   );
   return [...followers.map(({ id }) => id), undefined];
 }

@@ -2,7 +2,7 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import { publicAuth } from "../../client/json.ts";
-import type { HeardCluster } from "../../client/types.ts";
+import type { DiscoveredCluster } from "../../client/types.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
@@ -94,7 +94,7 @@ interface NameConflict {
 }
 
 /** Reports whether another bootstrapped cluster has the same name and kind of authentication. */
-function hasDuplicateName(one: HeardCluster, all: readonly HeardCluster[]): boolean {
+function hasDuplicateName(one: DiscoveredCluster, all: readonly DiscoveredCluster[]): boolean {
   return all.some(
     ({ cluster, auth, clusterId }) =>
       cluster === one.cluster && auth === one.auth && ![null, one.clusterId].includes(clusterId),
@@ -103,7 +103,7 @@ function hasDuplicateName(one: HeardCluster, all: readonly HeardCluster[]): bool
 
 /** Queries the nodes of clusters that share a name. Omits those for which the key is missing. */
 async function findConflicts(
-  heard: readonly HeardCluster[],
+  heard: readonly DiscoveredCluster[],
   { client, cluster: ownName, hints: ownHints }: ClientSession,
 ): Promise<readonly NameConflict[]> {
   const duplicates = heard.filter((one) => one.clusterId !== null && hasDuplicateName(one, heard));
@@ -119,13 +119,13 @@ async function findConflicts(
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);
 }
 
-function accessText({ version, keyDiffers, auth }: HeardCluster): string {
+function accessText({ version, keyDiffers, auth }: DiscoveredCluster): string {
   if (version !== "same") return `incompatible (${version})`;
   if (auth === "open") return "no authentication";
   return keyDiffers ? "different key" : "key required";
 }
 
-const COLUMNS: readonly Column<HeardCluster>[] = [
+const COLUMNS: readonly Column<DiscoveredCluster>[] = [
   left("CLUSTER", (heard) => heard.cluster),
   left("ACCESS", accessText),
   left("STATE", stateText),

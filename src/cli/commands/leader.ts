@@ -4,7 +4,7 @@
 import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/text.ts";
 import { leaderJson } from "../../client/json.ts";
-import type { LeaderAnswer } from "../../client/types.ts";
+import type { LeaderInfo } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import type { RaftCommand } from "../command.ts";
@@ -99,7 +99,7 @@ export const transferCommand: RaftCommand = {
   async run(args, context) {
     const to = args.readPositional(args.positionals[0], parseNodeId);
     return withClient(args, context, async ({ client }) => {
-      const leader = await client.transfer(to);
+      const leader = await client.transferLeadership(to);
       const when = leader.wasAlreadyLeader ? "already" : "now";
       context.terminal.say(`Node ${leader.id} is ${when} the leader.`);
       await context.terminal.out(`${renderLeader(leader)}\n`);
@@ -109,6 +109,6 @@ export const transferCommand: RaftCommand = {
 };
 
 /** "2  term 7, 10.0.0.5:7402" */
-function renderLeader({ id, address, term }: LeaderAnswer): string {
+function renderLeader({ id, address, term }: LeaderInfo): string {
   return `${id}  term ${term}${address === null ? "" : `, ${formatAddress(address)}`}`;
 }

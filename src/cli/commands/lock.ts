@@ -216,14 +216,14 @@ function forget(
   kind: LeaseKind,
 ): Promise<ExitCode> {
   return withClient(args, context, async ({ client }) => {
-    const rows = kind === "once" ? await client.names(kind) : [];
+    const rows = kind === "once" ? await client.leases(kind) : [];
     const job = rows.find((row) => row.name === name);
     if (job !== undefined && job.done === null && !isSilent(job))
       throw new CommandError(
         `cannot delete job "${name}": it is still running\nA job can only be deleted if it is unfinished and the process that runs it has stopped responding.`,
         8,
       );
-    await client.forget(name, kind);
+    await client.deleteLease(name, kind);
     context.terminal.say(`Deleted ${formatLease({ kind, name })}.`);
     return 0;
   });
@@ -354,7 +354,7 @@ export function renderNames(
 function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): Promise<ExitCode> {
   const { terminal, clock } = context;
   return withClient(args, context, async ({ client, hints }) => {
-    const names = await client.names(kind);
+    const names = await client.leases(kind);
     if (args.isEnabled("json")) {
       await terminal.out(`${JSON.stringify({ leases: names.map(leaseJson) })}\n`);
     } else if (names.length === 0) terminal.say(NOTHING[kind]);
@@ -362,7 +362,7 @@ function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): P
       let lastEntry = 0;
       if (kind === "consumer")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
-      const parent = client.founding?.parent ?? null;
+      const parent = client.bootstrapRecord?.parent ?? null;
       // Unlike `client.kept`, a status is available even if only a follower is reachable.
       const reports = kind === "consumer" && parent !== null ? (await client.status()).reports : [];
       const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));

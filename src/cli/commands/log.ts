@@ -76,9 +76,9 @@ export const logCommand: RaftCommand = {
         from,
         timeoutMs,
         signal: context.signal,
-        onSilence,
+        onUnavailable: onSilence,
       };
-      return print(client.pages(asked, args.isEnabled("follow")), args, context);
+      return print(client.pages({ ...asked, follow: args.isEnabled("follow") }), args, context);
     };
     return withClient(args, context, show, { wanted: options.node ?? null });
   },

@@ -2,7 +2,7 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import { STANDSTILL_MS } from "../../client/admin.ts";
+import { JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
 import { publicRole } from "../../client/json.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { JoiningFact } from "../../diagnostics/diagnostics.ts";
@@ -42,7 +42,7 @@ export const membersCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: customFlag(
       "timeout",
-      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${STANDSTILL_MS / 1_000} s without progress`,
+      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress`,
     ),
   },
   json: {
@@ -147,7 +147,7 @@ export function joiningLine(
 }
 
 function membersJson(status: ClusterStatus): string {
-  const rows = status.rows.map(({ id, member, role, stopped, address, host }) => ({
+  const rows = status.nodes.map(({ id, member, role, stopped, address, host }) => ({
     id,
     member,
     role: publicRole(role),

@@ -236,7 +236,7 @@ function checkNetwork(
       id: Number(id),
       address: parseAddress(text),
     })),
-    ...(status?.rows ?? []),
+    ...(status?.nodes ?? []),
   ];
   const hosts = known.flatMap(({ id, address }) =>
     address !== null && isRemote(address) && !isHolder(id, holders) ? address.host : [],

@@ -1,7 +1,7 @@
 /** `raft restore`: a new cluster of one node, with the log of a backup or of a stopped node. */
 
 import type { NodeId } from "../../base/types.ts";
-import type { HeardCluster } from "../../client/types.ts";
+import type { DiscoveredCluster } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import {
   advice,
@@ -177,7 +177,7 @@ function formatMissingKey(cluster: string, hints: Hints): string {
 /** Returns the error for nodes that already run under the name of the new cluster. */
 function nameInUseError(
   cluster: string,
-  namesakes: readonly HeardCluster[],
+  namesakes: readonly DiscoveredCluster[],
   hints: Hints,
 ): CommandError {
   const nodes = namesakes.flatMap((one) => one.nodes);

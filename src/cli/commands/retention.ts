@@ -49,16 +49,21 @@ export const keepCommand: RaftCommand = {
   async run(args, context) {
     const rule = readRule(args);
     return withClient(args, context, async ({ client, cluster }) => {
-      const before = await client.kept();
+      const before = await client.retention();
       let after: Retained = before;
       if (rule !== null) {
-        const dropped = formatDroppedLimit(before.rule, rule);
+        const dropped = formatDroppedLimit(before.policy, rule);
         if (dropped !== null) context.terminal.say(labeled("note", dropped));
-        const planned = await client.keep(rule, { isTrial: true });
+        const planned = await client.setRetention(rule, { dryRun: true });
         const plan = await confirmTrim(client, before, planned, args.isEnabled("yes"), context);
         if (plan === "declined") return 4;
-        const firstIndex = await client.keep(rule);
-        after = { ...before, firstIndex, rule, bytes: plan === "deletes" ? null : before.bytes };
+        const firstIndex = await client.setRetention(rule);
+        after = {
+          ...before,
+          firstIndex,
+          policy: rule,
+          bytes: plan === "deletes" ? null : before.bytes,
+        };
       }
       const describeLog = async (): Promise<string> =>
         rule === null
@@ -66,7 +71,7 @@ export const keepCommand: RaftCommand = {
           : formatAfterChange(client, after);
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
-        : `${formatPolicy(after.rule)}\n${await describeLog()}`;
+        : `${formatPolicy(after.policy)}\n${await describeLog()}`;
       await context.terminal.out(`${text}\n`);
       return 0;
     });

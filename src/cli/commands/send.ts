@@ -5,7 +5,7 @@ import { parseInteger } from "../../base/text.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import type { SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
-import type { Receipt } from "../../client/types.ts";
+import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
@@ -157,7 +157,7 @@ async function sendEntries(
   args: ArgumentReader,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
-  let receipt: Receipt;
+  let receipt: AppendResult;
   try {
     receipt = await client.send(entries, { ...options, timeoutMs, signal });
   } catch (error) {

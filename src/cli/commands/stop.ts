@@ -72,7 +72,7 @@ export const stopCommand: RaftCommand = {
         typed === null || all || filterRunningNodes(near, cluster).some(({ id }) => id === typed);
       const answer = await statusBefore(session, isHere);
       const before = answer instanceof RaftError ? null : answer;
-      const told = before?.rows.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+      const told = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
       const here = filterRunningNodes(
         findLocalNodes(machine, [...told, ...client.dataDirs]),
         cluster,
@@ -182,7 +182,7 @@ async function statusBefore(
 /** Nodes of this machine are heard that have another key: they may run where nobody looks. */
 function hidesNodes(error: RaftError): boolean {
   if (error.code !== "UNREACHABLE") return false;
-  const { facts, interfaces } = error.details;
+  const { diagnostics: facts, interfaces } = error.details;
   return facts.some((fact) => fact.type === "other key" && interfaces.includes(fact.host));
 }
 
@@ -232,13 +232,16 @@ export interface Left {
 /** A voter that cannot vote helps a leader that stays, and elects none. A stalled voter does not
  *  count at all. */
 export function leftWithout(before: ClusterStatus | null, ids: readonly NodeId[]): Left {
-  if (before === null || !before.founded)
+  if (before === null || !before.bootstrapped)
     return { votersLeft: null, votersNeeded: null, takesMajority: null };
   const there = votersThere(before);
   const rest = there.filter((row) => !ids.includes(row.id));
   const leaderStays = before.leader !== null && !ids.includes(before.leader);
   const left = rest
-    .filter(({ mute, stalledMs }) => stalledMs === null && (mute === null || leaderStays))
+    .filter(
+      ({ votingDisabledReason: mute, stalledMs }) =>
+        stalledMs === null && (mute === null || leaderStays),
+    )
     .map(({ id }) => id);
   const needed = majorityOf(before.voters);
   const hadMajority = before.leader !== null && there.length >= needed;
@@ -258,7 +261,7 @@ function quorumLostText(
   nowMs: WallMs,
 ): string {
   const silence = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
-  const gone = before.rows.filter(({ id, member }) => ids.includes(id) && member === "voter");
+  const gone = before.nodes.filter(({ id, member }) => ids.includes(id) && member === "voter");
   const facts = gone.map((row): Fact => ({ type: "silent", peer: nameOf(row), ...silence }));
   for (const fact of statusFacts(before))
     if (fact.type === "silent" && !ids.includes(fact.peer.id)) facts.push(fact);

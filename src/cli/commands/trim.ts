@@ -41,10 +41,10 @@ export const trimCommand: RaftCommand = {
         "--before INDEX is required: specify the index of the first entry to keep",
       );
     return withClient(args, context, async ({ client, cluster }) => {
-      const before = await client.kept();
+      const before = await client.retention();
       const plan = await confirmTrim(client, before, index, args.isEnabled("yes"), context);
       if (plan === "declined") return 4;
-      const firstIndex = await client.keepFrom(index);
+      const firstIndex = await client.trim(index);
       const after = { ...before, firstIndex, bytes: plan === "deletes" ? null : before.bytes };
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)

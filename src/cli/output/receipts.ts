@@ -2,8 +2,8 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
-import { textOf } from "../../client/json.ts";
-import type { LogEntry, Receipt } from "../../client/types.ts";
+import { decodeUtf8 } from "../../client/json.ts";
+import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { cutText, entriesText, retentionText } from "../../diagnostics/format.ts";
 import { formatToVersion } from "../../protocol/format.ts";
@@ -16,7 +16,7 @@ const ECHO_COLUMNS_MAX = 40;
  *  3". If there are several `entries`, each line ends with its entry, so that the user notices
  *  missing shell quotes. */
 export function receiptText(
-  receipt: Receipt,
+  receipt: AppendResult,
   asJson: boolean,
   entries: readonly string[] = [],
 ): string {
@@ -39,7 +39,7 @@ export function placelessReceipt(asJson: boolean): string {
   return `${asJson ? JSON.stringify(unknown) : "-  already committed by an earlier attempt, index unknown"}\n`;
 }
 
-function holdersText({ holders }: Receipt): string {
+function holdersText({ persistedOn: holders }: AppendResult): string {
   return holders.length === 0 ? "a quorum of voters" : formatNodes(holders);
 }
 
@@ -77,7 +77,7 @@ function entryBody(entry: LogEntry): string {
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "entry": {
-      const text = textOf(entry.bytes);
+      const text = decodeUtf8(entry.bytes);
       return text === null ? escapedBytes(entry.bytes) : printable(text);
     }
   }

@@ -1,7 +1,7 @@
 /** Describes the retained part of the log for `raft trim` and `raft retention`. */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { KeptLog, LogEntry } from "../../client/types.ts";
+import type { RetentionInfo, LogEntry } from "../../client/types.ts";
 import { dayOf, sizeText } from "../../diagnostics/format.ts";
 import type { JsonHelp } from "../command.ts";
 
@@ -23,7 +23,7 @@ export const RETAINED_JSON_HELP: JsonHelp = {
 };
 
 /** The retained part of the log. `bytes` is null while a trim is still freeing space. */
-export type Retained = Omit<KeptLog, "bytes"> & { readonly bytes: number | null };
+export type Retained = Omit<RetentionInfo, "bytes"> & { readonly bytes: number | null };
 
 /** The index and timestamp of an entry. `timeMs` is null if the entry is corrupt. */
 export type Dated = Pick<LogEntry, "index"> & { readonly timeMs: number | null };
@@ -54,7 +54,7 @@ export function formatRetained(
 /** Returns the `--json` output of `raft trim` and `raft retention`. */
 export function formatRetainedJson(cluster: string, log: Retained): string {
   const entries = { first: log.firstIndex, last: log.lastIndex, logBytes: log.bytes };
-  return JSON.stringify({ cluster, ...log.rule, ...entries });
+  return JSON.stringify({ cluster, ...log.policy, ...entries });
 }
 
 export function formatTrimmed(firstIndex: LogIndex): string {

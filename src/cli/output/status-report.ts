@@ -3,7 +3,7 @@
 import { isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { statusJson } from "../../client/json.ts";
-import type { ClusterStatus, StatusRow } from "../../client/types.ts";
+import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
@@ -32,9 +32,9 @@ export function statusText(
   const columns = terminalColumns();
   const shown = withLocalSuccessors(status, near);
   const lines = [renderStatus(shown, hints, columns, suspended, removed)];
-  const isRemote = ({ role, address }: StatusRow): boolean =>
+  const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  if (status.rows.some(isRemote) && connectedInterfaces().length === 0) lines.push(NO_NETWORK);
+  if (status.nodes.some(isRemote) && connectedInterfaces().length === 0) lines.push(NO_NETWORK);
   return brokenAtWords(lines.join("\n\n"), columns);
 }
 
@@ -48,7 +48,7 @@ const NO_NETWORK = labeled(
 function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): ClusterStatus {
   const leader = status.reports.find(({ id }) => id === status.leader);
   const logId = leader?.parent?.clusterId ?? leader?.clusterId;
-  const rows = status.rows.map((row) => {
+  const rows = status.nodes.map((row) => {
     const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
     const founding =
       node === undefined ? null : (readLocalIdentity(node.directory)?.founding ?? null);
@@ -61,5 +61,5 @@ function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): 
       successor: { clusterId: clusterIdOf(founding), userHost: userAtHost(), dataDir },
     };
   });
-  return { ...status, rows };
+  return { ...status, nodes: rows };
 }

@@ -5,7 +5,7 @@ import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { publicRole } from "../../client/json.ts";
 import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts";
-import type { ClusterStatus, StatusRow } from "../../client/types.ts";
+import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
 import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
@@ -25,7 +25,7 @@ export type Verdict = "healthy" | "degraded" | "no leader" | "not founded";
 
 /** What to say of a cluster in one word. */
 export function verdictOf(status: ClusterStatus): Verdict {
-  if (!status.founded) return "not founded";
+  if (!status.bootstrapped) return "not founded";
   if (status.leader === null || !hasQuorum(status)) return "no leader";
   return status.healthy ? "healthy" : "degraded";
 }
@@ -36,8 +36,8 @@ function hasQuorum(status: ClusterStatus): boolean {
 }
 
 /** The voters that answer, or that another node heard just now. */
-export function votersThere({ rows }: ClusterStatus): readonly StatusRow[] {
-  return rows.filter(({ member, there }) => member === "voter" && there);
+export function votersThere({ nodes: rows }: ClusterStatus): readonly NodeStatus[] {
+  return rows.filter(({ member, reachable: there }) => member === "voter" && there);
 }
 
 /** What `status --check` exits with. */
@@ -59,7 +59,7 @@ export function renderStatus(
     fact.type === "outside" && fact.id === removed ? { ...fact, wasRemoved: true } : fact,
   );
   return [
-    renderTable(COLUMNS, status.rows, terminalColumns, TABLE_WIDTH_MAX),
+    renderTable(COLUMNS, status.nodes, terminalColumns, TABLE_WIDTH_MAX),
     summaryLines(status).join("\n"),
     ...factLines(facts, status, hints),
     ...permanentLossLines(facts, status, hints),
@@ -94,7 +94,7 @@ export function factLines(
   return facts.map((fact) => asParagraph(sentenceOf(fact, voice)));
 }
 
-const COLUMNS: readonly Column<StatusRow>[] = [
+const COLUMNS: readonly Column<NodeStatus>[] = [
   right("ID", (row) => String(row.id)),
   left("ROLE", roleText, { colour: roleColour }),
   right("TERM", (row) => dash(row.term), { givesWay: 5 }),
@@ -111,14 +111,14 @@ const COLUMNS: readonly Column<StatusRow>[] = [
   left("HOST", (row) => row.host ?? "-"),
 ];
 
-function roleText(row: StatusRow): string {
+function roleText(row: NodeStatus): string {
   if (row.stopped) return "stopped";
   const isLearning = row.member === "learner" || row.member === "joining";
   const isQuiet = row.role === "follower" || row.role === "outside";
   return isLearning && isQuiet ? row.member : publicRole(row.role);
 }
 
-function roleColour(row: StatusRow): "green" | "red" | "yellow" | null {
+function roleColour(row: NodeStatus): "green" | "red" | "yellow" | null {
   if (row.role === "leader") return "green";
   if (row.role === "unreachable") return "red";
   return row.role === "follower" ? null : "yellow";
@@ -129,7 +129,7 @@ function dash(value: number | null, text: (value: number) => string = String): s
 }
 
 /** For a cluster whose nodes may be those of one `up --local`. */
-function localHints({ cluster, rows, reports }: ClusterStatus, hints: Hints): Hints {
+function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
   const addresses = rows.flatMap(({ address }) => address?.host ?? []);
   if (addresses.length > 0 && addresses.every(isLoopback)) {
     const together = togetherHints(cluster, reports[0]?.founders ?? [], rows, hints);
@@ -151,7 +151,7 @@ function localHints({ cluster, rows, reports }: ClusterStatus, hints: Hints): Hi
 export function togetherHints(
   cluster: string,
   founders: readonly NodeId[],
-  nodes: readonly Pick<StatusRow, "dataDir">[],
+  nodes: readonly Pick<NodeStatus, "dataDir">[],
   hints: Hints,
 ): Hints | null {
   const together = founders.length > 0 && founders.every((id, at) => id === at + 1);
@@ -174,7 +174,8 @@ function summaryLines(status: ClusterStatus): readonly string[] {
   }
   if (verdict === "no leader") {
     const label = styleText("red", status.leader === null ? "no leader:" : "no quorum:");
-    const mayHaveLostData = status.lost.length > 0 || status.rows.some(({ corrupt }) => corrupt);
+    const mayHaveLostData =
+      status.votersWithoutData.length > 0 || status.nodes.some(({ corrupt }) => corrupt);
     const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
     const effect = `${subject} cannot accept writes${mayHaveLostData ? "" : ", but no acknowledged entry is lost"}.`;
@@ -185,7 +186,7 @@ function summaryLines(status: ClusterStatus): readonly string[] {
     ];
   }
   const label = styleText(verdict === "healthy" ? "green" : "yellow", `${verdict}:`);
-  const joining = status.rows.filter(({ member }) => member === "joining").length;
+  const joining = status.nodes.filter(({ member }) => member === "joining").length;
   const voters = `${status.reachableVoters} of ${status.voters + joining} voters available`;
   const { leader, leaderSinceMs } = status;
   const elected = leaderSinceMs === null ? "" : `, elected ${formatDuration(leaderSinceMs)} ago`;
@@ -196,7 +197,7 @@ function summaryLines(status: ClusterStatus): readonly string[] {
 }
 
 /** Reports whether the voters that are unreachable, and not known to be stopped, are a quorum. */
-function mayHaveQuorumElsewhere({ rows, voters }: ClusterStatus): boolean {
+function mayHaveQuorumElsewhere({ nodes: rows, voters }: ClusterStatus): boolean {
   const unseen = rows.filter(
     ({ member, role, stopped }) => member === "voter" && role === "unreachable" && !stopped,
   );
@@ -213,7 +214,7 @@ function leaderlessText(status: ClusterStatus): string {
 }
 
 function toleranceText(status: ClusterStatus): string {
-  const { canLose, voters } = status;
+  const { failureTolerance: canLose, voters } = status;
   if (votersThere(status).filter(canStore).length < majorityOf(voters))
     return "but cannot accept writes";
   if (canLose === 0) return "and cannot tolerate a failure";

@@ -30,7 +30,7 @@ const flooded: Scenario = {
   async run(bench) {
     const cluster = await bench.cluster();
     bench.defer(Ear.closeAll);
-    const { rows } = await (await cluster.client()).status();
+    const { nodes: rows } = await (await cluster.client()).status();
     const [leader = 0, follower = 0] = (await cluster.roles()).map(
       (id) => rows.find((row) => row.id === id)?.address?.port,
     );
@@ -106,12 +106,12 @@ async function crowdOf(cluster: Cluster, { defer }: Bench): Promise<readonly Raf
   lan.close = () => Promise.resolve();
   const discovery = { ...systemDiscovery, openLan: () => Promise.resolve(lan) };
   const environment = environmentOn(() => ({ ...systemGround, discovery }));
-  const { rows } = await (await cluster.client()).status();
+  const { nodes: rows } = await (await cluster.client()).status();
   const options = {
     key: unauthenticatedKey(cluster.cluster),
     loopbackOnly: true,
     multicastPort: cluster.multicastPort,
-    remembered: rows.flatMap(({ address }) => address ?? []),
+    knownAddresses: rows.flatMap(({ address }) => address ?? []),
     timeoutMs: PATIENCE_MS,
   };
   const clients: RaftClient[] = [];

@@ -136,7 +136,7 @@ async function catchUp(cluster: Cluster, id: number, target: number): Promise<nu
   const client = await cluster.client();
   const reached = (index: number) => {
     const isThere = async () => {
-      const { rows } = await client.status();
+      const { nodes: rows } = await client.status();
       const at = rows.find((row) => row.id === id)?.lastIndex ?? 0;
       return at >= index && at;
     };

@@ -9,7 +9,7 @@ import { UsageError } from "../../../src/cli/exit-codes.ts";
 import type { HostEnvironment } from "../../../src/cli/host/paths.ts";
 import { createNarrator } from "../../../src/cli/output/event-messages.ts";
 import { emptyRow } from "../../../src/client/status.ts";
-import type { ClusterStatus, Receipt, StatusRow } from "../../../src/client/types.ts";
+import type { ClusterStatus, AppendResult, NodeStatus } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { PeerName } from "../../../src/diagnostics/format.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
@@ -153,25 +153,25 @@ export function told(
 }
 
 /** Of one entry that two of three hold. */
-export const receipt: Receipt = {
+export const receipt: AppendResult = {
   index: 42,
   count: 1,
   term: 2,
   timeMs: 1_700_000_000_000,
   duplicate: false,
-  holders: [1, 3],
+  persistedOn: [1, 3],
   tookMs: 1.42,
 };
 
 /** A voter of three that is well. */
-export function row(id: number, changes: Partial<StatusRow>): StatusRow {
+export function row(id: number, changes: Partial<NodeStatus>): NodeStatus {
   return {
     ...emptyRow(id, "voter", "follower"),
     term: 1,
     lastIndex: 42,
     commitIndex: 42,
     lag: 0,
-    there: changes.role !== "unreachable",
+    reachable: changes.role !== "unreachable",
     address: { host: `10.0.0.${6 + id}`, port: 7400 + id },
     host: `lab-0${6 + id}`,
     ...changes,
@@ -180,24 +180,24 @@ export function row(id: number, changes: Partial<StatusRow>): StatusRow {
 
 /** Three voters that are well, of whom node 2 leads. */
 export function status(
-  rows: readonly StatusRow[],
+  rows: readonly NodeStatus[],
   changes: Partial<ClusterStatus> = {},
 ): ClusterStatus {
   return {
     cluster: "raft",
     auth: "open",
-    founded: true,
+    bootstrapped: true,
     leader: 2,
     leaderSinceMs: 7 * 60_000 + 3_000,
     term: 1,
     healthy: true,
     voters: 3,
     reachableVoters: 3,
-    canLose: 1,
+    failureTolerance: 1,
     waitingFor: [],
     disagreement: null,
-    lost: [],
-    rows,
+    votersWithoutData: [],
+    nodes: rows,
     reports: [],
     ...changes,
   };

@@ -1,6 +1,6 @@
 /** A log in memory behind the calls that the gateway makes of a client. */
 
-import type { FollowOptions, SendOptions } from "../../../src/client/options.ts";
+import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
 import type { LogEntry, LogPage } from "../../../src/client/types.ts";
 import type { GatewayOptions } from "../../../src/http/gateway.ts";
@@ -43,10 +43,11 @@ export class FakeLog implements Client {
     const all = typeof given === "string" || given instanceof Uint8Array ? [given] : given;
     this.add("entry", ...all);
     const place = { index, count: all.length, term: 1, timeMs: 5 };
-    return { ...place, duplicate: false, holders: [1], tookMs: 1 };
+    return { ...place, duplicate: false, persistedOn: [1], tookMs: 1 };
   }
 
-  async *pages(options: FollowOptions = {}, follows = false) {
+  async *pages(options: PagesOptions = {}) {
+    const follows = options.follow === true;
     this.#fail();
     this.reads += 1;
     const isWanted = ({ kind }: LogEntry) => options.all === true || kind === "entry";

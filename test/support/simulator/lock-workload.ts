@@ -9,7 +9,7 @@ import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { Claimed, ClaimOptions } from "../../../src/client/leases.ts";
+import type { AcquireResult, AcquireOptions } from "../../../src/client/leases.ts";
 import { PERIOD_ELECTIONS } from "../../../src/node/replica/leases.ts";
 import { type HeldLock, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
@@ -112,12 +112,12 @@ export class LockUsers {
   async #use(simClient: SimClient, client: RaftClient, rate: number): Promise<void> {
     const process = this.#newProcess();
     const name = pick(this.#random, LOCKS);
-    for (let another: Claimed | null = null; ;) {
-      const waiting = another === null ? {} : { waitFor: another.row.token };
-      const who = { process: this.#newProcess(), ...waiting };
+    for (let another: AcquireResult | null = null; ;) {
+      const waiting = another === null ? {} : { waitForToken: another.lease.token };
+      const who = { holderId: this.#newProcess(), ...waiting };
       const claimed = await this.#claim(simClient, client, name, "lock", who);
-      if (claimed?.isYours === true) await this.#hold(simClient, client, claimed.row, rate);
-      another = claimed?.isYours === false ? claimed : null;
+      if (claimed?.acquired === true) await this.#hold(simClient, client, claimed.lease, rate);
+      another = claimed?.acquired === false ? claimed : null;
       await this.#runJob(simClient, client, process);
       await simClient.sleep(this.#ttlMs * this.#random() * 0.3);
     }
@@ -132,11 +132,11 @@ export class LockUsers {
     client: RaftClient,
     name: string,
     kind: "lock" | "once",
-    who: Pick<ClaimOptions, "process" | "waitFor">,
-  ): Promise<Claimed | null> {
+    who: Pick<AcquireOptions, "holderId" | "waitForToken">,
+  ): Promise<AcquireResult | null> {
     const timeoutMs = this.#cluster.electionMs * pick(this.#random, [0.3, 2, 8]);
     const rest = { userHost: host, ttlMs: this.#ttlMs, timeoutMs };
-    return told(client.claim(name, kind, { ...who, ...rest }));
+    return told(client.acquire(name, kind, { ...who, ...rest }));
   }
 
   /** Holds it for some periods, or until nobody confirms it. */
@@ -153,7 +153,7 @@ export class LockUsers {
     let command: Command | null = null;
     for (let askedMs = clock.monotonicMs(); askedMs < endMs; askedMs = clock.monotonicMs()) {
       const timeoutMs = this.#ttlMs / 2;
-      const holds = await told(client.holds(name, token, { ttlMs: this.#ttlMs, timeoutMs }));
+      const holds = await told(client.renew(name, token, { ttlMs: this.#ttlMs, timeoutMs }));
       if (holds === true) confirmedMs = askedMs;
       const nowMs = clock.monotonicMs();
       if (holds === false || nowMs - confirmedMs > this.#ttlMs / 2) break;
@@ -198,15 +198,15 @@ export class LockUsers {
   /** All run the same one, as by the same line in each machine's crontab. */
   async #runJob(simClient: SimClient, client: RaftClient, process: string): Promise<void> {
     const job = `job ${Math.floor(this.#cluster.nowMs / this.#ttlMs)}`;
-    const claimed = await this.#claim(simClient, client, job, "once", { process });
-    if (claimed?.isYours !== true || this.#jobs.get(job) === simClient.host) return;
+    const claimed = await this.#claim(simClient, client, job, "once", { holderId: process });
+    if (claimed?.acquired !== true || this.#jobs.get(job) === simClient.host) return;
     const other = this.#jobs.get(job);
     if (other !== undefined)
       this.#contradictions.push(`${job} was run by ${other}, and by ${simClient.host}`);
     this.#jobs.set(job, simClient.host);
     this.begun += 1;
     await simClient.sleep(this.#ttlMs * this.#random() * 0.5);
-    await told(client.done(job, claimed.row.token, { exit: 0, tookMs: 1 }));
+    await told(client.completeJob(job, claimed.lease.token, { exit: 0, tookMs: 1 }));
   }
 }
 

@@ -5,7 +5,7 @@ import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
-import type { LogEntry, Receipt } from "../../../src/client/types.ts";
+import type { LogEntry, AppendResult } from "../../../src/client/types.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import type { Cluster, SimClient } from "./cluster.ts";
 import { payloadHash } from "./durable-state.ts";
@@ -310,7 +310,7 @@ export async function noted(
   cluster: Cluster,
   operations: Operation[],
   ask: Pick<SendOperation, "client" | "requestId" | "ifLast" | "payloads">,
-  call: () => Promise<Pick<Receipt, "index" | "term">>,
+  call: () => Promise<Pick<AppendResult, "index" | "term">>,
 ): Promise<RaftError | null> {
   const nowNs = (): number => Math.round(cluster.nowMs * 1_000_000);
   const unknown = { node: null, callNs: nowNs(), index: null, term: null };

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatClientError } from "../../../src/cli/output/client-errors.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { outcomeUnknown, progressUnknown } from "../../../src/client/failures.ts";
+import { outcomeUnknownError, progressUnknownError } from "../../../src/client/failures.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 
 const hints = new Hints("./raft", " --cluster g4");
@@ -27,7 +27,7 @@ describe("formatClientError", () => {
 
   it.each([
     new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
-    outcomeUnknown("full", { advice: "Retry." }, { diskFull }),
+    outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
   ])("suggests a retention policy before the advice of $code if disks are full", (error) => {
     expect(formatClientError(error, hints)).toMatch(
       /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
@@ -40,7 +40,11 @@ describe("formatClientError", () => {
   });
 
   it("does not claim that nothing was changed if the error interrupted an operation", () => {
-    const error = progressUnknown("started", new RaftError("CLUSTER_REPLACED", "gone"), "Check.");
+    const error = progressUnknownError(
+      "started",
+      new RaftError("CLUSTER_REPLACED", "gone"),
+      "Check.",
+    );
     expect(formatClientError(error)).toBe("started: gone\nCheck.");
   });
 });

@@ -48,7 +48,7 @@ it.each([
 });
 
 it("describes the retained entries, and says whether any have been trimmed", () => {
-  const log = { rule: ALL, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
+  const log = { policy: ALL, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
   expect(formatRetained(log, entryAt(2))).toBe(
     "The log covers indexes 1 to 9 (41 GB on each node). The oldest entry was written on 16 Nov.",
   );
@@ -62,7 +62,7 @@ it("reports a trim as done even if the cluster is unavailable directly after it"
   const log = (): never => {
     throw new RaftError("NO_RESPONSE", "the cluster has no leader", { advice: SAFE_TO_RETRY });
   };
-  const after = { rule: ALL, firstIndex: 5, lastIndex: 9, gaps: [], bytes: null };
+  const after = { policy: ALL, firstIndex: 5, lastIndex: 9, gaps: [], bytes: null };
   expect(await formatAfterChange({ log }, after)).toBe(
     "Entries before index 5 have been trimmed.\nThe command succeeded, but the oldest entry could not be read afterward: the cluster has no leader",
   );
@@ -73,7 +73,7 @@ it("mentions only the index gaps that have not been trimmed", () => {
     { from: 13, to: 1e9 },
     { from: 1e9 + 6, to: 2e9 },
   ];
-  const log = { rule: ALL, firstIndex: 1e9 + 1, lastIndex: 2e9 + 3, gaps, bytes: null };
+  const log = { policy: ALL, firstIndex: 1e9 + 1, lastIndex: 2e9 + 3, gaps, bytes: null };
   expect(formatRetained(log, entryAt(2)).match(/.*gap.*/g)).toEqual([
     "A restore or recovery left a gap: there are no entries at indexes 1000000006 to 2000000000.",
   ]);

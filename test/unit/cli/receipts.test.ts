@@ -14,7 +14,7 @@ function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): Log
 
 describe("a receipt", () => {
   it("names the only node of a single-node quorum", () => {
-    expect(receiptText({ ...receipt, holders: [1], tookMs: 12.6 }, false, ["x"])).toBe(
+    expect(receiptText({ ...receipt, persistedOn: [1], tookMs: 12.6 }, false, ["x"])).toBe(
       "42  term 2, committed in 13ms, stored on node 1\n",
     );
   });

@@ -83,7 +83,7 @@ async function recover(
     status: async () => {
       const reachableVoters = voting.shift();
       if (reachableVoters === undefined) throw new RaftError("NO_RESPONSE", "no node responds");
-      return { voters: 3, reachableVoters, rows: [], reports: heard };
+      return { voters: 3, reachableVoters, nodes: [], reports: heard };
     },
   };
   const said: string[] = [];

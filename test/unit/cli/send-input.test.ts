@@ -7,7 +7,7 @@ import { StdinSender, type SenderSession } from "../../../src/cli/cluster/stdin-
 import type { CommandContext } from "../../../src/cli/command.ts";
 import { CommandError, exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { outcomeUnknown } from "../../../src/client/failures.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { commandContext, hints, linuxMachine, receipt } from "../../support/cli/cli-fixture.ts";
 
 const sendInput = (...given: ConstructorParameters<typeof StdinSender>): Promise<number> =>
@@ -167,7 +167,9 @@ describe("an input that fails in the middle", () => {
     throw new Error("it did not fail as a command does", { cause: ended });
   }
 
-  const silent = outcomeUnknown("unknown: the entry was sent to node 2, which fell silent (5.0 s)");
+  const silent = outcomeUnknownError(
+    "unknown: the entry was sent to node 2, which fell silent (5.0 s)",
+  );
   const forgotten = new RaftError("REQUEST_ID_EXPIRED", "the request ID is too old", {
     details: { wasAppended: false },
   });

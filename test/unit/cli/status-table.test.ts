@@ -5,11 +5,11 @@ import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { checkExitCode, renderStatus } from "../../../src/cli/output/status-table.ts";
 import { statusJson } from "../../../src/client/json.ts";
-import type { ClusterStatus, StatusRow } from "../../../src/client/types.ts";
-import { REPORT } from "../../support/fuzz/sample-frames.ts";
+import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { hints, row, status } from "../../support/cli/cli-fixture.ts";
+import { REPORT } from "../../support/fuzz/sample-frames.ts";
 
-const leads: Partial<StatusRow> = { role: "leader", lag: null };
+const leads: Partial<NodeStatus> = { role: "leader", lag: null };
 
 const version = "1.0.0";
 const healthy = status([
@@ -28,7 +28,7 @@ describe("statusJson", () => {
       row(1, { member: "none", role: "unheard", version: null }),
       row(4, { member: "none", role: "outside", version: "1.1.0" }),
     ];
-    expect(statusJson(status(rows, { founded: false, canLose: 0 }))).toMatchObject({
+    expect(statusJson(status(rows, { bootstrapped: false, failureTolerance: 0 }))).toMatchObject({
       auth: "none",
       bootstrapped: false,
       failureTolerance: 0,
@@ -42,10 +42,10 @@ describe("statusJson", () => {
 
 describe("raft status", () => {
   it("tells a leader that was left alone from one that merely does not see all", () => {
-    const changes = { healthy: false, leader: 1, reachableVoters: 1, canLose: 0 };
-    const with3 = (there: boolean): ClusterStatus => {
+    const changes = { healthy: false, leader: 1, reachableVoters: 1, failureTolerance: 0 };
+    const with3 = (reachable: boolean): ClusterStatus => {
       const away = { role: "unreachable" } as const;
-      return status([row(1, leads), row(2, away), row(3, { ...away, there })], changes);
+      return status([row(1, leads), row(2, away), row(3, { ...away, reachable })], changes);
     };
     expect(rendered(with3(false))).toContain(
       `no quorum: cluster "raft" has no quorum as seen from this machine (1 of 3 voters available, 2 needed)\nThe reachable nodes cannot accept writes, but no acknowledged entry is lost.`,
@@ -70,8 +70,8 @@ describe("raft status", () => {
   ])(
     "warns of a leader elsewhere unless the nodes were stopped (stopped: %s)",
     (stopped, warns) => {
-      const away = { role: "unreachable", there: false, stopped } as const;
-      const changes = { healthy: false, leader: null, reachableVoters: 1, canLose: 0 };
+      const away = { role: "unreachable", reachable: false, stopped } as const;
+      const changes = { healthy: false, leader: null, reachableVoters: 1, failureTolerance: 0 };
       const shown = rendered(status([row(1, {}), row(2, away), row(3, away)], changes));
       expect(shown.includes("the unreachable nodes may still have a leader")).toBe(warns);
     },
@@ -79,7 +79,7 @@ describe("raft status", () => {
 
   it("with one that is joining: a voter that is missing", () => {
     const joins = row(4, { member: "joining", role: "outside" });
-    const shown = rendered(status([...healthy.rows, joins], { healthy: false }));
+    const shown = rendered(status([...healthy.nodes, joins], { healthy: false }));
     expect(shown).toMatch(/^ 4 {2}joining /m);
     expect(shown).toMatch(
       /^degraded: .* 3 of 4 voters available and can tolerate 1 failure\nLeader: node 2, elected 7 min ago\./m,
@@ -103,7 +103,7 @@ describe("the table", () => {
     const away = { role: "unreachable" } as const;
     const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
     const rows = [row(1, { dataDir: "/disk/1" }), row(2, away), row(3, away)];
-    const shown = rendered(status(rows, { leader: null, lost: [2, 3], reports }));
+    const shown = rendered(status(rows, { leader: null, votersWithoutData: [2, 3], reports }));
     expect(shown).toContain("on the machine of node 1:\n      ./raft recover --data-dir /disk/1");
   });
 
@@ -120,13 +120,13 @@ describe("the table", () => {
     expect(narrow(40)[0]).toBe("ID  ROLE      LAST  LAG  HOST");
     expect(narrow(100).join("\n")).toBe(rendered(healthy).split("\n").slice(0, 4).join("\n"));
     const host = "lab-with-a-very-long-name.faculty.university.example";
-    const long = status(healthy.rows.map((each) => ({ ...each, host })));
+    const long = status(healthy.nodes.map((each) => ({ ...each, host })));
     for (const columns of [40, 60, 80, 90])
       expect(Math.max(...narrow(columns, long).map((line) => line.length))).toBe(columns);
   });
 
   it("counts the columns of wide characters", () => {
-    const wide = healthy.rows.map((each) => ({ ...each, host: "研究室".repeat(20) }));
+    const wide = healthy.nodes.map((each) => ({ ...each, host: "研究室".repeat(20) }));
     const widths = rendered(status(wide))
       .split("\n")
       .slice(0, 4)

@@ -12,11 +12,11 @@ const without1 = status([
   row(3, {}),
 ]);
 
-const mute = row(3, { mute: "its log is not whole" });
+const mute = row(3, { votingDisabledReason: "its log is not whole" });
 const withMute = { ...all, rows: [row(1, {}), row(2, { role: "leader" }), mute] };
 const leftAlone = status([row(2, { role: "leader" }), row(3, { role: "unreachable" })]);
 const others = [row(4, { member: "learner" }), row(9, { member: "none", role: "outside" })];
-const withOthers = { ...without1, rows: [...without1.rows, ...others] };
+const withOthers = { ...without1, rows: [...without1.nodes, ...others] };
 
 it.each<[string, ClusterStatus, number, number[], boolean]>([
   ["one of three", all, 1, [2, 3], false],
@@ -34,5 +34,5 @@ it.each<[string, ClusterStatus, number, number[], boolean]>([
 });
 
 it("stopping a node takes nothing away before founding", () => {
-  expect(leftWithout({ ...all, founded: false }, [1]).takesMajority).toBe(null);
+  expect(leftWithout({ ...all, bootstrapped: false }, [1]).takesMajority).toBe(null);
 });

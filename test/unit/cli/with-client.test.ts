@@ -4,12 +4,10 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { statusCommand } from "../../../src/cli/commands/status.ts";
 import { nobodyAnswersText } from "../../../src/cli/with-client.ts";
-import { nobodyAnswersJson } from "../../../src/client/json.ts";
-import type { HeardCluster, NobodyAnswers } from "../../../src/client/types.ts";
+import { unreachableJson } from "../../../src/client/json.ts";
+import type { DiscoveredCluster, UnreachableDetails } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { Identity } from "../../../src/storage/directory/identity.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
-import { FOUNDED } from "../../support/storage/log-fixture.ts";
 import {
   commandContext,
   hints,
@@ -17,6 +15,8 @@ import {
   makeNode,
   runTyped,
 } from "../../support/cli/cli-fixture.ts";
+import { FOUNDED } from "../../support/storage/log-fixture.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 /** A home with data of cluster g4. */
 function homeWith(nodes: readonly (Partial<Identity> & { readonly id: number })[]): string {
@@ -54,7 +54,7 @@ it("a node that was never founded with others is not missed, nor is anybody told
 // What is said when nobody answers, the fifth state of `raft status`: what was tried, what was
 // heard, what is here, what to do next.
 
-const other: HeardCluster = {
+const other: DiscoveredCluster = {
   cluster: "raft",
   clusterId: null,
   auth: "open",
@@ -66,22 +66,22 @@ const other: HeardCluster = {
 };
 
 describe("what is said", () => {
-  const nobody: NobodyAnswers = {
+  const nobody: UnreachableDetails = {
     cluster: "raft",
     interfaces: ["10.0.0.7", "127.0.0.1"],
-    ways: ["multicast", "broadcast"],
+    methods: ["multicast", "broadcast"],
     seconds: 2,
     hasNodeKey: true,
-    heard: [
+    discovered: [
       { ...other, cluster: "g4", leader: { id: 1, userHost: "bob@lab-21" } },
       { ...other, cluster: "g5", waitingFor: [3] },
     ],
-    facts: [],
+    diagnostics: [],
   };
 
   it("to a program", () => {
     const discovered = ["g4", "g5"];
-    expect(nobodyAnswersJson(nobody)).toEqual({
+    expect(unreachableJson(nobody)).toEqual({
       error: "cluster unreachable",
       cluster: "raft",
       discovered,
@@ -95,8 +95,8 @@ describe("what is said", () => {
   });
 
   it("with three of the clusters that are heard, and where the rest is shown", () => {
-    const heard = Array.from({ length: 9 }, () => nobody.heard).flat();
-    const text = nobodyAnswersText({ ...nobody, heard }, [], ["status"], hints);
+    const heard = Array.from({ length: 9 }, () => nobody.discovered).flat();
+    const text = nobodyAnswersText({ ...nobody, discovered: heard }, [], ["status"], hints);
     expect(text).toContain(
       `"g4" (leader bob@lab-21), and 15 more (run './raft clusters' to list them)`,
     );

@@ -17,7 +17,7 @@ import {
 const OLD = "5f".repeat(16);
 const NEW = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
-const CLAIM = { process: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+const CLAIM = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
 /** Stops all nodes and starts those with the given IDs as another cluster. */
 function replace(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
@@ -44,11 +44,11 @@ const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> 
   leader: (client) => client.leader({ wait: true }),
   members: (client) => client.members(),
   removeMember: (client) => client.removeMember(2),
-  transfer: (client) => client.transfer(),
-  stop: (client) => client.stop(1),
-  keep: (client) => client.keep({ bytes: 1e6, ageMs: null }),
-  claim: (client) => client.claim("vip", "lock", CLAIM),
-  holds: (client) => client.holds("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
+  transfer: (client) => client.transferLeadership(),
+  stop: (client) => client.stopNode(1),
+  keep: (client) => client.setRetention({ bytes: 1e6, ageMs: null }),
+  claim: (client) => client.acquire("vip", "lock", CLAIM),
+  holds: (client) => client.renew("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
 };
 
 describe.each([

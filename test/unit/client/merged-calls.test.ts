@@ -6,8 +6,8 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, isRaftError } from "../../../src/client/errors.ts";
-import { outcomeUnknown } from "../../../src/client/failures.ts";
-import type { Receipt } from "../../../src/client/types.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
+import type { AppendResult } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
   connect,
@@ -174,13 +174,13 @@ async function sendAndRetry(
   client: RaftClient,
   entries: readonly string[],
   { timeoutMs, retryMs }: Scenario["calls"][number],
-): Promise<Receipt | RaftError> {
+): Promise<AppendResult | RaftError> {
   const outcome = await client.send(entries, { timeoutMs }).catch((error: RaftError) => error);
   if (!isRaftError(outcome, "OUTCOME_UNKNOWN") || retryMs === null) return outcome;
   await new Promise<void>((resolve) => time.after(retryMs, resolve));
   const options = { requestId: outcome.requestId!, timeoutMs: LONG_TIMEOUT_MS };
   // A failed retry leaves the outcome unknown.
-  return client.send(entries, options).catch(({ message }: Error) => outcomeUnknown(message));
+  return client.send(entries, options).catch(({ message }: Error) => outcomeUnknownError(message));
 }
 
 /** Maps each committed entry to all indexes at which it occurs. */

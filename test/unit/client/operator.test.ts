@@ -52,25 +52,25 @@ describe("an operator", () => {
       },
       2,
     );
-    await done((client) => client.stop(2));
+    await done((client) => client.stopNode(2));
     expect(cluster.node(2).alive).toBe(true);
   });
 
   it("is told which node is no member, which one fell silent, and where such requests are taken", async () => {
     const { cluster, fails } = await setUp();
-    expect(await fails((client) => client.stop(9))).toMatchObject({
+    expect(await fails((client) => client.stopNode(9))).toMatchObject({
       code: "NOT_A_MEMBER",
       summary: "node 9 is not a member of the cluster (member IDs: 1, 2, 3)",
     });
     cluster.answer("stop", () => refusal("forbidden", "make a key, or type it there"));
-    expect(await fails((client) => client.stop(2))).toMatchObject({
+    expect(await fails((client) => client.stopNode(2))).toMatchObject({
       code: "PERMISSION_DENIED",
       message:
         "node 2 rejected the request: make a key, or type it there\nNothing was changed. Retrying will not help until this is resolved.",
     });
     cluster.node(3).alive = false;
     const asks = [
-      (client: RaftClient) => client.stop(3),
+      (client: RaftClient) => client.stopNode(3),
       (client: RaftClient) => client.log({ node: 3, stale: true }).next(),
     ];
     for (const ask of asks)
@@ -87,7 +87,7 @@ describe("an operator", () => {
       cluster.time.after(12, () => cluster.elect(2));
       return TAKES_OVER;
     });
-    const leader = await done((client) => client.transfer(2));
+    const leader = await done((client) => client.transferLeadership(2));
     expect(leader).toMatchObject({ id: 2, term: 3, wasAlreadyLeader: false });
     expect(terms).toEqual([2]);
     expect(cluster.time.nowMs - doneMs).toBeLessThan(10);
@@ -107,9 +107,12 @@ describe("an operator", () => {
       return refusal("outdated", "the leader changed meanwhile");
     });
     if (message === null)
-      expect(await done((client) => client.transfer(2))).toMatchObject({ id: 2, term: 3 });
+      expect(await done((client) => client.transferLeadership(2))).toMatchObject({
+        id: 2,
+        term: 3,
+      });
     else
-      expect(await fails((client) => client.transfer(2))).toMatchObject({
+      expect(await fails((client) => client.transferLeadership(2))).toMatchObject({
         code: "TRANSFER_FAILED",
         message,
       });
@@ -123,7 +126,7 @@ describe("an operator", () => {
         if (terms.push(term) === 3 && isDone) cluster.elect(2);
         return TAKES_OVER;
       });
-      const transfer = (client: RaftClient) => client.transfer(2, { timeoutMs: 20_000 });
+      const transfer = (client: RaftClient) => client.transferLeadership(2, { timeoutMs: 20_000 });
       if (isDone) expect(await done(transfer)).toMatchObject({ id: 2, term: 3 });
       else expect((await fails(transfer)).code).toBe("TRANSFER_FAILED");
       expect(terms).toEqual([2, 2, 2]);
@@ -135,7 +138,7 @@ describe("an operator", () => {
     const why = "node 2 does not answer, or cannot take over now";
     let orders = 0;
     cluster.answer("transfer", () => (orders++ === 0 ? TAKES_OVER : refusal("bad request", why)));
-    expect(await fails((client) => client.transfer(2))).toMatchObject({
+    expect(await fails((client) => client.transferLeadership(2))).toMatchObject({
       code: "TRANSFER_FAILED",
       message: `leadership was not transferred: ${why}\nNode 1 is still the leader. It is safe to retry.`,
     });
@@ -145,10 +148,12 @@ describe("an operator", () => {
     const { cluster, done, fails } = await setUp();
     await done((client) => client.leader());
     cluster.answer("transfer", () => TAKES_OVER);
-    expect(await fails((client) => client.transfer(2, { timeoutMs: 200 }))).toMatchObject({
-      code: "OUTCOME_UNKNOWN",
-      summary: expect.stringContaining("transfer started, but its result is not known"),
-    });
+    expect(await fails((client) => client.transferLeadership(2, { timeoutMs: 200 }))).toMatchObject(
+      {
+        code: "OUTCOME_UNKNOWN",
+        summary: expect.stringContaining("transfer started, but its result is not known"),
+      },
+    );
   });
 
   it("recognises a change whose answer was lost in the newer configuration", async () => {
@@ -214,9 +219,9 @@ describe("an operator", () => {
     cluster.answer("keep", (request) =>
       asked.push(request) < 3 ? { type: "kept", firstEntry: 7 } : refusal("outdated", why),
     );
-    expect(await done((client) => client.keep(rule, { isTrial: true }))).toBe(7);
-    expect(await done((client) => client.keep(rule))).toBe(7);
-    expect(await fails((client) => client.keep(rule))).toMatchObject({
+    expect(await done((client) => client.setRetention(rule, { dryRun: true }))).toBe(7);
+    expect(await done((client) => client.setRetention(rule))).toBe(7);
+    expect(await fails((client) => client.setRetention(rule))).toMatchObject({
       code: "CONCURRENT_CHANGE",
       message: `${why}\nNothing was changed. It is safe to retry.`,
     });
@@ -252,7 +257,7 @@ describe("an operator who lets a member in", () => {
     const { cluster, client, told } = await letIn();
     const seen = new Set<number>();
     const onJoining = ({ entries, of }: JoiningFact): void => void seen.add(entries / of);
-    const adding = client.addMember(4, { onJoining });
+    const adding = client.addMember(4, { onProgress: onJoining });
     await cluster.time.run(500);
     told.entries = 61;
     await cluster.time.run(500);
@@ -346,7 +351,7 @@ describe("leader and status", () => {
     const { cluster, done } = await setUp();
     alterReport(cluster, 3, () => ({ acceptsEntries: false }));
     const status = await done((client) => client.status());
-    expect(status).toMatchObject({ reachableVoters: 3, healthy: false, canLose: 0 });
+    expect(status).toMatchObject({ reachableVoters: 3, healthy: false, failureTolerance: 0 });
   });
 
   it("wait for a second cluster of that name, of which there is only a beacon yet", async () => {

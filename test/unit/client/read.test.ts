@@ -186,7 +186,9 @@ describe("follow", () => {
   it("tells of a silence and of its end, and goes on where it was", async () => {
     const { cluster, client, follow } = await filled(1);
     const told: string[] = [];
-    const { end } = follow({ onSilence: (reason) => void told.push(reason?.summary ?? "heard") });
+    const { end } = follow({
+      onUnavailable: (reason) => void told.push(reason?.summary ?? "heard"),
+    });
     await cluster.time.run(100);
     cluster.kill(1);
     await cluster.time.run(10_000);
@@ -201,7 +203,7 @@ describe("follow", () => {
   it("tells nothing any more to whoever has left", async () => {
     const { cluster, client } = await filled(1);
     const told: unknown[] = [];
-    const following = client.follow({ onSilence: (reason) => void told.push(reason) });
+    const following = client.follow({ onUnavailable: (reason) => void told.push(reason) });
     await cluster.time.settled(following.next());
     await cluster.time.settled(following.return());
     told.length = 0;

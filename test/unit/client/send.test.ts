@@ -1,7 +1,7 @@
 /** Sending against scripted nodes, on virtual time: redirects, losses, leader changes, outcomes. */
 
 import { describe, expect, it } from "vitest";
-import type { Receipt } from "../../../src/client/types.ts";
+import type { AppendResult } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
   connect,
@@ -31,7 +31,7 @@ describe("send", () => {
   it("calls of one turn share a record, in the order of the calls, and at most four requests are under way", async () => {
     const { cluster, client } = await connectedWith("warm");
     cluster.commitMs = 1_000;
-    const all: Promise<Receipt>[] = [];
+    const all: Promise<AppendResult>[] = [];
     for (let at = 0; at < 5_000; at++) all.push(client.send(`${at}`));
     await cluster.time.run(50);
     const sequences = new Set(
@@ -204,7 +204,7 @@ it("a call that is not over yet says for whom it waits, and for nobody who is he
   const { cluster, client } = await connected(3, null);
   for (const node of cluster.nodes.values()) node.alive = false;
   const waitsFor = (id: number | null) =>
-    cluster.time.settled(client.waitsFor(id, 1_200).then((reason) => reason?.summary ?? null));
+    cluster.time.settled(client.diagnoseDelay(id, 1_200).then((reason) => reason?.summary ?? null));
   const sent = client.send("x", { timeoutMs: 60_000 });
   await cluster.time.run(1_200);
   expect(await waitsFor(null)).toBe('no node of cluster "raft" has responded yet');

@@ -3,13 +3,13 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { Receipt } from "../../../src/client/types.ts";
+import type { AppendResult } from "../../../src/client/types.ts";
 import { connected, connectedWith, type FakeCluster } from "../../support/client/fake-cluster.ts";
 
 const SESSIONS = 50;
 
 /** Returns the error code of an append, or "OK" if it succeeds. */
-function codeOf(sent: Promise<Receipt>): Promise<string> {
+function codeOf(sent: Promise<AppendResult>): Promise<string> {
   return sent.then(
     () => "OK",
     (error: unknown) => (error instanceof RaftError ? error.code : String(error)),
@@ -43,7 +43,7 @@ describe("sessions of one client", () => {
       const { cluster, client } = await connected(3, 1, seed);
       cluster.loss = 0.1;
       cluster.doubling = 0.1;
-      const all: Promise<Receipt>[] = [];
+      const all: Promise<AppendResult>[] = [];
       for (let session = 0; session < SESSIONS; session++) {
         const writer = client.session();
         for (let at = 0; at < 20; at++)

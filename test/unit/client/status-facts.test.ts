@@ -2,23 +2,23 @@
 
 import { expect, it } from "vitest";
 import { nameOf, statusFacts } from "../../../src/client/status.ts";
-import type { ClusterStatus, StatusRow } from "../../../src/client/types.ts";
+import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { at, row, status } from "../../support/cli/cli-fixture.ts";
 
 const voters = [row(1, {}), row(2, { role: "leader" }), row(3, {})];
 
-function stranger(id: number, changes: Partial<StatusRow> = {}): StatusRow {
+function stranger(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
   return row(id, { member: "none", role: "outside", term: null, lag: null, ...changes });
 }
 
-function away(id: number, changes: Partial<StatusRow> = {}): StatusRow {
+function away(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
   return row(id, { role: "unreachable", lastContactMs: 500, ...changes });
 }
 
 it("nothing, where all is well", () => expect(statusFacts(status(voters))).toEqual([]));
 
 it("who is silent, since when, and whether he is suspended on this machine", () => {
-  const gone = away(3, { lastHeardWallMs: at(14, 12), stopped: true });
+  const gone = away(3, { lastContactWallMs: at(14, 12), stopped: true });
   const silent = {
     type: "silent",
     peer: nameOf(gone),
@@ -34,7 +34,7 @@ it("who is silent, since when, and whether he is suspended on this machine", () 
 });
 
 it("a stranger by what he is: not let in, or under the id of a member", () => {
-  const of = (...rows: readonly StatusRow[]): unknown => statusFacts(status(rows));
+  const of = (...rows: readonly NodeStatus[]): unknown => statusFacts(status(rows));
   const members = [1, 2, 3];
   expect(of(...voters, stranger(4))).toEqual([{ type: "outside", id: 4, members }]);
   expect(of(...voters, stranger(2))).toEqual([{ type: "second node", peer: nameOf(stranger(2)) }]);
@@ -45,24 +45,24 @@ it("a stranger by what he is: not let in, or under the id of a member", () => {
 });
 
 it("whose data is gone, where too few are left, and who holds most of the rest", () => {
-  const rows = (commitIndex: number): readonly StatusRow[] => [
+  const rows = (commitIndex: number): readonly NodeStatus[] => [
     row(1, { lastIndex: 57, commitIndex }),
     ...[away(2), away(3), stranger(2), stranger(3)],
   ];
   const gone = { type: "data gone", ids: [2, 3], needed: 1 };
   const best = { id: 1, entries: 57, knowsCommitted: true };
   const of = (commitIndex: number): unknown =>
-    statusFacts(status(rows(commitIndex), { leader: null, lost: [2, 3] }));
+    statusFacts(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
   expect(of(57)).toEqual([{ ...gone, best }]);
   expect(of(0)).toEqual([{ ...gone, best: { ...best, knowsCommitted: false } }]);
   // Copies of their directories hold what the cluster needs.
   const moved = [1, 2].map((id) => stranger(id, { term: 2, lastIndex: 50 + id }));
-  const all = status([away(1), away(2), ...moved], { leader: null, lost: [1, 2] });
+  const all = status([away(1), away(2), ...moved], { leader: null, votersWithoutData: [1, 2] });
   expect(statusFacts(all)).toEqual([{ type: "copied", id: 2, lost: [1, 2] }]);
 });
 
 it("who does not vote, is cut off, or has no room", () => {
-  const ill = { mute: "entries were damaged here" };
+  const ill = { votingDisabledReason: "entries were damaged here" };
   const disk = { freeBytes: 1e6, diskBytes: 250e9, logBytes: 16e6, fullInMs: null, scrubbedMs: 5 };
   const rows = [
     row(1, { cutOff: [2, 3] }),
@@ -71,7 +71,12 @@ it("who does not vote, is cut off, or has no room", () => {
   ];
   expect(statusFacts(status(rows))).toEqual([
     { type: "cut off", id: 1, leader: 2, heardBy: [3] },
-    { type: "does not vote", peer: nameOf(row(3, {})), reason: ill.mute, lostData: false },
+    {
+      type: "does not vote",
+      peer: nameOf(row(3, {})),
+      reason: ill.votingDisabledReason,
+      lostData: false,
+    },
     {
       type: "disk full",
       peers: [nameOf(row(2, {}))],
@@ -92,7 +97,7 @@ it("what single nodes see, once", () => {
 it("before founding who is missing and who is no founder, unless founders disagree", () => {
   const rows = [...[1, 2, 3].map((id) => stranger(id, { role: "waiting" })), stranger(5)];
   const of = (changes: Partial<ClusterStatus>): unknown =>
-    statusFacts(status(rows, { founded: false, leader: null, ...changes }));
+    statusFacts(status(rows, { bootstrapped: false, leader: null, ...changes }));
   expect(of({ waitingFor: [3] })).toEqual([
     { type: "not founded", ids: [3] },
     { type: "not a founder", id: 5, founders: [1, 2, 3] },

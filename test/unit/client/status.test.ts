@@ -25,7 +25,7 @@ const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly Hea
 const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(heardOf(reports), KEY);
 const isAll = (...reports: NodeReport[]): boolean => isComplete(heardOf(reports));
 const short = (...reports: NodeReport[]) =>
-  merge(...reports).rows.map(
+  merge(...reports).nodes.map(
     ({ id, member, role, lastIndex, lag }) => `${id} ${member} ${role} ${lastIndex} ${lag}`,
   );
 
@@ -39,7 +39,7 @@ const leader = report(1, {
 it("a member that said goodbye is shown as stopped, with its place, and not waited for", () => {
   const gone = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
   const seen = { ...leader, peers: [gone, peer(3)] };
-  const row = merge(seen, report(3)).rows.find(({ id }) => id === 2);
+  const row = merge(seen, report(3)).nodes.find(({ id }) => id === 2);
   expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
   expect(isAll(seen, report(3))).toBe(true);
 });
@@ -48,8 +48,8 @@ it("a member that is silent was there when anybody heard it last, not only the l
   const early = peer(2, { lastContactMs: 20_000, lastHeardWallMs: 1_000, matchIndex: 42 });
   const late = peer(2, { lastContactMs: 13_000, lastHeardWallMs: 8_000, stopped: true });
   const seen = { ...leader, peers: [early, peer(3)] };
-  const row = merge(seen, report(3, { peers: [late] })).rows.find(({ id }) => id === 2);
-  expect(row).toMatchObject({ lastContactMs: 13_000, lastHeardWallMs: 8_000, stopped: true });
+  const row = merge(seen, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
+  expect(row).toMatchObject({ lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
   expect(row?.lastIndex).toBe(42);
 });
 
@@ -64,8 +64,8 @@ it.each([
   (heartbeatMs, known, there) => {
     const seen = { ...leader, peers: [peer(2, known), peer(3)] };
     const heard = heardOf([seen, report(3)], heartbeatMs);
-    const row = mergeStatus(heard, KEY).rows.find(({ id }) => id === 2);
-    expect(row).toMatchObject({ role: "unreachable", there });
+    const row = mergeStatus(heard, KEY).nodes.find(({ id }) => id === 2);
+    expect(row).toMatchObject({ role: "unreachable", reachable: there });
     // Whoever is there will answer, so it is worth waiting for.
     expect(isComplete(heard)).toBe(!there);
   },
@@ -78,9 +78,9 @@ it.each([
   const seen = { ...leader, peers: [peer(2), peer(3, { lastContactMs: there })] };
   const cut = report(3, { peers: [peer(1, { lastContactMs: here })] });
   const status = merge(seen, report(2, { peers: [peer(3)] }), cut);
-  expect(status).toMatchObject({ healthy: false, reachableVoters: 2, canLose: 0 });
-  expect(status.rows[2]).toMatchObject({ role: "follower" });
-  expect(status.rows[2]?.cutOff).toContain(2);
+  expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
+  expect(status.nodes[2]).toMatchObject({ role: "follower" });
+  expect(status.nodes[2]?.cutOff).toContain(2);
   // A new leader has yet to hear from everybody, and a slow one seldom does.
   expect(merge({ ...seen, leaderSinceMs: 500 }, report(2), cut).healthy).toBe(true);
   expect(mergeStatus(heardOf([seen, report(2), cut], 500), KEY).healthy).toBe(true);
@@ -106,7 +106,7 @@ describe("another process under a member's id", () => {
 
   it("has a row of its own, and says nothing about the member", () => {
     const status = merge(seenByLeader, report(3), wiped);
-    const rows = status.rows.filter(({ id }) => id === 2);
+    const rows = status.nodes.filter(({ id }) => id === 2);
     expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
       ["voter", "unreachable", 130_000],
       ["none", "outside", 6_000],
@@ -119,7 +119,7 @@ describe("another process under a member's id", () => {
 
   it("is not seen in the one that the member has replaced, which was silent before it began", () => {
     const rows = (uptimeMs: number) =>
-      merge(seenByLeader, report(2, { uptimeMs }), report(3)).rows.map(({ id }) => id);
+      merge(seenByLeader, report(2, { uptimeMs }), report(3)).nodes.map(({ id }) => id);
     expect([rows(5_000), rows(60_000)]).toEqual([
       [1, 2, 3],
       [1, 2, 3, 2],
@@ -146,7 +146,7 @@ describe("before founding", () => {
         { founders: [1, 2, 3, 4, 5], by: [3] },
       ],
     });
-    expect(status.rows.map(({ id }) => id)).toEqual([1, 2, 3]);
+    expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
   });
 
   it("a founder is waited for that says little, as all do until then", () => {
@@ -158,7 +158,7 @@ describe("before founding", () => {
   it("a node outside knows for whom everybody waits", () => {
     const status = merge(report(5, { ...waits, state: "outside" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
-    expect(status.rows.map(({ id, role }) => `${id} ${role}`)).toEqual([
+    expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
       "1 unheard",
       "2 unheard",
       "3 unheard",
@@ -171,9 +171,9 @@ it("voters that came back without their data are lost when the others are no maj
   const renewed = (id: number): NodeReport =>
     report(id, { incarnation: incarnationOf(70 + id), state: "waiting", configuration: null });
   const alone = report(3, { leader: null, role: "pre-candidate" });
-  expect(merge(alone, renewed(1), renewed(2)).lost).toEqual([1, 2]);
-  expect(merge(alone, renewed(1)).lost).toEqual([]);
-  expect(merge(leader, report(3), renewed(2)).lost).toEqual([]);
+  expect(merge(alone, renewed(1), renewed(2)).votersWithoutData).toEqual([1, 2]);
+  expect(merge(alone, renewed(1)).votersWithoutData).toEqual([]);
+  expect(merge(leader, report(3), renewed(2)).votersWithoutData).toEqual([]);
 });
 
 it("a node that was removed stands outside, whatever it takes itself for", () => {
@@ -190,9 +190,9 @@ describe("status", () => {
 
   it("the newest committed configuration counts, not one that is only appended", () => {
     const grown = { index: 60, members: [...MEMBERS, memberOf(4, "learner")] };
-    expect(merge({ ...leader, configuration: grown }, report(3)).rows).toHaveLength(3);
+    expect(merge({ ...leader, configuration: grown }, report(3)).nodes).toHaveLength(3);
     expect(
-      merge({ ...leader, configuration: grown, commitIndex: 60 }, report(3)).rows.map(
+      merge({ ...leader, configuration: grown, commitIndex: 60 }, report(3)).nodes.map(
         ({ id, member }) => `${id} ${member}`,
       ),
     ).toContain("4 learner");
@@ -217,7 +217,7 @@ describe("status", () => {
 
   it("a voter that does not vote is reachable but does not count", () => {
     const status = merge(leader, report(2, { mute: "damage" }), report(3));
-    expect(status).toMatchObject({ healthy: false, reachableVoters: 2, canLose: 0 });
+    expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   });
 
   it("a joining member is a voter that is missing, and on its way as its leader knows it", () => {
@@ -230,7 +230,12 @@ describe("status", () => {
     };
     const fact = { type: "joining", id: 4, entries: 35, of: 57, missing: [] };
     const status = merge(told(35), report(2), report(3), report(4));
-    expect(status).toMatchObject({ healthy: false, voters: 3, reachableVoters: 3, canLose: 1 });
+    expect(status).toMatchObject({
+      healthy: false,
+      voters: 3,
+      reachableVoters: 3,
+      failureTolerance: 1,
+    });
     expect(statusFacts(status)).toEqual([fact]);
     expect(joiningFact(4, told(35, [9_000]))).toEqual({ ...fact, missing: [2] });
     expect(joiningFact(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, missing: [4] });
@@ -241,7 +246,7 @@ describe("status", () => {
     const parent = { clusterId: "", index: 57, term: 2, chain: 0, earlier: [] };
     const child = { ...told(35), parent, commitIndex: 1_000_000_003 };
     expect(joiningFact(4, child)).toEqual({ ...fact, of: 60 });
-    expect(merge(child).rows.find(({ id }) => id === 4)?.lag).toBe(25);
+    expect(merge(child).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
     const trimmed = {
       ...child,
@@ -249,7 +254,7 @@ describe("status", () => {
       firstIndex: 1_000_000_005,
       commitIndex: 2_000_000_003,
     };
-    expect(merge(trimmed).rows.find(({ id }) => id === 4)?.lag).toBe(8);
+    expect(merge(trimmed).nodes.find(({ id }) => id === 4)?.lag).toBe(8);
   });
 
   it("waits for a learner that was let in just now, which is heard seldom outside, and not for long", () => {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
-import { outcomeUnknown } from "../../../src/client/failures.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
 import { TransferBudget } from "../../../src/http/limits.ts";
 import { problemOf } from "../../../src/http/problem.ts";
@@ -98,7 +98,7 @@ describe("POST /log", () => {
 
   it("does not return a generated request ID, under which a retry might never finish", async () => {
     const { log, post } = gateway();
-    log.failure = outcomeUnknown("unknown", { requestId: "0123456789abcdef-2-5" });
+    log.failure = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
     const detail = expect.stringContaining("no Idempotency-Key");
     expect(await (await post("a")).json()).toEqual({ status: 504, detail });
   });
@@ -115,7 +115,7 @@ describe("POST /log", () => {
   it.each([
     [new RaftError("SOCKET_FAILED", "no socket"), 503, {}],
     [new RaftError("NO_RESPONSE", "no leader", { advice: "Safe to send again." }), 503, {}],
-    [outcomeUnknown("unknown", { requestId: "9f-1-2s" }), 504, { requestId: "9f-1-2s" }],
+    [outcomeUnknownError("unknown", { requestId: "9f-1-2s" }), 504, { requestId: "9f-1-2s" }],
     [new RaftError("CORRUPT_LOG", "corrupt"), 500, {}],
     [
       new RaftError("LAST_INDEX_MISMATCH", "is at index 42", { details: { lastIndex: 42 } }),
@@ -167,7 +167,7 @@ describe("problemOf", () => {
 
   it.each([
     new RaftError("NO_RESPONSE", "no leader", { requestId: "order-17" }),
-    outcomeUnknown("no leader", { requestId: "order-17" }),
+    outcomeUnknownError("no leader", { requestId: "order-17" }),
   ])("advises the same Idempotency-Key after $code", (error) => {
     const { message } = problemOf(error);
     expect(message).toBe("No leader. It is safe to retry with the same Idempotency-Key.");

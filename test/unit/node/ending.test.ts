@@ -11,9 +11,9 @@ import { Ending, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
 import type { NodeParts } from "../../../src/node/types.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
-import { freePort } from "../../support/sockets.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { freePort } from "../../support/sockets.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 it("a stopping leader hands over to another one when the node that was to take over has died", async () => {
   const time = new VirtualTime();
@@ -99,7 +99,7 @@ const breaks: readonly (readonly [string, Break])[] = [
     "somebody stops it",
     ({ member }, client) => {
       Object.assign(member!.core, { transferLeadership: broken });
-      return client.stop(1);
+      return client.stopNode(1);
     },
   ],
   [

@@ -8,7 +8,7 @@ import { renderNames } from "../../../src/cli/commands/lock.ts";
 import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { outcomeUnknown } from "../../../src/client/failures.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import type { LeaseKind, Lease } from "../../../src/protocol/leases.ts";
@@ -51,14 +51,14 @@ function stage(answers: Partial<LeaseClient> = {}, entries: readonly LogEntry[] 
   const claimants = new Set<string>();
   let take = (_signal: ReceivedSignal): void => {};
   const usual: LeaseClient = {
-    claim: async (name, kind) => ({ isYours: true, row: row({ name, kind }) }),
-    holds: async () => true,
+    acquire: async (name, kind) => ({ acquired: true, lease: row({ name, kind }) }),
+    renew: async () => true,
     release: async () => {},
-    setPosition: async () => {},
-    done: async () => {},
-    forget: async () => {},
-    names: async () => [],
-    lookup: async () => undefined,
+    saveOffset: async () => {},
+    completeJob: async () => {},
+    deleteLease: async () => {},
+    leases: async () => [],
+    lease: async () => undefined,
     async *pages({ signal, from } = {}) {
       yield pageOf(entries.filter(({ index }) => typeof from !== "number" || index >= from));
       await new Promise((resolve) => signal?.addEventListener("abort", resolve));
@@ -149,12 +149,12 @@ async function codeOf(running: Promise<SupervisorOutcome>): Promise<number> {
 describe("raft lock", () => {
   it("only claims while another has the lock: to ask for it would keep a dead one's (schedule 15)", async () => {
     const { time, calls, said, runs, holder } = stage({
-      async claim(_name, _kind, { waitFor }) {
+      async acquire(_name, _kind, { waitForToken: waitFor }) {
         // As the leader has it: for a second, as long as that token has the name.
         if (waitFor === 4711) await new Promise<void>((resolve) => void time.after(1_000, resolve));
         return time.nowMs < 6_000
-          ? { isYours: false, row: { ...anas, live: { lastContactMs: time.nowMs, waiting: 0 } } }
-          : { isYours: true, row: row() };
+          ? { acquired: false, lease: { ...anas, live: { lastContactMs: time.nowMs, waiting: 0 } } }
+          : { acquired: true, lease: row() };
       },
     });
     const code = codeOf(runWithLock(holder, "vip", LOCK));
@@ -173,7 +173,7 @@ describe("raft lock", () => {
 
   it("counts an answer from the moment at which its question was sent, and asks ten times a T", async () => {
     const { time, runs, count, holder } = stage({
-      holds: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
+      renew: () => new Promise((resolve) => void time.after(100, () => resolve(true))),
     });
     void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(T - 1);
@@ -184,7 +184,7 @@ describe("raft lock", () => {
   it("keeps to the period that the leader has made of it", async () => {
     const longer = row({ ttlMs: 4 * T });
     const { time, runs, count, holder } = stage({
-      claim: async () => ({ isYours: true, row: longer }),
+      acquire: async () => ({ acquired: true, lease: longer }),
     });
     void codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(4 * T - 1);
@@ -208,7 +208,7 @@ describe("raft lock", () => {
 
   it("claims again when the lock was lost before the command began (schedule 16)", async () => {
     let isHeld = false;
-    const { time, runs, count, holder } = stage({ holds: async () => isHeld });
+    const { time, runs, count, holder } = stage({ renew: async () => isHeld });
     const code = codeOf(runWithLock(holder, "vip", LOCK));
     await time.run(10);
     expect(runs[0]?.told).toEqual(["lost"]);
@@ -255,10 +255,10 @@ describe("raft lock", () => {
     const replaced = new RaftError("CLUSTER_REPLACED", "replaced");
     const errors = [null, conflict, replaced, conflict, null, conflict];
     const { time, runs, holder } = stage({
-      async claim() {
+      async acquire() {
         const error = errors.length > 0 ? errors.shift() : replaced;
         if (error) throw error;
-        return { isYours: true, row: row() };
+        return { acquired: true, lease: row() };
       },
     });
     const error = runWithLock(holder, "vip", { ...LOCK, shouldRestart: true }).catch(
@@ -274,12 +274,12 @@ describe("raft lock", () => {
 
   it("that is not to wait asks once: for who has it, and when nobody can tell", async () => {
     const wish = { ...LOCK, shouldWait: false };
-    const answers: [LeaseClient["claim"], number][] = [
-      [async () => ({ isYours: false, row: anas }), 124],
-      [() => Promise.reject(outcomeUnknown("unknown")), 5],
+    const answers: [LeaseClient["acquire"], number][] = [
+      [async () => ({ acquired: false, lease: anas }), 124],
+      [() => Promise.reject(outcomeUnknownError("unknown")), 5],
     ];
     for (const [claim, code] of answers) {
-      const { time, count, holder } = stage({ claim });
+      const { time, count, holder } = stage({ acquire: claim });
       expect(await time.settled(codeOf(runWithLock(holder, "vip", wish)))).toBe(code);
       expect(count("claim")).toBe(1);
     }
@@ -290,7 +290,7 @@ describe("raft once", () => {
   const minutes = 60_000;
 
   it("ends after ten minutes without a leader", async () => {
-    const { time, runs, holder } = stage({ claim: () => Promise.reject(noResponse()) });
+    const { time, runs, holder } = stage({ acquire: () => Promise.reject(noResponse()) });
     const code = codeOf(runOnce(holder, "backup"));
     expect(await time.settled(code, 11 * minutes)).toBe(4);
     expect([runs.length, Math.floor(time.nowMs / minutes)]).toEqual([0, 10]);
@@ -298,9 +298,9 @@ describe("raft once", () => {
 
   it("asks on, as the same process, when its claim may have counted (schedules 18 and 19)", async () => {
     const { time, runs, claimants, holder } = stage({
-      claim: async () => {
-        if (time.nowMs > 11 * minutes) return { isYours: true, row: row({ kind: "once" }) };
-        throw time.nowMs < 9 * minutes ? outcomeUnknown("unknown") : noResponse();
+      acquire: async () => {
+        if (time.nowMs > 11 * minutes) return { acquired: true, lease: row({ kind: "once" }) };
+        throw time.nowMs < 9 * minutes ? outcomeUnknownError("unknown") : noResponse();
       },
     });
     const code = codeOf(runOnce(holder, "backup"));
@@ -318,12 +318,12 @@ describe("raft once", () => {
     "gives back what it may have got when a signal comes %s (%i ms) and the key is %s",
     async (_when, signalMs, whose, forgotten) => {
       const { time, runs, count, claimants, holder, signal } = stage({
-        async claim() {
+        async acquire() {
           await new Promise<void>((resolve) => void time.after(2_000, resolve));
-          throw outcomeUnknown("unknown");
+          throw outcomeUnknownError("unknown");
         },
         // The next leader is elected, and then what the one before has left is committed.
-        async names() {
+        async leases() {
           if (time.nowMs < 3_000) throw noResponse();
           const [process = ""] = whose === "its own" ? claimants : [];
           const holder = { process, userHost: "ben@lab-08" };
@@ -342,8 +342,8 @@ describe("raft once", () => {
   it("shows by its questions that it is at work, is for nobody to end, and notes how it ended", async () => {
     const noted: unknown[] = [];
     const { time, runs, count, holder } = stage({
-      holds: async () => time.nowMs < 40_000,
-      done: async (...args) => void noted.push(...args),
+      renew: async () => time.nowMs < 40_000,
+      completeJob: async (...args) => void noted.push(...args),
     });
     const code = codeOf(runOnce(holder, "backup"));
     await time.run(39_900);
@@ -365,8 +365,9 @@ describe("raft consume", () => {
     bytes: new TextEncoder().encode(`entry ${index}`),
   }));
   const reader = row({ kind: "consumer", name: "mailer", offset: 4_800 });
-  const claim: LeaseClient["claim"] = async () => ({ isYours: true, row: reader });
-  const reading = (answers: Partial<LeaseClient> = {}) => stage({ claim, ...answers }, entries);
+  const claim: LeaseClient["acquire"] = async () => ({ acquired: true, lease: reader });
+  const reading = (answers: Partial<LeaseClient> = {}) =>
+    stage({ acquire: claim, ...answers }, entries);
   const each = (holder: Supervisor) =>
     codeOf(runConsumer(holder, "mailer", { ttlMs: T, from: null }));
 
@@ -410,7 +411,7 @@ describe("raft consume", () => {
   it("tells every command when the lock was confirmed last: it may be long ago (schedule 4)", async () => {
     let answers = true;
     const { time, runs, holder } = reading({
-      holds: () => (answers ? Promise.resolve(true) : Promise.reject(noResponse())),
+      renew: () => (answers ? Promise.resolve(true) : Promise.reject(noResponse())),
     });
     void each(holder);
     await time.run(600);
@@ -437,7 +438,7 @@ describe("raft consume", () => {
   });
 
   it("begins nothing while positions cannot be written", async () => {
-    const { time, runs, holder } = reading({ setPosition: () => Promise.reject(noResponse()) });
+    const { time, runs, holder } = reading({ saveOffset: () => Promise.reject(noResponse()) });
     void each(holder);
     await time.run(10);
     runs[0]?.end();
@@ -450,7 +451,7 @@ describe("raft consume", () => {
   it("goes on behind an entry that somebody leaves out", async () => {
     let position = 4_800;
     const { time, runs, holder } = reading({
-      lookup: async () => ({ ...reader, offset: position }),
+      lease: async () => ({ ...reader, offset: position }),
     });
     void each(holder);
     // After six failures, the next attempt is 32 s away.
@@ -467,8 +468,8 @@ describe("raft consume", () => {
 
   it("is moved with the token of whoever runs it", async () => {
     const { time, calls, holder } = stage({
-      claim: async () => ({ isYours: false, row: { ...reader, token: 4_790 } }),
-      names: async () => [reader],
+      acquire: async () => ({ acquired: false, lease: { ...reader, token: 4_790 } }),
+      leases: async () => [reader],
     });
     await time.settled(moveConsumer(holder.dependencies.client, "mailer", 4_802));
     expect(calls).toEqual(["0 names", "0 claim", "0 setPosition 4801"]);

@@ -52,7 +52,9 @@ export const transfer: Nemesis = {
   strike(cluster, random) {
     const to = random() < 0.3 ? null : pick(random, [...cluster.machines.keys()]);
     cluster.count("operator: transfer", `an operator types: transfer ${to ?? ""}`);
-    void command(cluster, random, 0, (client, timeoutMs) => client.transfer(to, { timeoutMs }));
+    void command(cluster, random, 0, (client, timeoutMs) =>
+      client.transferLeadership(to, { timeoutMs }),
+    );
   },
 };
 
@@ -67,7 +69,7 @@ export const operatorStop: Nemesis = {
     void command(cluster, random, 0, (client, timeoutMs) =>
       random() < 0.3
         ? client.stopLeader({ kill, timeoutMs })
-        : client.stop(id, { kill, timeoutMs }),
+        : client.stopNode(id, { kill, timeoutMs }),
     );
   },
 };
