@@ -17,7 +17,7 @@ import {
 } from "../protocol/requests.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
-import type { Answer } from "./responses.ts";
+import type { Respond } from "./responses.ts";
 
 /** Responses that only send the client to another node, or make it wait and retry. */
 const REDIRECTS: ReadonlySet<RejectionCode> = new Set([
@@ -80,9 +80,9 @@ export class AdminAudit {
     from: Connection,
     caller: Caller | undefined,
     request: Request,
-    respond: Answer,
+    respond: Respond,
     previousRule?: RetentionPolicy,
-  ): Answer {
+  ): Respond {
     if (caller === undefined || !isAdminRequest(request)) return respond;
     const key = JSON.stringify(request);
     this.#deferred.delete(key);

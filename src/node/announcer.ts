@@ -46,7 +46,7 @@ export class Announcer {
       this.#discovery.announce();
     }
     if (nowMs >= this.#queryAtMs) {
-      const missing = this.#peers.somebodyMissing();
+      const missing = this.#peers.isAnyPeerMissing();
       this.#queryAtMs = nowMs + (missing ? QUERY_MISSING_MS : QUERY_COMPLETE_MS);
       if (missing) this.#discovery.query();
     }

@@ -37,18 +37,18 @@ interface Standing {
   at: number;
 }
 
-export class FactWatch {
+export class DiagnosticTracker {
   readonly #standing = new Map<string, Standing>();
 
   /** What was told and holds still. */
-  get told(): readonly Fact[] {
+  get reported(): readonly Fact[] {
     return [...this.#standing.values()].flatMap(({ fact, isTold }) => (isTold ? [fact] : []));
   }
 
   /** Takes all facts that hold now, and returns what to tell. */
-  look(facts: readonly Fact[], nowMs: MonotonicMs): readonly ToldFact[] {
+  update(facts: readonly Fact[], nowMs: MonotonicMs): readonly ToldFact[] {
     const found = new Map(facts.map((fact) => [keyOf(fact), fact]));
-    const told: ToldFact[] = [];
+    const reported: ToldFact[] = [];
     const continued: Fact["type"][] = [];
     for (const [key, { fact, isTold, continues }] of this.#standing) {
       if (found.has(key)) continue;
@@ -59,7 +59,7 @@ export class FactWatch {
         ([other, { type }]) => type === fact.type && !this.#standing.has(other),
       );
       if (hasChanged) continued.push(fact.type);
-      else told.push({ type: "over", fact });
+      else reported.push({ type: "over", fact });
     }
     for (const [key, fact] of found) {
       const at = TOLD_LATER.has(fact.type) ? 1 : 0;
@@ -75,9 +75,9 @@ export class FactWatch {
       if (lastedMs < dueMs || (standing.isTold && isToldOnce)) continue;
       standing.isTold = true;
       standing.at += 1;
-      told.push({ type: "fact", fact, seconds: Math.round(lastedMs / 1_000) });
+      reported.push({ type: "fact", fact, seconds: Math.round(lastedMs / 1_000) });
     }
-    return told;
+    return reported;
   }
 }
 

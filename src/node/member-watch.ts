@@ -82,7 +82,7 @@ export class MemberWatch {
   }
 
   /** A change of role or leader, as the core reports it. */
-  take(event: CoreEvent, nowMs: MonotonicMs): void {
+  handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
     const { self, peers, emit } = this.#parts;
     const status = this.#core.status();
     this.#noteVote(status);
@@ -93,7 +93,7 @@ export class MemberWatch {
     if (event.type === "role") {
       if (event.role === "pre-candidate" && this.#leader !== null && !this.#isLeaderMissed) {
         const leader = this.#leader;
-        const heardMs = peers.sightOf(leader).lastHeardMs ?? nowMs;
+        const heardMs = peers.statusOf(leader).lastHeardMs ?? nowMs;
         this.#isLeaderMissed = true;
         const seconds = (nowMs - heardMs) / 1_000;
         emit({ type: "leader silent", leader, term: this.#leaderTerm, seconds });
@@ -115,7 +115,7 @@ export class MemberWatch {
   #handleLeader(leader: NodeId, term: Term, nowMs: MonotonicMs): void {
     const { facts, emit } = this.#parts;
     const outage = this.#outage;
-    if (outage !== null && (outage.isReported || facts.told.some(isQuorumLoss)))
+    if (outage !== null && (outage.isReported || facts.reported.some(isQuorumLoss)))
       emit({ type: "quorum restored", leader, term, outageMs: nowMs - outage.sinceMs });
     this.#outage = null;
     this.#leader = leader;
@@ -151,12 +151,12 @@ export class MemberWatch {
     if (outage === null || outage.isReported) return;
     const fact = outage.wasLeader ? found.find(isQuorumLoss) : undefined;
     if (fact !== undefined) emit({ type: "fact", fact, seconds: 0 });
-    outage.isReported = fact !== undefined || facts.told.some(isQuorumLoss);
+    outage.isReported = fact !== undefined || facts.reported.some(isQuorumLoss);
   }
 
   /** Looks around for news of the others. Call periodically. Returns who does not vote, and
    *  why nobody leads, as far as this node can see. */
-  look(nowMs: MonotonicMs): readonly Fact[] {
+  check(nowMs: MonotonicMs): readonly Fact[] {
     const { self, peers, founding } = this.#parts;
     const status = this.#core.status();
     this.#noteVote(status);
@@ -172,7 +172,7 @@ export class MemberWatch {
     });
     const { votingDisabledReason: reason, hasLostData: lostData } = status;
     if (reason !== null) facts.push({ type, peer: peers.nameOf(self.id), reason, lostData });
-    if (status.leader !== null || founding.isOutside) return facts;
+    if (status.leader !== null || founding.isNonMember) return facts;
     const causes = this.#leaderless(sights, status, nowMs);
     this.#trackQuorumLoss(causes);
     return [...facts, ...causes];
@@ -267,7 +267,7 @@ export class MemberWatch {
     const { self, peers } = this.#parts;
     const others = configuration.members.filter((member) => member.id !== self.id);
     return others.map(({ id, role }) => {
-      const { lastHeardMs, stopped } = peers.sightOf(id);
+      const { lastHeardMs, stopped } = peers.statusOf(id);
       const progress = known.find((peer) => peer.id === id);
       // What it acknowledged and lost since says nothing of how far it is.
       const isHeld = progress !== undefined && progress.state !== "lost data";

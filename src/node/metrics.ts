@@ -45,7 +45,7 @@ async function countReachableVoters(parts: NodeParts): Promise<number> {
   const voters = votersOf(peers.membership.core.configuration).map(({ id }) => id);
   const { electionMaxMs } = options.timings;
   const startedMs = clock.monotonicMs();
-  const connectionTo = (id: NodeId) => peers.sightOf(id).connection;
+  const connectionTo = (id: NodeId) => peers.statusOf(id).connection;
   const isReachable = (id: NodeId): boolean =>
     id === self.id || (connectionTo(id)?.lastContactMs ?? -Infinity) > startedMs - electionMaxMs;
   const mayStillRespond = (id: NodeId): boolean =>
@@ -53,7 +53,7 @@ async function countReachableVoters(parts: NodeParts): Promise<number> {
   if (voters.some(mayStillRespond)) {
     // Nodes of every version acknowledge a hello, and the transport retransmits it until they do.
     endpoint.helloChanged(startedMs);
-    turns.ask();
+    turns.schedule();
   }
   const deadlineMs = startedMs + Math.min(electionMaxMs, PROBE_TIMEOUT_MS_MAX);
   while (voters.some(mayStillRespond) && clock.monotonicMs() < deadlineMs)

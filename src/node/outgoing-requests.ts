@@ -17,15 +17,15 @@ import type { Caller } from "./events.ts";
 const OUTGOING_MAX = 10_000;
 
 /** Is told what came back; null: nothing in time. */
-export type Asker = (response: Response | null, nowMs: MonotonicMs) => void;
+export type ResponseHandler = (response: Response | null, nowMs: MonotonicMs) => void;
 
 interface Waiting {
   readonly to: Connection;
-  readonly asker: Asker;
+  readonly asker: ResponseHandler;
   readonly untilMs: MonotonicMs;
 }
 
-export class Outgoing {
+export class OutgoingRequests {
   readonly #endpoint: Endpoint;
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 1;
@@ -41,16 +41,16 @@ export class Outgoing {
 
   /** Returns false if too many requests are in flight. `caller` is the client whose administrative
    *  request is being forwarded. */
-  ask(
+  send(
     to: Connection,
     request: Request,
-    asker: Asker,
+    onResponse: ResponseHandler,
     untilMs: MonotonicMs,
     caller?: Caller,
   ): boolean {
     if (this.#waiting.size >= OUTGOING_MAX) return false;
     const requestId = this.#nextId++;
-    this.#waiting.set(requestId, { to, asker, untilMs });
+    this.#waiting.set(requestId, { to, asker: onResponse, untilMs });
     if (caller !== undefined) this.#endpoint.send(to, callerFrame({ requestId, ...caller }));
     const body = encodeRequest(request);
     this.#endpoint.send(to, { type: "request", requestId, hops: 0, body });
@@ -58,7 +58,7 @@ export class Outgoing {
   }
 
   /** A response came in. Only the node that was asked may answer. */
-  answered(from: Connection, requestId: number, body: Uint8Array, nowMs: MonotonicMs): void {
+  handleResponse(from: Connection, requestId: number, body: Uint8Array, nowMs: MonotonicMs): void {
     const waiting = this.#waiting.get(requestId);
     if (waiting === undefined || waiting.to !== from) return;
     this.#waiting.delete(requestId);
@@ -67,11 +67,11 @@ export class Outgoing {
   }
 
   /** Gives up what has waited too long. Call about ten times a second. */
-  look(nowMs: MonotonicMs): void {
-    for (const [requestId, { asker, untilMs }] of this.#waiting) {
+  tick(nowMs: MonotonicMs): void {
+    for (const [requestId, { asker: onResponse, untilMs }] of this.#waiting) {
       if (nowMs < untilMs) continue;
       this.#waiting.delete(requestId);
-      asker(null, nowMs);
+      onResponse(null, nowMs);
     }
   }
 }

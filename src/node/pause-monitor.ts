@@ -13,7 +13,7 @@ const SETTLING_MS = 5_000;
 
 /** How long this process kept others waiting, and why: the one place that knows. A turn is due when
  *  something has arrived or a time is up. */
-export class Pauses {
+export class PauseMonitor {
   /** Since the start. */
   longestMs = 0;
   readonly #tellMs: number;
@@ -32,13 +32,13 @@ export class Pauses {
   }
 
   /** A turn is wanted, since then. */
-  due(sinceMs: MonotonicMs): void {
+  recordDue(sinceMs: MonotonicMs): void {
     if (sinceMs < this.#dueMs) this.#dueMs = sinceMs;
   }
 
   /** The turn that began at `startMs` is over. Returns what there is to say about the pause, if
    *  anybody counts on this node. */
-  turned(startMs: MonotonicMs, endMs: MonotonicMs, isMember: boolean): string | null {
+  recordIteration(startMs: MonotonicMs, endMs: MonotonicMs, isMember: boolean): string | null {
     const pauseMs = endMs - this.#dueMs;
     this.#dueMs = Infinity;
     if (!isMember || this.#settledMs === null) this.#settledMs = endMs + SETTLING_MS;

@@ -26,7 +26,7 @@ export function peerReports(
     .filter((id) => id !== self.id)
     .map((id): PeerReport => {
       const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
-      const { connection, memory, lastHeardMs, stopped } = peers.sightOf(id);
+      const { connection, memory, lastHeardMs, stopped } = peers.statusOf(id);
       const { userHost, address, dataDir } = peers.nameOf(id);
       const progress = status?.peers.find((peer) => peer.id === id);
       const last = peers.lastSeen.get(id);

@@ -20,7 +20,7 @@ import type { Connection } from "../transport/types.ts";
 import { AddressBook } from "./address-book.ts";
 import { sameRecord } from "./bootstrap/bootstrap-record.ts";
 import type { Seen } from "./log-positions.ts";
-import type { Member } from "./replica/replica.ts";
+import type { Replica } from "./replica/replica.ts";
 import { type NodeEdges, toldDirectory } from "./types.ts";
 
 /** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
@@ -36,7 +36,7 @@ const ANSWERED_MS = 250;
 const GONE_MAX = 64;
 
 /** What this node remembers of a peer after the connection is gone. */
-export interface PeerMemory {
+export interface PeerInfo {
   readonly hello: NodeHello;
   readonly address: Address;
   lastHeardMs: MonotonicMs;
@@ -45,9 +45,9 @@ export interface PeerMemory {
 }
 
 /** What is known of a node, whether it is here or gone. */
-interface Sight {
+interface PeerStatus {
   readonly connection: Connection | undefined;
-  readonly memory: PeerMemory | undefined;
+  readonly memory: PeerInfo | undefined;
   /** null: never in this process. */
   readonly lastHeardMs: MonotonicMs | null;
   /** It said goodbye. */
@@ -56,11 +56,11 @@ interface Sight {
 
 export class Peers {
   /** What each node last said, also after its connection is gone. */
-  readonly memories = new Map<NodeId, PeerMemory>();
+  readonly memories = new Map<NodeId, PeerInfo>();
   /** What each was last known to hold: shown to people when it is silent. */
   readonly lastSeen = new Map<NodeId, Seen>();
   /** This node as a member of its cluster; null until it is one. */
-  membership: Member | null = null;
+  membership: Replica | null = null;
   /** Since when this node has known the leader. */
   leaderSinceMs: MonotonicMs | null = null;
   readonly #addressBook = new AddressBook();
@@ -75,7 +75,7 @@ export class Peers {
     this.#addressBook.add(address);
   }
 
-  remember(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
+  handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     const { id, bootstrapRecord: founding, userHost, dataDir } = hello;
     const { directory } = this.#parts;
     const own = directory.identity.founding;
@@ -101,7 +101,7 @@ export class Peers {
   }
 
   /** That process said goodbye just now; its connection, which knows when, is dropped. */
-  left({ id, bootId }: NodeIdentity, nowMs: MonotonicMs): void {
+  handleGoodbye({ id, bootId }: NodeIdentity, nowMs: MonotonicMs): void {
     this.#gone.add(bootId);
     const oldest = this.#gone.values().next();
     if (this.#gone.size > GONE_MAX && !oldest.done) this.#gone.delete(oldest.value);
@@ -132,7 +132,7 @@ export class Peers {
   }
 
   /** Known addresses where nobody is met, each at most every few seconds, for ever. */
-  toDial(nowMs: MonotonicMs): readonly Address[] {
+  takeAddressesToDial(nowMs: MonotonicMs): readonly Address[] {
     const met = this.#parts.endpoint
       .nodes()
       .filter(({ lastContactMs: lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
@@ -163,7 +163,7 @@ export class Peers {
 
   /** The data directory of the process that lives under that id: a member's own while it is heard,
    *  else whoever has said something just now, for one that crashed may be followed at once. */
-  livingIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
+  liveIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
     const named = this.#memberIncarnation(id);
     const living = this.#parts.endpoint
       .nodes()
@@ -180,14 +180,14 @@ export class Peers {
   }
 
   /** True for a member that did not crash just now. */
-  hasJustAnswered(id: NodeId, nowMs: MonotonicMs): boolean {
-    const { connection } = this.sightOf(id);
+  hasJustResponded(id: NodeId, nowMs: MonotonicMs): boolean {
+    const { connection } = this.statusOf(id);
     return connection !== undefined && nowMs - connection.lastContactMs < ANSWERED_MS;
   }
 
   /** True for a process that is heard. One that was met and fell silent may have another address by
    *  now. */
-  hears(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
+  isInContact(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
     const met = this.#parts.endpoint.nodeConnection(id);
     if (met?.remote.kind !== "node" || met.remote.identity.bootId !== bootId) return false;
     return nowMs - met.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
@@ -195,7 +195,7 @@ export class Peers {
 
   /** True while somebody is worth asking for: a founder, a configured member that is not met, or
    *  the leader. Those who were met may all have got other addresses. */
-  somebodyMissing(): boolean {
+  isAnyPeerMissing(): boolean {
     const core = this.membership?.core;
     if (core === undefined || core.leader === null) return true;
     return core.configuration.members.some(
@@ -205,7 +205,7 @@ export class Peers {
   }
 
   /** False when every other member is gone: there is nobody to hand over to. */
-  anyMemberHere(): boolean {
+  isAnyMemberConnected(): boolean {
     const members = this.membership?.core.configuration.members ?? [];
     return members.some(({ id, incarnation }) => this.connectionTo(id, incarnation) !== undefined);
   }
@@ -226,14 +226,14 @@ export class Peers {
     const core = this.membership?.core;
     if (core === undefined || core.leader === null) return null;
     const own = core.leader === this.#parts.options.id;
-    const address = own ? this.ownAddress() : addressOf(this.#fellow(core.leader));
+    const address = own ? this.localAddress() : addressOf(this.#fellow(core.leader));
     return { id: core.leader, term: core.term, address };
   }
 
   /** Not with a client's key, which is for sending and reading. An open cluster is operated only
    *  from machines that run one of its members, and a node from its own. Whoever is no member yet
    *  goes by what others say of themselves. */
-  mayOperate({ remote }: Connection): boolean {
+  isAdmin({ remote }: Connection): boolean {
     if (remote.kind === "client" && !remote.hasNodeKey) return false;
     const { host } = remote.address;
     if (this.#parts.options.key.auth === "key" || isLoopback(host)) return true;
@@ -246,7 +246,7 @@ export class Peers {
   }
 
   /** Of a member's own data directory: another process under its id says nothing about it. */
-  sightOf(id: NodeId): Sight {
+  statusOf(id: NodeId): PeerStatus {
     const incarnation = this.#memberIncarnation(id);
     const connection = this.connectionTo(id, incarnation);
     const remembered = this.memories.get(id);
@@ -261,9 +261,9 @@ export class Peers {
   nameOf(id: NodeId): PeerName {
     if (id === this.#parts.options.id) {
       const { userHost, options } = this.#parts;
-      return { id, userHost, address: this.ownAddress(), dataDir: toldDirectory(options) };
+      return { id, userHost, address: this.localAddress(), dataDir: toldDirectory(options) };
     }
-    const { memory } = this.sightOf(id);
+    const { memory } = this.statusOf(id);
     if (memory === undefined)
       return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
     const { userHost, addresses, dataDir } = memory.hello;
@@ -301,7 +301,7 @@ export class Peers {
     return id;
   }
 
-  ownAddress(): Address {
+  localAddress(): Address {
     const { socket, ownHosts } = this.#parts;
     const { host, port } = socket.address;
     return { host: host === "0.0.0.0" ? (ownHosts()[0] ?? "127.0.0.1") : host, port };

@@ -20,9 +20,9 @@ import type { Connection } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
 import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
 import type { Caller } from "./events.ts";
-import type { Asker } from "./outgoing-requests.ts";
-import type { Member } from "./replica/replica.ts";
-import { type Answer, refused } from "./responses.ts";
+import type { ResponseHandler } from "./outgoing-requests.ts";
+import type { Replica } from "./replica/replica.ts";
+import { type Respond, rejection } from "./responses.ts";
 import type { NodeEdges, NodeParts } from "./types.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */
@@ -42,7 +42,7 @@ const UNASKED = 0;
 
 type Parts = NodeEdges & Pick<NodeParts, "description" | "ending" | "founding">;
 
-export class Service {
+export class RequestRouter {
   /** The number of rejections of clients' append requests, by error code. The rejection of a
    *  forwarded request is counted only on the node that the client sent it to. */
   readonly rejectedAppends: Partial<Record<RejectionCode, number>> = {};
@@ -59,12 +59,12 @@ export class Service {
     this.#audit.tick();
   }
 
-  /** Takes one request frame. Answers now or later, at most once. `member`: null before founding,
+  /** Takes one request frame. Answers now or later, at most once. `replica`: null before founding,
    *  or outside. */
-  take(
+  handleRequest(
     from: Connection,
     frame: Extract<Frame, { type: "request" }>,
-    member: Member | null,
+    replica: Replica | null,
     nowMs: MonotonicMs,
   ): void {
     const { requestId, hops } = frame;
@@ -84,11 +84,11 @@ export class Service {
     };
     if (typeof request === "string") {
       const text = `the request cannot be decoded (${request}); check that the client and the node run the same version`;
-      return respond(refused("bad request", text));
+      return respond(rejection("bad request", text));
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
-    const policy = request.type === "keep" ? member?.log.summary.retention : undefined;
+    const policy = request.type === "keep" ? replica?.log.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
     const isPrevious = request.type === "keep" && policy?.index === request.after;
     const previousRule = isPrevious ? policy.rule : undefined;
@@ -106,14 +106,14 @@ export class Service {
       default: {
         // The leader reports the outcome of a forwarded request.
         const forward = (): void => this.#passOn(request, caller, hops, respond, nowMs);
-        return this.#ofMember(member, from, request, forward, answer, nowMs);
+        return this.#ofMember(replica, from, request, forward, answer, nowMs);
       }
     }
   }
 
   /** Tells the clients who leads now, as an answer to a question that nobody asked. Whoever waits
    *  for a leader that died goes on at once; a lost datagram is made up for by its own asking. */
-  tellClients(): void {
+  notifyClientsOfLeader(): void {
     const body = encodeResponse(this.#leader());
     const clients = this.#parts.endpoint
       .connections()
@@ -123,43 +123,43 @@ export class Service {
   }
 
   #ofMember(
-    member: Member | null,
+    replica: Replica | null,
     from: Connection,
     request: Exclude<Request, { type: "status" | "leader" | "stop" | "resume" | "caller" }>,
     forward: () => void,
-    answer: Answer,
+    answer: Respond,
     nowMs: MonotonicMs,
   ): void {
-    if (member === null) {
+    if (replica === null) {
       const isOutside = this.#parts.formation.standing === "outside";
-      return answer(refused(isOutside ? "not member" : "not founded"));
+      return answer(rejection(isOutside ? "not member" : "not founded"));
     }
     if (this.#parts.ending.isLeaving)
-      return answer(refused("stopping", "the node is shutting down"));
-    if (request.type === "read") return member.reads.offer(request, answer, nowMs);
+      return answer(rejection("stopping", "the node is shutting down"));
+    if (request.type === "read") return replica.reads.offer(request, answer, nowMs);
     if (request.type === "readEntries")
-      return member.reads.offerEntries(request.indexes, answer, nowMs);
+      return replica.reads.offerEntries(request.indexes, answer, nowMs);
     if (request.type === "readIndex") {
-      if (member.core.role !== "leader") return answer(refused("not leader"));
-      return member.reads.offer(null, answer, nowMs);
+      if (replica.core.role !== "leader") return answer(rejection("not leader"));
+      return replica.reads.offer(null, answer, nowMs);
     }
-    if (request.type === "sessions") return member.reads.offerSessions(answer, nowMs);
+    if (request.type === "sessions") return replica.reads.offerSessions(answer, nowMs);
     const operates = !CLIENTS_OWN.has(request.type);
-    if (operates && !this.#parts.peers.mayOperate(from)) return answer(this.#forbidden(from));
-    if (member.core.role !== "leader") return forward();
+    if (operates && !this.#parts.peers.isAdmin(from)) return answer(this.#forbidden(from));
+    if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
       case "lockedAppend":
-        return member.appends.offer(request, answer, nowMs);
+        return replica.appends.offer(request, answer, nowMs);
       case "names":
-        return member.offerName(request.ask, answer, nowMs);
+        return replica.offerName(request.ask, answer, nowMs);
       case "transfer":
-        return answer(this.#transfer(member, request.term, request.to, nowMs));
+        return answer(this.#transfer(replica, request.term, request.to, nowMs));
       case "members":
-        return this.#members(member, request.change, request.configurationIndex, answer, nowMs);
+        return this.#members(replica, request.change, request.configurationIndex, answer, nowMs);
       case "keep":
       case "trim":
-        return member.offerKeep(request, answer);
+        return replica.offerKeep(request, answer);
     }
   }
 
@@ -169,25 +169,25 @@ export class Service {
     request: Request,
     caller: Caller | undefined,
     hops: number,
-    answer: Answer,
+    answer: Respond,
     nowMs: MonotonicMs,
   ): void {
     const { peers, outgoing } = this.#parts;
-    if (peers.leaderHint() === null) return answer(refused("no leader"));
+    if (peers.leaderHint() === null) return answer(rejection("no leader"));
     const leader = peers.leaderConnection();
-    if (hops < 1 || leader === undefined) return answer(refused("not leader"));
-    if (!outgoing.ask(leader, request, lasting(answer), nowMs + PASS_ON_MS, caller))
-      answer(refused("busy", "the node is already forwarding too many requests to the leader"));
+    if (hops < 1 || leader === undefined) return answer(rejection("not leader"));
+    if (!outgoing.send(leader, request, lasting(answer), nowMs + PASS_ON_MS, caller))
+      answer(rejection("busy", "the node is already forwarding too many requests to the leader"));
   }
 
   /** Asks another node for its own view, for a client that cannot reach it. */
-  #statusOf(id: NodeId, answer: Answer, nowMs: MonotonicMs): void {
+  #statusOf(id: NodeId, answer: Respond, nowMs: MonotonicMs): void {
     const { peers, outgoing } = this.#parts;
     const node = peers.connectionOf(id);
     if (node === undefined)
-      return answer(refused("bad request", `it is not connected to node ${id}`));
+      return answer(rejection("bad request", `it is not connected to node ${id}`));
     const request = { type: "status", of: null } as const;
-    outgoing.ask(node, request, lasting(answer), nowMs + STATUS_OF_MS);
+    outgoing.send(node, request, lasting(answer), nowMs + STATUS_OF_MS);
   }
 
   #leader(): Response {
@@ -201,29 +201,29 @@ export class Service {
     };
   }
 
-  #stop(from: Connection, request: Extract<Request, { type: "stop" }>, answer: Answer): void {
-    if (!this.#parts.peers.mayOperate(from)) return answer(this.#forbidden(from));
+  #stop(from: Connection, request: Extract<Request, { type: "stop" }>, answer: Respond): void {
+    if (!this.#parts.peers.isAdmin(from)) return answer(this.#forbidden(from));
     if (request.bootId !== this.#parts.self.bootId) {
-      return answer(refused("outdated", "the node's process has already exited"));
+      return answer(rejection("outdated", "the node's process has already exited"));
     }
     answer({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
     this.#parts.ending.stopFor(request, from.remote.address);
   }
 
   #resume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
-    if (!this.#parts.peers.mayOperate(from)) return this.#forbidden(from);
+    if (!this.#parts.peers.isAdmin(from)) return this.#forbidden(from);
     const running = this.#parts.founding.resume(successors, nowMs);
     if (running === null) return { type: "done", text: "", configuration: null };
-    return refused("busy", `it is still in contact with cluster ${shortId(running)}`);
+    return rejection("busy", `it is still in contact with cluster ${shortId(running)}`);
   }
 
-  #transfer(member: Member, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
-    if (term !== member.core.term)
-      return refused("outdated", "the leader changed while the request was in flight");
-    const ordered = member.core.transferLeadership(to, nowMs);
+  #transfer(replica: Replica, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
+    if (term !== replica.core.term)
+      return rejection("outdated", "the leader changed while the request was in flight");
+    const ordered = replica.core.transferLeadership(to, nowMs);
     // It may be under way by an earlier copy.
     const isMeant = ordered.to !== null && (to === null || to === ordered.to);
-    if (!isMeant) return refused("bad request", ordered.reason);
+    if (!isMeant) return rejection("bad request", ordered.reason);
     return {
       type: "done",
       text: `transferring leadership to node ${ordered.to}`,
@@ -232,20 +232,20 @@ export class Service {
   }
 
   #members(
-    member: Member,
+    replica: Replica,
     asked: MembershipChange,
     configurationIndex: number,
-    answer: Answer,
+    answer: Respond,
     nowMs: MonotonicMs,
   ): void {
     const { self, peers, endpoint, directory } = this.#parts;
-    const { configuration } = member.core;
+    const { configuration } = replica.core;
     const { id } = asked;
     const named = memberOf(configuration, id);
     let change = asked;
     if ("incarnation" in change && change.incarnation === "") {
       const isOwn = id === self.id;
-      const incarnation = isOwn ? self.incarnation : peers.livingIncarnation(id, nowMs);
+      const incarnation = isOwn ? self.incarnation : peers.liveIncarnation(id, nowMs);
       if (incarnation === null) {
         // Whoever lives answers that within a moment, and then the question comes again.
         endpoint.helloChanged(nowMs);
@@ -254,7 +254,7 @@ export class Service {
         const why = isForeign
           ? "belongs to a different cluster; the log output of that node explains how to make it join this one"
           : "is not connected to the leader; start the node first. If it is already running, it needs the same key and cluster name as the other nodes; its log output says more";
-        return answer(refused("busy", `node ${id} ${why}`));
+        return answer(rejection("busy", `node ${id} ${why}`));
       }
       change = { ...change, incarnation };
     }
@@ -266,19 +266,19 @@ export class Service {
     if (change.type === "replace" && isSame && configurationIndex === configuration.index) {
       const founding = directory.identity.founding;
       const isFirst = founding !== null && namedIncarnation(founding, id) === named?.incarnation;
-      const isThere = id === self.id || peers.hasJustAnswered(id, nowMs);
+      const isThere = id === self.id || peers.hasJustResponded(id, nowMs);
       if (!isFirst && isThere) return answer({ type: "done", text: "", configuration });
       // Another process under that id may be met in a moment.
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
-      return answer(refused("busy", text));
+      return answer(rejection("busy", text));
     }
-    member.offerConfiguration(change, configurationIndex, answer);
+    replica.offerConfiguration(change, configurationIndex, answer);
   }
 
   #forbidden({ remote }: Connection): Response {
     const { host } = splitUserHost(this.#parts.userHost);
     const isClients = remote.kind === "client" && !remote.hasNodeKey;
-    return refused(
+    return rejection(
       "forbidden",
       isClients
         ? "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)"
@@ -297,7 +297,7 @@ function isUnderWay(
 }
 
 /** Nobody passes on who wants to read; the bytes of records would be gone before they leave. */
-function lasting(answer: Answer): Asker {
+function lasting(answer: Respond): ResponseHandler {
   return (response) => {
     if (response !== null && response.type !== "records") answer(response);
   };

@@ -3,9 +3,9 @@
 import type { RejectionCode, Response } from "../protocol/requests.ts";
 
 /** Where the answer to a request goes. */
-export type Answer = (response: Response) => void;
+export type Respond = (response: Response) => void;
 
 /** Why not. Who leads is added where the answer leaves this node (request-router.ts). */
-export function refused(code: RejectionCode, text = "", number: number | null = null): Response {
+export function rejection(code: RejectionCode, text = "", number: number | null = null): Response {
   return { type: "refused", code, text, leader: null, number };
 }

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
-import { Pauses } from "./pause-monitor.ts";
+import { PauseMonitor } from "./pause-monitor.ts";
 
 /** Far less than the silence after which a leader is given up. */
 const STOPPED_MS = 50;
@@ -12,8 +12,8 @@ const TIMER_EARLY_MS_MAX = 100;
 
 /** Asked for by whatever comes in, and due at the smallest deadline of all parts: a node has this
  *  one timer. */
-export class Turns {
-  readonly pauses: Pauses;
+export class LoopScheduler {
+  readonly pauses: PauseMonitor;
   readonly #clock: Clock;
   readonly #take: () => void;
   #isAsked = false;
@@ -25,17 +25,17 @@ export class Turns {
   #tookMs: MonotonicMs = 0;
 
   /** `take`: one turn. */
-  constructor(clock: Clock, pauses: Pauses, take: () => void) {
+  constructor(clock: Clock, pauses: PauseMonitor, take: () => void) {
     this.#clock = clock;
     this.pauses = pauses;
     this.#take = take;
   }
 
   /** One more, after everything that has already arrived. */
-  ask(): void {
+  schedule(): void {
     if (this.#isAsked || this.#isOver) return;
     this.#isAsked = true;
-    this.pauses.due(this.#clock.monotonicMs());
+    this.pauses.recordDue(this.#clock.monotonicMs());
     const take = (): void => {
       this.#isAsked = false;
       if (this.#isOver) return;
@@ -51,7 +51,7 @@ export class Turns {
 
   /** Schedules an iteration for `deadlineMs` at the latest. Deadlines move into the future with
    *  every datagram, so a timer that is only slightly early is left as it is. */
-  by(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
+  scheduleBy(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
     // Some say 0 for "as soon as possible": nobody has waited since then.
     const dueMs = Math.max(deadlineMs, nowMs);
     const earlyMs = dueMs - this.#dueMs;
@@ -60,8 +60,8 @@ export class Turns {
     this.#dueMs = dueMs;
     this.#cancel = afterPendingIo(this.#clock, dueMs - nowMs, () => {
       this.#dueMs = Infinity;
-      this.pauses.due(dueMs);
-      this.ask();
+      this.pauses.recordDue(dueMs);
+      this.schedule();
     });
   }
 

@@ -100,7 +100,7 @@ export class SelfDescription {
       founders: formation.founderIds,
       syncMs: member?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#about.turns.pauses.longestMs,
-      address: peers.ownAddress(),
+      address: peers.localAddress(),
       userHost,
       uptimeMs: nowMs - this.#startedMs,
       executable: options.executable,
@@ -159,7 +159,7 @@ export class SelfDescription {
       self: options.id,
       machine,
     };
-    const seen = facts.told.filter(({ type }) => SEEN_BY_ONE.has(type));
+    const seen = facts.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
     const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, MAX_TEXT_CHARACTERS));
     return troubles.slice(0, MAX_WARNINGS);
   }

@@ -27,7 +27,7 @@ const LOOK_MS = 5;
 
 type Parts = NodeEdges & Pick<NodeParts, "description">;
 
-export class Ending {
+export class Shutdown {
   readonly ended: Promise<NodeEnd>;
   /** Null until it is open. */
   discovery: Discovery | null = null;
@@ -121,12 +121,12 @@ export class Ending {
     const { clock, peers, turns } = this.#parts;
     const startedMs = clock.monotonicMs();
     if (core.transferLeadership(null, startedMs).to === null) return null;
-    turns.ask();
+    turns.schedule();
     while (clock.monotonicMs() - startedMs < HAND_OVER_MS) {
-      if (this.isOver || !peers.anyMemberHere()) return null;
+      if (this.isOver || !peers.isAnyMemberConnected()) return null;
       if (core.role !== "leader" && core.leader !== null) return core.leader;
       // The one that was under way, or this one, may have gone to a node that died.
-      if (core.transferLeadership(null, clock.monotonicMs()).ok) turns.ask();
+      if (core.transferLeadership(null, clock.monotonicMs()).ok) turns.schedule();
       await sleep(clock, LOOK_MS);
     }
     return null;

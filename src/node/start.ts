@@ -9,21 +9,21 @@ import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
 import { type Clock, randomId } from "../os/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
-import { Formation } from "./bootstrap/bootstrap-state.ts";
-import { Founding } from "./bootstrap/bootstrapper.ts";
+import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
+import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
 import { openDataSocket } from "./data-socket.ts";
-import { FactWatch } from "./diagnostic-tracker.ts";
+import { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import { type NodeEnvironment, systemEnvironment } from "./environment.ts";
-import { NodeLoop } from "./event-loop.ts";
+import { RaftNode } from "./event-loop.ts";
 import type { NodeEvent } from "./events.ts";
-import { Outgoing } from "./outgoing-requests.ts";
-import { Pauses } from "./pause-monitor.ts";
+import { OutgoingRequests } from "./outgoing-requests.ts";
+import { PauseMonitor } from "./pause-monitor.ts";
 import { Peers } from "./peers.ts";
-import { Service } from "./request-router.ts";
-import { Turns } from "./scheduler.ts";
+import { RequestRouter } from "./request-router.ts";
+import { LoopScheduler } from "./scheduler.ts";
 import { SelfDescription } from "./self-description.ts";
-import { Ending } from "./shutdown.ts";
+import { Shutdown } from "./shutdown.ts";
 import { hintsOf, type NodeEdges, type NodeOptions, type RunningNode } from "./types.ts";
 
 const AGAIN_MS = 10_000;
@@ -41,8 +41,8 @@ export function startNode(options: NodeOptions): Promise<RunningNode> {
 export async function startNodeIn(
   envOf: (enter: CallbackRunner) => NodeEnvironment,
   options: NodeOptions,
-): Promise<NodeLoop> {
-  let running: NodeLoop | null = null;
+): Promise<RaftNode> {
+  let running: RaftNode | null = null;
   const env = envOf((run) => (running === null ? run() : running.enter(run)));
   const { clock, discovery, userHost, data } = env;
   const bootId = randomId(discovery.entropy);
@@ -63,7 +63,7 @@ export async function startNodeIn(
       env,
       options,
       directory.identity.port,
-      (datagram, from) => running?.takeDatagram(datagram, from),
+      (datagram, from) => running?.handleDatagram(datagram, from),
     );
     const { socket, portTaken } = dataSocket;
     const loop = createLoop(env, directory, options, bootId, socket, emit);
@@ -87,13 +87,13 @@ export async function startNodeIn(
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
       beacon: () => loop.beacon(),
-      onDiscovered: (hint) => loop.takeHint(hint),
-      onAddress: (address) => loop.takeAddress(address),
+      onDiscovered: (hint) => loop.handleAnnouncement(hint),
+      onAddress: (address) => loop.handleAddress(address),
       multicastPort: options.multicastPort,
       now: clock.monotonicMs,
       after: clock.after,
     };
-    loop.begin(await Discovery.open(heard, discovery));
+    loop.start(await Discovery.open(heard, discovery));
     const listening =
       options.listen === null
         ? `the network is up: other machines can reach this node on UDP port ${address.port}`
@@ -119,7 +119,7 @@ function createLoop(
   bootId: string,
   socket: UdpSocket,
   emit: Emit,
-): NodeLoop {
+): RaftNode {
   const { clock, userHost } = env;
   const { entropy } = env.discovery;
   const { id, key, listen, timings } = options;
@@ -136,14 +136,14 @@ function createLoop(
     receiveWindowBytes,
     maxDatagramBytes: datagramBytesMax,
     hello: () => description.hello(),
-    pendingRequestBytes: () => loop.member?.appends.heldBytes ?? 0,
+    pendingRequestBytes: () => loop.replica?.appends.heldBytes ?? 0,
     transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
-    onHello: (connection, hello, isNew) => loop.takeHello(connection, hello, isNew),
-    onFrame: (connection, frame, nowMs) => loop.takeFrame(connection, frame, nowMs),
+    onHello: (connection, hello, isNew) => loop.handleHello(connection, hello, isNew),
+    onFrame: (connection, frame, nowMs) => loop.handleFrame(connection, frame, nowMs),
     onDuplicateId: (hello, address, again) => ending.claimed(hello, address, again),
   });
-  const pauses = new Pauses(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
-  const formation = new Formation({
+  const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
+  const formation = new BootstrapState({
     cluster: key.cluster,
     id,
     incarnation: self.incarnation,
@@ -157,16 +157,16 @@ function createLoop(
     ...wire,
     ...about,
     ownHosts: () => (listen === null ? env.ownHosts(options.loopbackOnly) : [listen]),
-    outgoing: new Outgoing(endpoint),
-    turns: new Turns(clock, pauses, () => loop.turn()),
-    facts: new FactWatch(),
+    outgoing: new OutgoingRequests(endpoint),
+    turns: new LoopScheduler(clock, pauses, () => loop.runIteration()),
+    facts: new DiagnosticTracker(),
   };
   const edges: NodeEdges = { ...given, peers: new Peers(given) };
   const description = new SelfDescription(edges);
-  const ending = new Ending({ ...edges, description });
-  const founding = new Founding(edges);
-  const service = new Service({ ...edges, description, ending, founding });
-  const loop = new NodeLoop({ ...edges, description, ending, founding, service });
+  const ending = new Shutdown({ ...edges, description });
+  const founding = new Bootstrapper(edges);
+  const service = new RequestRouter({ ...edges, description, ending, founding });
+  const loop = new RaftNode({ ...edges, description, ending, founding, service });
   return loop;
 }
 

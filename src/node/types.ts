@@ -10,17 +10,17 @@ import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { UdpSocket } from "../transport/types.ts";
-import type { Formation } from "./bootstrap/bootstrap-state.ts";
-import type { Founding } from "./bootstrap/bootstrapper.ts";
+import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
+import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { FactWatch } from "./diagnostic-tracker.ts";
+import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
-import type { Outgoing } from "./outgoing-requests.ts";
+import type { OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
-import type { Service } from "./request-router.ts";
-import type { Turns } from "./scheduler.ts";
+import type { RequestRouter } from "./request-router.ts";
+import type { LoopScheduler } from "./scheduler.ts";
 import type { SelfDescription } from "./self-description.ts";
-import type { Ending } from "./shutdown.ts";
+import type { Shutdown } from "./shutdown.ts";
 
 export interface NodeOptions {
   /** 1 to 999. */
@@ -178,12 +178,12 @@ export interface NodeEdges {
   readonly receiveWindowBytes: number;
   readonly datagramBytesMax: (address: Address) => number;
   readonly endpoint: Endpoint;
-  readonly outgoing: Outgoing;
-  readonly formation: Formation;
+  readonly outgoing: OutgoingRequests;
+  readonly formation: BootstrapState;
   readonly peers: Peers;
-  readonly turns: Turns;
+  readonly turns: LoopScheduler;
   /** When what holds is told. */
-  readonly facts: FactWatch;
+  readonly facts: DiagnosticTracker;
   /** Tells people here. */
   readonly emit: (event: NodeEvent) => void;
 }
@@ -191,7 +191,7 @@ export interface NodeEdges {
 /** The parts, each of which is given some of those before it. */
 export interface NodeParts extends NodeEdges {
   readonly description: SelfDescription;
-  readonly ending: Ending;
-  readonly founding: Founding;
-  readonly service: Service;
+  readonly ending: Shutdown;
+  readonly founding: Bootstrapper;
+  readonly service: RequestRouter;
 }

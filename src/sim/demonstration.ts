@@ -83,7 +83,7 @@ export async function demonstrate(wish: Wish, audience: Audience): Promise<Demon
         violations.push(`node ${id} stopped because of an internal error: ${end.text}`);
     },
     onTurn: ({ id, process }) => {
-      if (process?.member) properties.look(id, process.member);
+      if (process?.replica) properties.look(id, process.replica);
     },
     onFault: (sentence) => say(sentence, false),
     onDatagramFault: (fault, link, datagram) => {
@@ -316,12 +316,12 @@ class Troubles {
 }
 
 function leads({ process }: Machine): boolean {
-  return process?.member?.core.role === "leader";
+  return process?.replica?.core.role === "leader";
 }
 
 /** What was acknowledged and is not in the logs, which agree, at its index. */
 function missing(cluster: Cluster, acknowledged: ReadonlyMap<number, string>): readonly string[] {
-  const log = [...cluster.machines.values()][0]?.process?.member?.log;
+  const log = [...cluster.machines.values()][0]?.process?.replica?.log;
   return [...acknowledged].flatMap(([index, text]) => {
     const read = log?.read(index, 0) ?? null;
     const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];
@@ -334,7 +334,7 @@ function missing(cluster: Cluster, acknowledged: ReadonlyMap<number, string>): r
 
 /** The last index, where all nodes run and hold the same log, all of it committed; else null. */
 function commonIndex(cluster: Cluster): number | null {
-  const logs = [...cluster.machines.values()].map(({ process }) => process?.member ?? null);
+  const logs = [...cluster.machines.values()].map(({ process }) => process?.replica ?? null);
   const [first] = logs;
   if (first === undefined || first === null) return null;
   const { lastIndex, lastChecksum: lastChain } = first.log;

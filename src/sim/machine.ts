@@ -3,7 +3,7 @@
 import type { Random } from "../base/random.ts";
 import type { CallbackRunner, NodeId } from "../base/types.ts";
 import type { NodeEnvironment } from "../node/environment.ts";
-import type { NodeLoop } from "../node/event-loop.ts";
+import type { RaftNode } from "../node/event-loop.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
 import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
@@ -58,7 +58,7 @@ export class Machine {
   /** The running process; null: none. */
   life: Life | null = null;
   /** Null while it starts. */
-  process: NodeLoop | null = null;
+  process: RaftNode | null = null;
   /** Why the last process ended by itself, or did not start. */
   ended: ProcessEnd | null = null;
   protected readonly options: MachineOptions;

@@ -4,7 +4,7 @@
  *  (test/support/simulator/invariants/). Each cluster is held against them by itself. */
 
 import type { BootstrapRecord, LogIndex, NodeId, Term } from "../base/types.ts";
-import type { Member } from "../node/replica/replica.ts";
+import type { Replica } from "../node/replica/replica.ts";
 import type { Core } from "../raft/core.ts";
 
 /** An entry, and with it all that is before it. */
@@ -44,7 +44,7 @@ export class Properties {
   }
 
   /** After each event of a node. */
-  look(id: NodeId, { core, log }: Member): void {
+  look(id: NodeId, { core, log }: Replica): void {
     const { term, commitIndex } = core;
     const last = { index: log.lastIndex, chain: log.lastChecksum };
     const leads = core.role === "leader" ? term : 0;
@@ -62,7 +62,7 @@ export class Properties {
     if (commitIndex > before.commitIndex) this.#commit(id, term, commitIndex, log);
   }
 
-  #elected(id: NodeId, term: Term, log: Member["log"]): void {
+  #elected(id: NodeId, term: Term, log: Replica["log"]): void {
     const other = this.leaders.get(term);
     this.leaders.set(term, id);
     if (other !== undefined)
@@ -86,7 +86,7 @@ export class Properties {
       );
   }
 
-  #commit(id: NodeId, term: Term, commitIndex: LogIndex, log: Member["log"]): void {
+  #commit(id: NodeId, term: Term, commitIndex: LogIndex, log: Replica["log"]): void {
     const tip = this.#tips.at(-1) ?? { ...NOTHING, term: 0 };
     const index = Math.min(commitIndex, tip.index);
     const chain = this.#committed.get(index);
@@ -109,7 +109,7 @@ export class Properties {
 }
 
 /** True also while the entry would have to be looked for on the disk. */
-function holds(log: Member["log"], { index, chain }: Place): boolean {
+function holds(log: Replica["log"], { index, chain }: Place): boolean {
   if (index > log.lastIndex) return false;
   const here = index === 0 ? undefined : log.checksumAt(index);
   return here === undefined || here.checksum === chain;

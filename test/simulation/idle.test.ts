@@ -33,7 +33,7 @@ describe("an idle cluster", () => {
   it("rarely wakes a follower by timer, and checks for problems once a second", async () => {
     const stage = await idleCluster();
     const wakeups = countWakeups(stage.follower());
-    const checks = vi.spyOn(MemberWatch.prototype, "look");
+    const checks = vi.spyOn(MemberWatch.prototype, "check");
     await stage.cluster.run(stage.cluster.nowMs + PERIOD_MS, () => false);
     const seconds = PERIOD_MS / 1_000;
     // Followers acknowledge each other's disk and clock reports, which are sent once a second.

@@ -63,7 +63,7 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     other.diskQuality = { ...FAST_DISK, syncMinMs: 3, syncMaxMs: 4 };
     other.start();
     await stage.until("it knows what is committed", () => {
-      const core = other.process?.member?.core;
+      const core = other.process?.replica?.core;
       return core !== undefined && core.commitIndex >= held - 1;
     });
     // To the end of the turn.

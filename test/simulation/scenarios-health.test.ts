@@ -130,7 +130,7 @@ describe("a corrupt header in the leader's first segment", () => {
     await passSeconds(2);
     const file = leader.disk.list().find((name) => name.endsWith(".log"))!;
     const hasCaughtUp = (): boolean =>
-      (two.process?.member?.core.commitIndex ?? 0) >= stage.member(leader.id).core.commitIndex;
+      (two.process?.replica?.core.commitIndex ?? 0) >= stage.member(leader.id).core.commitIndex;
     return { ...cluster, file, hasCaughtUp };
   }
 
@@ -210,7 +210,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     const { stage, leader, passSeconds } = cluster;
     const { term } = stage.member(stage.leader()!.id).core;
     leader.start();
-    await stage.until("the new term", () => leader.process?.member?.core.term === term);
+    await stage.until("the new term", () => leader.process?.replica?.core.term === term);
     await stage.pass(0.001);
     leader.kill();
     leader.start();

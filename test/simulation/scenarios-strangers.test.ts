@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";
-import { Member } from "../../src/node/replica/replica.ts";
+import { Replica } from "../../src/node/replica/replica.ts";
 import type { Machine } from "../support/simulator/host.ts";
 import { Stage } from "../support/simulator/scenario-fixture.ts";
 
@@ -19,7 +19,7 @@ async function besideNamesakes(): Promise<readonly Machine[]> {
   cluster.part(own, others);
   for (const machine of [...own, ...others]) machine.start();
   await stage.until("both are founded", () =>
-    [...own, ...others].every(({ process }) => process?.member instanceof Member),
+    [...own, ...others].every(({ process }) => process?.replica instanceof Replica),
   );
   await stage.until("a leader", () => stage.leader() !== null);
   return others;
@@ -32,9 +32,9 @@ it("what is passed on for a client goes to the own leader, not to its namesake o
   const namesake = others[leader.id - 1]!;
   await stage.until("its namesake leads, too", () => {
     for (const { process } of others)
-      process?.member?.core.transferLeadership(leader.id, cluster.nowMs);
-    namesake.process?.turn();
-    return namesake.process?.member?.core.role === "leader";
+      process?.replica?.core.transferLeadership(leader.id, cluster.nowMs);
+    namesake.process?.runIteration();
+    return namesake.process?.replica?.core.role === "leader";
   });
   // The follower hears the other cluster first.
   const follower = stage.follower();
@@ -44,7 +44,7 @@ it("what is passed on for a client goes to the own leader, not to its namesake o
   follower.start();
   await stage.pass(1);
   cluster.part([follower], [leader], "mend");
-  await stage.until("it follows", () => follower.process?.member?.core.leader === leader.id);
+  await stage.until("it follows", () => follower.process?.replica?.core.leader === leader.id);
   cluster.part([{ host: "10.0.1.1" }], [...cluster.others(follower), ...others]);
   const client = await stage.client();
   await stage.send(client, "mine");

@@ -13,7 +13,7 @@ import { whichIsSuccessor } from "../../storage/directory/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
 import { timingsText } from "../types.ts";
 import { type Founder, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
-import type { Formation } from "./bootstrap-state.ts";
+import type { BootstrapState } from "./bootstrap-state.ts";
 import { heirOf } from "./successors.ts";
 
 /** A founded cluster as it is now. Its founding record says only how it began: every founder may
@@ -36,7 +36,7 @@ export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerNam
  *  `cluster`: that of this node, or the one that has shown itself to it; null: nobody has shown its
  *  members. */
 export function obstaclesOf(
-  formation: Formation,
+  formation: BootstrapState,
   cluster: PresentCluster | null = null,
 ): readonly Fact[] {
   const { standing } = formation;
@@ -59,7 +59,7 @@ export interface FormationSurroundings {
 
 /** What stands between this node and its cluster, the most telling first. */
 export function formationFacts(
-  formation: Formation,
+  formation: BootstrapState,
   { discovery, key, ownHost, cluster, unmet }: FormationSurroundings,
 ): readonly Fact[] {
   const { standing, waitingFor, processes, founderIds } = formation;
@@ -126,7 +126,7 @@ function otherClusters(
 }
 
 /** What stands between the founders before anybody has signed. */
-function unmet(formation: Formation, hellos: readonly NodeHello[]): readonly Fact[] {
+function unmet(formation: BootstrapState, hellos: readonly NodeHello[]): readonly Fact[] {
   const found: Fact[] = [];
   const others = formation.founders.filter((id) => id !== formation.id);
   const fresh = hellos.filter(
@@ -148,7 +148,7 @@ function unmet(formation: Formation, hellos: readonly NodeHello[]): readonly Fac
 
 /** Foundings that are not this node's own, seen by one who is not a member. */
 function strangers(
-  formation: Formation,
+  formation: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: PresentCluster | null,
 ): readonly Fact[] {
@@ -207,7 +207,7 @@ function holdsLog({
 
 /** Shows another record than this node's own, or one that does not name this very directory; or
  *  was wiped after this node had signed with it. */
-function isForeign(formation: Formation, hello: NodeHello): boolean {
+function isForeign(formation: BootstrapState, hello: NodeHello): boolean {
   const { id, incarnation, record } = formation;
   if (record === null) {
     return (
@@ -223,7 +223,7 @@ function isForeign(formation: Formation, hello: NodeHello): boolean {
 /** Members of this one's own cluster that have come back without their data, where it does not live
  *  and too few of the others are here to go on without them; and this node, where it is a copy. */
 function newFounders(
-  formation: Formation,
+  formation: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: PresentCluster | null,
 ): Fact[] {

@@ -15,7 +15,7 @@ import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
 
-export interface FormationOptions {
+export interface BootstrapStateOptions {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: Incarnation;
@@ -32,7 +32,7 @@ export interface FormationOptions {
  *  member. */
 export type FormationStanding = "waiting" | "signed" | "member" | "copy" | "outside";
 
-export class Formation {
+export class BootstrapState {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: Incarnation;
@@ -48,7 +48,7 @@ export class Formation {
    *  for ever. */
   readonly signers = new Set<NodeId>();
 
-  constructor(options: FormationOptions) {
+  constructor(options: BootstrapStateOptions) {
     this.cluster = options.cluster;
     this.id = options.id;
     this.incarnation = options.incarnation;

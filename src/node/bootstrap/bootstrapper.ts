@@ -24,7 +24,7 @@ import {
 } from "./bootstrap-diagnostics.ts";
 import type { Founder } from "./bootstrap-record.ts";
 import { type Child, childrenHeard, heirOf } from "./successors.ts";
-import { LeftBehind } from "./superseded.ts";
+import { SupersededReport } from "./superseded.ts";
 
 /** Whoever is there has answered by then. */
 const LISTEN_MS = 1_000;
@@ -36,7 +36,7 @@ type Shown = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
 
 /** Whatever comes in may make this node a member: then the founding record is returned by which it
  *  is one from now on, else null. */
-export class Founding {
+export class Bootstrapper {
   readonly #parts: NodeEdges;
   /** Founders for whom a "met" event was emitted. */
   readonly #met = new Set<NodeId>();
@@ -50,30 +50,30 @@ export class Founding {
   #living: ClusterId | null = null;
   /** Until then nobody knows whether this cluster was founded anew while the node was away. */
   #listensUntilMs: MonotonicMs = -Infinity;
-  readonly #leftBehind: LeftBehind;
+  readonly #leftBehind: SupersededReport;
 
   constructor(parts: NodeEdges) {
     this.#parts = parts;
     this.#startedMs = parts.clock.monotonicMs();
-    this.#leftBehind = new LeftBehind(parts);
+    this.#leftBehind = new SupersededReport(parts);
   }
 
   /** Call it when a member that was one before has begun. It listens before it votes. */
   start(): BootstrapRecord | null {
     this.#listensUntilMs = this.#parts.clock.monotonicMs() + LISTEN_MS;
     this.#heedChildren();
-    return this.proceed();
+    return this.advance();
   }
 
   /** A met node's hello, first or changed. */
-  heard(hello: NodeHello): BootstrapRecord | null {
+  handleHello(hello: NodeHello): BootstrapRecord | null {
     const { formation, emit } = this.#parts;
     // At once: all may have signed before this node looks around.
     if (this.#waits && formation.founderIds.includes(hello.id) && !this.#met.has(hello.id)) {
       this.#met.add(hello.id);
       emit({ type: "met", peer: nameOf(hello) });
     }
-    return this.proceed();
+    return this.advance();
   }
 
   get #waits(): boolean {
@@ -84,7 +84,7 @@ export class Founding {
   /** A member's committed configuration. It admits this node when it names this very incarnation
    *  and no other founding is known here; else this node stands outside: wiped, doubled, removed or
    *  never let in. */
-  takeFence(
+  handleMembershipNotice(
     hello: NodeHello,
     fence: Extract<Frame, { type: "membershipNotice" }>,
   ): BootstrapRecord | null {
@@ -123,7 +123,7 @@ export class Founding {
       : { type: "outside", id, members: ids };
   }
 
-  get isOutside(): boolean {
+  get isNonMember(): boolean {
     return this.#removal !== null || this.#parts.directory.isCopy || this.#heir !== undefined;
   }
 
@@ -188,20 +188,20 @@ export class Founding {
 
   /** Those who wait outside hear of it: when one is committed, and again with each keep-alive,
    *  because that word may be lost. */
-  showConfiguration(): void {
+  broadcastMembership(): void {
     for (const connection of this.#parts.endpoint.nodes())
-      this.showTo(connection, connection.remote.hello);
+      this.maybeSendMembership(connection, connection.remote.hello);
   }
 
   /** What stands in the way now. */
-  look(discovery: DiscoveryReport): readonly Fact[] {
+  diagnose(discovery: DiscoveryReport): readonly Fact[] {
     const { options, formation, peers, directory } = this.#parts;
     this.#heedChildren();
     const heir = this.#heir;
     if (heir !== undefined) return this.#leftBehind.facts(heir);
     this.#tellMissing();
     const timings = otherTimings(formation.processes, options.timings);
-    const { host } = peers.ownAddress();
+    const { host } = peers.localAddress();
     const around = formationFacts(formation, {
       discovery,
       key: options.key,
@@ -233,7 +233,7 @@ export class Founding {
   }
 
   /** This node's cluster, or the one that has shown itself to it; null: none. */
-  #cluster({ discovered: heard }: DiscoveryReport): PresentCluster | null {
+  #cluster({ discovered: heard: handleHello }: DiscoveryReport): PresentCluster | null {
     const { formation, directory, peers } = this.#parts;
     const core = peers.membership?.core;
     const clusterId = core === undefined ? this.#shown.clusterId : directory.clusterId;
@@ -242,7 +242,7 @@ export class Founding {
       beacon.clusterId === clusterId &&
       formation.processes.some(({ bootId }) => bootId === beacon.bootId) &&
       knowsLeader(beacon);
-    const isLed = core === undefined ? heard.some(saysSo) : core.leader !== null;
+    const isLed = core === undefined ? handleHello.some(saysSo) : core.leader !== null;
     if (isLed) this.#living = clusterId;
     const own = core?.configuration ?? this.#shown;
     const { members } = own.index < this.#shown.index ? this.#shown : own;
@@ -252,7 +252,7 @@ export class Founding {
   /** Goes by who is met now. Whose connection has ended is met no more, for a process that was
    *  killed says no goodbye. The others hear of it: they sign with nobody who has met two of one
    *  id. */
-  proceed(): BootstrapRecord | null {
+  advance(): BootstrapRecord | null {
     const { formation, endpoint, clock } = this.#parts;
     const before = formation.processes.length;
     formation.look(endpoint.nodes().map(({ remote }) => remote.hello));
@@ -293,7 +293,7 @@ export class Founding {
 
   /** Shows the configuration to a node that it does not name, or that does not know yet that it
    *  does. Only a committed one is shown. */
-  showTo(connection: Connection, hello: NodeHello): void {
+  maybeSendMembership(connection: Connection, hello: NodeHello): void {
     const { directory, endpoint, peers } = this.#parts;
     const core = peers.membership?.core;
     const { clusterId } = directory;

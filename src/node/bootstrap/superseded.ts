@@ -7,14 +7,14 @@ import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { readRecordHeader } from "../../protocol/record.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
-import type { Asker } from "../outgoing-requests.ts";
+import type { ResponseHandler } from "../outgoing-requests.ts";
 import type { NodeEdges } from "../types.ts";
 import type { Child } from "./successors.ts";
 
 /** The child is asked again while nobody has answered. */
 const ASK_AGAIN_MS = 1_000;
 
-export class LeftBehind {
+export class SupersededReport {
   readonly #parts: NodeEdges;
   /** Up to there the child has what this log has; null: not known, or it differs before. */
   #sharedTo: LogIndex | null = null;
@@ -54,13 +54,13 @@ export class LeftBehind {
       if (here === undefined) return;
       const request = { type: "read", from, bytesMax: 1, consistency: "stale", waitMs: 0 } as const;
       this.#askAtMs = nowMs + ASK_AGAIN_MS;
-      const asker: Asker = (response) => {
+      const asker: ResponseHandler = (response) => {
         if (response?.type !== "records" || response.bytes.length === 0) return;
         const there = readRecordHeader(response.bytes, 0);
         this.#isCompared = true;
         if (typeof there !== "string" && there.chain === here.checksum) this.#sharedTo = from;
       };
-      outgoing.ask(connection, request, asker, this.#askAtMs);
+      outgoing.send(connection, request, asker, this.#askAtMs);
       return;
     }
   }

@@ -35,7 +35,7 @@ import {
 } from "../../protocol/record.ts";
 import type { AppendRequest, Response } from "../../protocol/requests.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
-import { type Answer, refused } from "../responses.ts";
+import { type Respond, rejection } from "../responses.ts";
 import { type Held, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
 import type { MemberParts } from "./replica.ts";
 
@@ -63,7 +63,7 @@ type Parts = Pick<MemberParts, "core" | "log" | "reads" | "machines" | "clock" |
 /** A record in this leader's log that is not known to be committed. */
 interface Waiter extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
   readonly requesters: {
-    readonly answer: Answer;
+    readonly answer: Respond;
     readonly offset: number;
     readonly count: number;
     readonly duplicate: boolean;
@@ -92,12 +92,12 @@ export class AppendQueue {
   }
 
   /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
-  offer(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
+  offer(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): void {
     const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
     if (typeof count === "string")
-      return answer(refused("bad request", `the request is malformed (${count})`));
+      return answer(rejection("bad request", `the request is malformed (${count})`));
     if (count !== request.count)
-      return answer(refused("bad request", "the request is malformed (wrong entry count)"));
+      return answer(rejection("bad request", "the request is malformed (wrong entry count)"));
     const decision = this.#decide(request, null);
     if (decision === "hold") this.#hold(request, answer, nowMs);
     else if (this.#settle(decision, request, answer, nowMs))
@@ -131,11 +131,11 @@ export class AppendQueue {
   /** This node no longer leads. What was held was never appended; what was appended may still
    *  commit, which the next leader tells whoever asks again. */
   leadershipLost(): void {
-    for (const { answer } of this.#held.takeExpired(Infinity)) answer(refused("not leader"));
+    for (const { answer } of this.#held.takeExpired(Infinity)) answer(rejection("not leader"));
     const waiters = this.#waiters.splice(0).slice(this.#waitersFrom);
     this.#waitersFrom = 0;
     for (const { requesters } of waiters)
-      for (const { answer } of requesters) answer(refused("unknown"));
+      for (const { answer } of requesters) answer(rejection("unknown"));
   }
 
   /** Call at nextDeadlineMs. */
@@ -174,7 +174,7 @@ export class AppendQueue {
   #settle(
     decision: Exclude<Decision, "hold">,
     request: AppendRequest,
-    answer: Answer,
+    answer: Respond,
     nowMs: MonotonicMs,
   ): boolean {
     if (decision === "append") return this.#append(request, answer, nowMs);
@@ -184,7 +184,7 @@ export class AppendQueue {
   }
 
   /** What has a condition asks at once for the round that a refusal needs. */
-  #hold(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): void {
+  #hold(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): void {
     const held = this.#held.add(request, answer, nowMs);
     if (held === null) this.#refuseHeld({ request, answer });
     else if (isConditional(request)) this.#askMembers(held);
@@ -196,7 +196,7 @@ export class AppendQueue {
     const answer = (response: Response): void => {
       const index = response.type === "readIndex" ? response.index : null;
       this.#confirmed(held, index, clock.monotonicMs());
-      turns.ask();
+      turns.schedule();
     };
     reads.offer(null, answer, clock.monotonicMs());
   }
@@ -207,7 +207,7 @@ export class AppendQueue {
     if (index === null) {
       this.#held.remove(held);
       held.answer(
-        refused("busy", "the leader could not confirm its leadership with a quorum in time"),
+        rejection("busy", "the leader could not confirm its leadership with a quorum in time"),
       );
     }
     this.#releaseHeld(held.request.clientId, nowMs);
@@ -221,20 +221,23 @@ export class AppendQueue {
     const sequence = checkSequence(request, row, log.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
     if (sequence === "overlap")
-      return refused(
+      return rejection(
         "bad request",
         `this request ID was already used for a request with fewer entries, which ended at index ${row?.lastIndex ?? 0}; choose a different request ID`,
       );
     if (sequence === "expired") {
       // Nobody can be born later than what this leader knows to be committed.
-      if (core.commitIndex < log.summary.evictedUpTo) return refused("busy");
-      return refused("forgotten", "the client session has expired; check the log before you retry");
+      if (core.commitIndex < log.summary.evictedUpTo) return rejection("busy");
+      return rejection(
+        "forgotten",
+        "the client session has expired; check the log before you retry",
+      );
     }
     if (sequence === "early") return "hold";
-    if (!log.acceptsEntries || machines.isShort()) return refused("disk full");
+    if (!log.acceptsEntries || machines.isShort()) return rejection("disk full");
     // A majority may be faster than this node's own disk, for long.
     const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX || this.#waiters.length >= WAITERS_MAX;
-    if (isBusy || buggify("busy append")) return refused("busy");
+    if (isBusy || buggify("busy append")) return rejection("busy");
     if (isLarge(request) && !isOver && this.#pendingBytes > CALM_BYTES_MAX) return "hold";
     const byLock =
       request.type === "lockedAppend" ? this.#decideLock(request.lock, readIndex) : "append";
@@ -250,7 +253,7 @@ export class AppendQueue {
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
     if (!isKnown || log.names.isHeld(lock, core.commitIndex)) return "hold";
     const row = log.names.get(lock.name, core.commitIndex);
-    return refused("lock lost", formatHolder(lock.name, row), row?.sinceMs);
+    return rejection("lock lost", formatHolder(lock.name, row), row?.sinceMs);
   }
 
   /** Compares with the last user entry in the log, but refuses only on a committed one, and only
@@ -264,16 +267,16 @@ export class AppendQueue {
     // After a restart the log tells of entries that nobody has said to be committed.
     const isKnown = committed <= core.commitIndex;
     if (!isKnown || (committed <= ifLast && committed !== last)) return "hold";
-    return refused("if last", "", committed);
+    return rejection("if last", "", committed);
   }
 
   /** The record is made once, here: the payloads are copied into it and never again. */
-  #append(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): boolean {
+  #append(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, machines } = this.#parts;
     const { clientId, firstSequence, payloads } = request;
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
-      answer(refused(proposed.reason));
+      answer(rejection(proposed.reason));
       return false;
     }
     const { firstIndex, term } = proposed;
@@ -298,7 +301,7 @@ export class AppendQueue {
   }
 
   /** Answers with the place of the original: at once if it is committed, else when it is. */
-  #duplicate(request: AppendRequest, answer: Answer): void {
+  #duplicate(request: AppendRequest, answer: Respond): void {
     const { core, log } = this.#parts;
     const head = this.#find(request);
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
@@ -306,22 +309,22 @@ export class AppendQueue {
     const { lastIndex = 0, lastSequence = 0 } = log.session(request.clientId) ?? {};
     if (!isHeld && log.isReadPending(lastIndex))
       return answer(
-        refused(
+        rejection(
           "unknown",
           "the entry is already in the log, and the leader is still looking up its index",
         ),
       );
     if (head === undefined) {
       // Until then another leader may overwrite it.
-      if (lastIndex > core.commitIndex) return answer(refused("unknown", UNDECIDED));
+      if (lastIndex > core.commitIndex) return answer(rejection("unknown", UNDECIDED));
       const text = "the entry is already in the log, but its index is no longer known";
-      return answer(refused("forgotten", text, lastSequence));
+      return answer(rejection("forgotten", text, lastSequence));
     }
     // A name that a person chose may have been used for something else.
     if (!isHeld) {
       const index = head.firstIndex + offset;
       const text = `this request ID was already used for a different entry, at index ${index}; choose a different request ID`;
-      return answer(refused("bad request", text, index));
+      return answer(rejection("bad request", text, index));
     }
     const requester = { answer, offset, count: request.count, duplicate: true };
     if (head.lastIndex <= core.commitIndex)
@@ -413,7 +416,7 @@ export class AppendQueue {
   #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
     const expected = (this.#parts.log.session(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
-    answer(isGap ? refused("expected", "", expected) : refused("busy", UNDECIDED));
+    answer(isGap ? rejection("expected", "", expected) : rejection("busy", UNDECIDED));
   }
 
   #appended(record: Waiter): void {

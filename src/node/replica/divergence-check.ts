@@ -9,7 +9,7 @@ import { assertTermHeld } from "./term-check.ts";
 /** Two members compare (index, term, chain) where both know the index committed. A difference is
  *  divergence: one of the two disks, or a bug, has changed what was agreed on. It is shown and
  *  nothing is truncated. */
-export class ChainCheck {
+export class DivergenceCheck {
   readonly #core: Core;
   readonly #log: LogStore;
   /** What followers said they know committed, this leadership or an earlier one: committed stays

@@ -5,7 +5,7 @@
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
-import type { Answer } from "../responses.ts";
+import type { Respond } from "../responses.ts";
 
 /** Later requests of one client kept until the earlier ones arrive. */
 const HELD_PER_CLIENT_MAX = 16;
@@ -18,7 +18,7 @@ const LARGE_EVERY_MS = 100;
 
 export interface Held {
   readonly request: AppendRequest;
-  readonly answer: Answer;
+  readonly answer: Respond;
   readonly untilMs: MonotonicMs;
   /** What was acknowledged before it arrived ends here, at the latest; null: not known yet. */
   readIndex: LogIndex | null;
@@ -33,7 +33,7 @@ export class HeldRequests {
   nextDeadlineMs: MonotonicMs = Infinity;
 
   /** null when there is no room. */
-  add(request: AppendRequest, answer: Answer, nowMs: MonotonicMs): Held | null {
+  add(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): Held | null {
     const queue = this.#byClient.get(request.clientId) ?? [];
     const isCopy = ({ request: { firstSequence } }: Held): boolean =>
       firstSequence === request.firstSequence && isLarge(request);

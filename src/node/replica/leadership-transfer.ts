@@ -27,7 +27,7 @@ type Leader = Pick<
   "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
 >;
 
-export class HandOver {
+export class LeadershipTransfer {
   readonly #stuckMs: number;
   #pauseMs = PAUSE_MIN_MS;
   #notBeforeMs: MonotonicMs = 0;
@@ -44,7 +44,7 @@ export class HandOver {
 
   /** Call in every turn. `heirs`: voters that have room, if this node's disk is full or its
    *  snapshot is corrupt; else null. */
-  maybeHandOver(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
+  maybeTransfer(core: Leader, heirs: readonly NodeId[] | null, nowMs: MonotonicMs): void {
     if (heirs === null && !this.#isStuck(core, nowMs)) {
       this.#pauseMs = PAUSE_MIN_MS;
       this.#notBeforeMs = 0;

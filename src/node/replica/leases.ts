@@ -23,7 +23,7 @@ import {
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/requests.ts";
-import type { Answer } from "../responses.ts";
+import type { Respond } from "../responses.ts";
 import type { MemberParts } from "./replica.ts";
 import { type Pending, refusal } from "./retention.ts";
 
@@ -52,7 +52,7 @@ interface Waiting {
   readonly name: string;
   readonly token: LogIndex;
   readonly untilMs: MonotonicMs;
-  readonly answer: Answer;
+  readonly answer: Respond;
 }
 
 /** All of it is for the leader to ask. */
@@ -82,7 +82,7 @@ export class Names {
 
   /** What somebody asks for. Null: nothing is to be written, and `answer` is called once a majority
    *  has confirmed how it stands, or never while that is open. */
-  offer(ask: LeaseRequest, answer: Answer, nowMs: MonotonicMs): Pending | null {
+  offer(ask: LeaseRequest, answer: Respond, nowMs: MonotonicMs): Pending | null {
     if (ask.type === "wait") {
       const { name, token, waitMs } = ask;
       if (!isHeldBy(this.#committed(name), token) || this.#waiting.size >= WAITING_MAX)

@@ -13,8 +13,8 @@ import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
 import type { ReadRequest, Response } from "../../protocol/requests.ts";
 import type { LogRead } from "../../storage/types.ts";
-import type { Asker } from "../outgoing-requests.ts";
-import { type Answer, refused } from "../responses.ts";
+import type { ResponseHandler } from "../outgoing-requests.ts";
+import { type Respond, rejection } from "../responses.ts";
 import type { MemberParts } from "./replica.ts";
 
 /** Reads waiting at once; more are refused as "busy". */
@@ -37,7 +37,7 @@ const SEEK_COST_BYTES = 16 << 10;
 const NEXT_TURN_MS = 1;
 
 interface Waiting {
-  readonly answer: Answer;
+  readonly answer: Respond;
   /** null: the asker wants the read index itself. */
   readonly request: ReadRequest | null;
   /** Unknown until the round (or the leader) has answered. */
@@ -68,9 +68,9 @@ export class Reads {
 
   /** Takes a read, or (request null) another node's wish for a read index. Answers now or later,
    *  once. */
-  offer(request: ReadRequest | null, answer: Answer, nowMs: MonotonicMs): void {
+  offer(request: ReadRequest | null, answer: Respond, nowMs: MonotonicMs): void {
     if (this.#waiting.size >= READS_MAX || buggify("busy read"))
-      return answer(refused("busy", "the node has too many pending reads"));
+      return answer(rejection("busy", "the node has too many pending reads"));
     const { core } = this.#parts;
     const id = this.#nextId++;
     const waiting: Waiting = {
@@ -81,18 +81,18 @@ export class Reads {
       pollUntilMs: nowMs + Math.min(request?.waitMs ?? 0, WAIT_MS_MAX),
     };
     if (waiting.index === null && !this.#askIndex(id, request, nowMs))
-      return answer(refused(core.leader === null ? "no leader" : "not leader"));
+      return answer(rejection(core.leader === null ? "no leader" : "not leader"));
     this.#waiting.set(id, waiting);
     if (waiting.index !== null) this.#settle(id, waiting, nowMs);
   }
 
   /** Accepts a linearizable read of single entries. It waits and fails like a read of the first
    *  one; of the others, the response has as many as this turn allows. */
-  offerEntries(indexes: readonly LogIndex[], answer: Answer, nowMs: MonotonicMs): void {
+  offerEntries(indexes: readonly LogIndex[], answer: Respond, nowMs: MonotonicMs): void {
     const [from] = indexes;
     if (from === undefined)
-      return answer(refused("bad request", "the read request contains no index"));
-    const respond: Answer = (response) =>
+      return answer(rejection("bad request", "the read request contains no index"));
+    const respond: Respond = (response) =>
       answer(
         response.type === "records"
           ? { type: "entries", payloads: this.#payloads(indexes, response.bytes) }
@@ -104,8 +104,8 @@ export class Reads {
 
   /** Accepts a read of the session table. Like a linearizable read of the log, it waits until this
    *  node has every entry that was committed before the request. */
-  offerSessions(answer: Answer, nowMs: MonotonicMs): void {
-    const respond: Answer = (response) =>
+  offerSessions(answer: Respond, nowMs: MonotonicMs): void {
+    const respond: Respond = (response) =>
       answer(
         response.type === "records"
           ? { type: "sessions", rows: this.#parts.log.encodeSessions() }
@@ -146,9 +146,9 @@ export class Reads {
     if (core.role === "leader") return core.readIndex(id, nowMs);
     const leader = peers.leaderConnection();
     if (request === null || leader === undefined) return false;
-    const asker: Asker = (response, atMs) =>
+    const asker: ResponseHandler = (response, atMs) =>
       this.indexKnown(id, response?.type === "readIndex" ? response.index : null, atMs);
-    return outgoing.ask(leader, { type: "readIndex" }, asker, nowMs + LEADER_WAIT_MS);
+    return outgoing.send(leader, { type: "readIndex" }, asker, nowMs + LEADER_WAIT_MS);
   }
 
   /** The round or the leader has answered; null: it could not. */
@@ -156,7 +156,11 @@ export class Reads {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined || waiting.index !== null) return;
     if (index === null)
-      return this.#finish(id, waiting, refused("no leader", "the leader changed during the read"));
+      return this.#finish(
+        id,
+        waiting,
+        rejection("no leader", "the leader changed during the read"),
+      );
     waiting.index = index;
     this.#settle(id, waiting, nowMs);
   }
@@ -167,7 +171,7 @@ export class Reads {
       if (waiting.index !== null) this.#settle(id, waiting, nowMs);
       else if (nowMs >= Math.max(waiting.giveUpMs, waiting.pollUntilMs)) {
         const text = "the leader could not confirm its leadership with a quorum in time";
-        this.#finish(id, waiting, refused("no leader", text));
+        this.#finish(id, waiting, rejection("no leader", text));
       }
     }
   }
@@ -189,7 +193,7 @@ export class Reads {
       if (nowMs < Math.max(waiting.giveUpMs, waiting.pollUntilMs)) return;
       const text =
         "the node that received the read lags behind the leader and did not catch up in time";
-      return this.#finish(id, waiting, refused("busy", text));
+      return this.#finish(id, waiting, rejection("busy", text));
     }
     if (waiting.request === null) {
       return this.#finish(id, waiting, { type: "readIndex", index, term: core.term });
@@ -204,7 +208,7 @@ export class Reads {
       this.#finish(
         id,
         waiting,
-        answer ?? refused("busy", `the node is still locating entry ${from} on its disk`),
+        answer ?? rejection("busy", `the node is still locating entry ${from} on its disk`),
       );
   }
 
@@ -217,12 +221,12 @@ export class Reads {
   #records({ from, bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#parts;
     const commitIndex = core.commitIndex;
-    if (from < log.firstEntry) return refused("trimmed", "", log.firstEntry);
+    if (from < log.firstEntry) return rejection("trimmed", "", log.firstEntry);
     const empty = from > commitIndex;
     const read = empty ? null : log.read(from, Math.min(bytesMax, ANSWER_BYTES_MAX));
     if (!empty && read === null) {
       if (log.isReadPending(from)) return null;
-      return refused(
+      return rejection(
         "damaged",
         `entry ${from} is corrupt on the node that received the read, and has not been repaired yet`,
       );

@@ -37,21 +37,21 @@ import type { OpenedStore } from "../../storage/open.ts";
 import type { Connection } from "../../transport/types.ts";
 import { heirOf } from "../bootstrap/successors.ts";
 import { noteSeen } from "../log-positions.ts";
-import { type Answer, refused } from "../responses.ts";
+import { type Respond, rejection } from "../responses.ts";
 import { type NodeMetrics, DEFAULT_LIMITS, type NodeEdges } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { catchUpBytesPerMs, isOld } from "./catch-up.ts";
-import { ChainCheck } from "./divergence-check.ts";
+import { DivergenceCheck } from "./divergence-check.ts";
 import { raftProblem } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
-import { STUCK_TIMEOUTS, HandOver } from "./leadership-transfer.ts";
+import { STUCK_TIMEOUTS, LeadershipTransfer } from "./leadership-transfer.ts";
 import { Names } from "./leases.ts";
 import { Machines } from "./member-resources.ts";
 import { Reads } from "./reads.ts";
 import { Repair } from "./repair.ts";
 import { Replication } from "./replication.ts";
 import { Keeping, type Pending } from "./retention.ts";
-import { Scrub } from "./scrubber.ts";
+import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { assertTermHeld } from "./term-check.ts";
 
@@ -66,7 +66,7 @@ export interface MemberParts extends NodeEdges {
 }
 
 /** How much a member holds in memory, for whoever looks on, such as a simulation. */
-export interface MemberSizes {
+export interface ReplicaSizes {
   /** Requests that wait for their turn, and records that wait for commitment. */
   readonly held: number;
   readonly waiting: number;
@@ -79,12 +79,12 @@ export interface MemberSizes {
   readonly datagramsOut: number;
 }
 
-export class Member {
+export class Replica {
   readonly core: Core;
   readonly log: LogStore;
   readonly reads: Reads;
   readonly appends: AppendQueue;
-  readonly scrub: Scrub;
+  readonly scrub: Scrubber;
   /** The highest index that a leader is known to have committed. It exceeds this node's commit
    *  index while the node catches up. */
   leaderCommitIndex: LogIndex = 0;
@@ -94,14 +94,14 @@ export class Member {
   readonly #keeping: Keeping;
   readonly #names: Names;
   /** Whoever waits for a record of the cluster itself to be committed. */
-  #operators: (Pending & { readonly answer: Answer; readonly term?: Term })[] = [];
+  #operators: (Pending & { readonly answer: Respond; readonly term?: Term })[] = [];
   readonly #repair: Repair;
   #repairedEntries = 0;
   #repairedRanges = 0;
   /** The last index of each corrupt range that has been found and not repaired. The first index
    *  would not identify a range, because it advances during the repair. */
   readonly #corruptRangeEnds = new Set<LogIndex>();
-  readonly #chainCheck: ChainCheck;
+  readonly #chainCheck: DivergenceCheck;
   readonly #stallWatch: StallWatch;
   readonly #replication: Replication;
   readonly #groupCommit: GroupCommit;
@@ -113,7 +113,7 @@ export class Member {
   #damageTerm: Term;
   /** Since when this leader cannot read entries that it has yet to commit. */
   #heldUpSinceMs: MonotonicMs = Infinity;
-  readonly #handOver: HandOver;
+  readonly #handOver: LeadershipTransfer;
   #secondMs: MonotonicMs = 0;
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
@@ -125,7 +125,7 @@ export class Member {
     this.#parts = parts;
     this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
-    this.#handOver = new HandOver(self.id, timings.electionMaxMs);
+    this.#handOver = new LeadershipTransfer(self.id, timings.electionMaxMs);
     this.log = log;
     const damaged = log.isStateKnown ? "known members" : "unknown members";
     this.#damage = store.voteFromCommitIndex === 0 ? "none" : damaged;
@@ -155,12 +155,12 @@ export class Member {
     this.#keeping = new Keeping(made);
     this.#names = new Names(made);
     this.#repair = new Repair(log);
-    this.scrub = new Scrub(log, clock);
-    this.#chainCheck = new ChainCheck(this.core, log);
+    this.scrub = new Scrubber(log, clock);
+    this.#chainCheck = new DivergenceCheck(this.core, log);
     this.#stallWatch = new StallWatch(this.core);
   }
 
-  get sizes(): MemberSizes {
+  get sizes(): ReplicaSizes {
     const { endpoint } = this.#parts;
     const { datagramsOut } = endpoint.counters;
     const connections = endpoint.connections().length;
@@ -199,10 +199,10 @@ export class Member {
   }
 
   /** An operator's change of members. Answered once it is committed, or refused. */
-  offerConfiguration(change: MembershipChange, expectedIndex: LogIndex, answer: Answer): void {
+  offerConfiguration(change: MembershipChange, expectedIndex: LogIndex, answer: Respond): void {
     const proposed = this.core.proposeConfiguration(change, expectedIndex);
     if (!proposed.ok)
-      return answer(refused(CONFIGURATION_REFUSALS[proposed.kind], proposed.reason));
+      return answer(rejection(CONFIGURATION_REFUSALS[proposed.kind], proposed.reason));
     const { configuration, term } = proposed;
     this.appendOfCore({ ...configuration, term });
     const response = { type: "done", text: "", configuration } as const;
@@ -211,7 +211,7 @@ export class Member {
 
   /** An operator's wish about what is kept of the log. Answered once it is committed, or
    *  refused. */
-  offerKeep(request: RetentionRequest, answer: Answer): void {
+  offerKeep(request: RetentionRequest, answer: Respond): void {
     const pending = this.#keeping.offer(request);
     const isTrial = request.type === "keep" && request.after === null;
     if (isTrial) answer(pending.response);
@@ -219,12 +219,12 @@ export class Member {
   }
 
   /** What a client wants to know of names, or to become of one. */
-  offerName(ask: LeaseRequest, answer: Answer, nowMs: MonotonicMs): void {
+  offerName(ask: LeaseRequest, answer: Respond, nowMs: MonotonicMs): void {
     const pending = this.#names.offer(ask, answer, nowMs);
     if (pending !== null) this.#answerWhenTrue(pending, answer);
   }
 
-  #answerWhenTrue(pending: Pending, answer: Answer): void {
+  #answerWhenTrue(pending: Pending, answer: Respond): void {
     if (this.#hasTakenEffect(pending)) answer(pending.response);
     else this.#operators.push({ ...pending, answer });
   }
@@ -323,7 +323,7 @@ export class Member {
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     const shouldTransfer =
       !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
-    this.#handOver.maybeHandOver(
+    this.#handOver.maybeTransfer(
       this.core,
       shouldTransfer ? this.#machines.withRoom(nowMs) : null,
       nowMs,
@@ -433,7 +433,7 @@ export class Member {
     const { clock, turns } = this.#parts;
     this.#store.hardStates.write(hardState, () => {
       this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
-      turns.ask();
+      turns.schedule();
     });
   }
 
@@ -494,7 +494,7 @@ export class Member {
         // A leader that removes itself steps down at the moment when the change is committed.
         const isCommitted =
           term !== undefined && index <= this.core.commitIndex && this.core.termAt(index) === term;
-        answer(isCommitted ? response : refused("unknown", text));
+        answer(isCommitted ? response : rejection("unknown", text));
       }
     }
     if (event.type === "leader" && event.leader !== null) this.reads.leaderChanged(nowMs);
@@ -517,7 +517,7 @@ export class Member {
       () => this.core.reportLogWriteStarted(),
       (writeId) => {
         this.core.reportLogWriteDone(writeId, clock.monotonicMs());
-        turns.ask();
+        turns.schedule();
       },
     );
   }

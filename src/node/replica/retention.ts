@@ -17,7 +17,7 @@ import {
 import type { RetentionRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { refused } from "../responses.ts";
+import { rejection } from "../responses.ts";
 import { ExpirySearches } from "./expiry.ts";
 import type { MemberParts } from "./replica.ts";
 
@@ -221,6 +221,6 @@ function isSame(one: RetentionPolicy, other: RetentionPolicy): boolean {
 }
 
 /** Nothing to wait for. */
-export function refusal(...why: Parameters<typeof refused>): Pending {
-  return { index: 0, response: refused(...why) };
+export function refusal(...why: Parameters<typeof rejection>): Pending {
+  return { index: 0, response: rejection(...why) };
 }

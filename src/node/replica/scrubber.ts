@@ -19,7 +19,7 @@ const STEP_BYTES = 131_072;
 const REST_TIMES = 70;
 const REST_MS_MIN = 50;
 
-export class Scrub {
+export class Scrubber {
   readonly #log: LogStore;
   readonly #clock: Clock;
   #beganMs: MonotonicMs;

@@ -4,9 +4,9 @@
 import { pack } from "../../../src/base/msgpack.ts";
 import type { NodeIdentity } from "../../../src/base/types.ts";
 import type { Discovery } from "../../../src/discovery/discovery.ts";
-import { NodeLoop } from "../../../src/node/event-loop.ts";
-import type { Asker } from "../../../src/node/outgoing-requests.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import { RaftNode } from "../../../src/node/event-loop.ts";
+import type { ResponseHandler } from "../../../src/node/outgoing-requests.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import { DEFAULT_TIMINGS, type NodeParts } from "../../../src/node/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
@@ -29,8 +29,8 @@ export interface Sent {
 /** One of the three. */
 export interface Part {
   readonly self: NodeIdentity;
-  readonly loop: NodeLoop;
-  readonly member: Member;
+  readonly loop: RaftNode;
+  readonly member: Replica;
   readonly connections: ReadonlyMap<number, Connection>;
 }
 
@@ -63,7 +63,7 @@ export class MemberWorld {
     this.nowMs += passMs;
     const tasks = this.#tasks.splice(0, 1 + this.rolls.below(this.#tasks.length + 1));
     for (const task of tasks) task();
-    for (const { loop } of this.parts) loop.turn();
+    for (const { loop } of this.parts) loop.runIteration();
   }
 
   /** What is under way arrives, but for what is cut off, and for one of `lossOneOf`. */
@@ -91,7 +91,7 @@ export class MemberWorld {
 
   deliver({ from, to, frame }: Sent): void {
     const { loop, connections } = this.part(to);
-    loop.takeFrame(connections.get(from)!, frame, this.nowMs);
+    loop.handleFrame(connections.get(from)!, frame, this.nowMs);
   }
 
   /** A client's next entry, at whoever leads. */
@@ -134,7 +134,7 @@ export class MemberWorld {
         return { connection, lastHeardMs: connection?.lastContactMs ?? null, stopped: false };
       },
       nameOf: (peer: number) => ({ id: peer }),
-      membership: null as Member | null,
+      membership: null as Replica | null,
       leaderConnection: (): Connection | undefined =>
         connections.get(peers.membership?.core.leader ?? 0),
       toDial: () => [],
@@ -167,7 +167,8 @@ export class MemberWorld {
       },
       outgoing: {
         look: nothing,
-        ask: (to: Connection, _: Request, asker: Asker) => this.#askReadIndex(id, to, asker),
+        ask: (to: Connection, _: Request, asker: ResponseHandler) =>
+          this.#askReadIndex(id, to, asker),
       },
       description: { facts: [] },
       service: { tellClients: nothing, tick: nothing },
@@ -175,13 +176,13 @@ export class MemberWorld {
       facts: { look: () => [], told: [] },
       emit: nothing,
     };
-    const loop = new NodeLoop(parts as unknown as NodeParts);
-    loop.begin({ report: nothing, announce: nothing } as unknown as Discovery);
-    return { self, loop, member: loop.member!, connections };
+    const loop = new RaftNode(parts as unknown as NodeParts);
+    loop.start({ report: nothing, announce: nothing } as unknown as Discovery);
+    return { self, loop, member: loop.replica!, connections };
   }
 
   /** At whom `from` takes for the leader. */
-  #askReadIndex(from: number, { remote }: Connection, asker: Asker): boolean {
+  #askReadIndex(from: number, { remote }: Connection, asker: ResponseHandler): boolean {
     const leader = remote.kind === "node" ? remote.identity.id : 0;
     const isLost = (): boolean => this.cut === from || this.cut === leader;
     const answer = (response: Response): void => {

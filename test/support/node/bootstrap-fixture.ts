@@ -1,6 +1,6 @@
 /** What processes say of themselves while a cluster is founded. */
 
-import type { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import type { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
@@ -8,7 +8,7 @@ import { helloOf as helloOfNode } from "../transport/transport-fixture.ts";
 export const CLUSTER = "raft";
 
 /** Of each process only the last hello counts. */
-export function hear(formation: Formation, ...hellos: readonly NodeHello[]): void {
+export function hear(formation: BootstrapState, ...hellos: readonly NodeHello[]): void {
   for (const hello of hellos) {
     const others = formation.processes.filter(({ bootId }) => bootId !== hello.bootId);
     formation.look([...others, hello]);

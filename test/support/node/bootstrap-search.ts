@@ -5,7 +5,7 @@
 
 import type { NodeId } from "../../../src/base/types.ts";
 import { obstaclesOf } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
-import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { CLUSTER, helloOf } from "./bootstrap-fixture.ts";
 
@@ -212,10 +212,10 @@ function run(held: Held): Machine {
 }
 
 /** The production object that stands where this machine does, when it has heard these. */
-function formationOf({ hello, signers }: Held, processes: readonly NodeHello[]): Formation {
+function formationOf({ hello, signers }: Held, processes: readonly NodeHello[]): BootstrapState {
   const { id, incarnation, bootstrapRecord: record, isMember: member } = hello;
   const who = { cluster: CLUSTER, id, incarnation, founders: IDS };
-  const formation = new Formation({ ...who, record, member });
+  const formation = new BootstrapState({ ...who, record, member });
   for (const signer of signers) formation.signers.add(signer);
   // Whoever says it has met the one that hears it, and nobody else: so nothing that others have met
   // keeps anybody from signing, and more foundings are searched than there can be.

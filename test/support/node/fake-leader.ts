@@ -1,7 +1,7 @@
 /** The core and the log of a leader, as lists in memory. */
 
 import type { MemberParts } from "../../../src/node/replica/replica.ts";
-import { type Answer, refused } from "../../../src/node/responses.ts";
+import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { readU32 } from "../../../src/protocol/bytes.ts";
 import {
   encodePayloads,
@@ -30,7 +30,7 @@ export class FakeLeader {
   term = 1;
   refuse: RejectionCode | null = null;
   /** Rounds that nobody has answered. */
-  readonly rounds: Answer[] = [];
+  readonly rounds: Respond[] = [];
   role: Role = "leader";
   leader: number | null = 1;
   /** Reads whose index was asked for, here or of another leader. */
@@ -52,7 +52,7 @@ export class FakeLeader {
     const parts = {
       core: this,
       log: this,
-      reads: { offer: (_: null, answer: Answer) => void this.rounds.push(answer) },
+      reads: { offer: (_: null, answer: Respond) => void this.rounds.push(answer) },
       machines: { isShort: () => this.isShort, timeMs: () => 0 },
       clock: { monotonicMs: () => this.nowMs },
       turns: { ask: () => {} },
@@ -128,7 +128,7 @@ export class FakeLeader {
     this.nowMs = nowMs;
     const { term } = this;
     for (const answer of this.rounds.splice(0))
-      answer(index === null ? refused("busy") : { type: "readIndex", index, term });
+      answer(index === null ? rejection("busy") : { type: "readIndex", index, term });
   }
   propose(): unknown {
     if (this.refuse !== null) return { ok: false, reason: this.refuse };

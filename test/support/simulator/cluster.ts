@@ -15,7 +15,7 @@ type Host = Pick<Machine, "host">;
 
 /** It leads, and what it committed is of its own term. */
 export function leads({ process }: Machine): boolean {
-  const core = process?.member?.core;
+  const core = process?.replica?.core;
   return core?.role === "leader" && core.termAt(core.commitIndex) === core.term;
 }
 
@@ -51,16 +51,16 @@ export class Cluster extends CalmCluster {
 
   /** Machines whose nodes hold themselves for the leader, the earliest term first. */
   leaders(): readonly Machine[] {
-    const termOf = ({ process }: Machine): Term => process?.member?.core.term ?? 0;
+    const termOf = ({ process }: Machine): Term => process?.replica?.core.term ?? 0;
     return [...this.machines.values()]
-      .filter(({ process }) => process?.member?.core.role === "leader")
+      .filter(({ process }) => process?.replica?.core.role === "leader")
       .toSorted((a, b) => termOf(a) - termOf(b));
   }
 
   /** A line on each node, for people. */
   describe(): string {
     const nodes = [...this.machines.values()].map(({ id, running, process, ended }) => {
-      const core = process?.member?.core;
+      const core = process?.replica?.core;
       const end = ended === null ? "" : ` ended: ${JSON.stringify(ended)}`;
       if (core === undefined) return `node ${id} ${running ? "is no member" : "is down"}${end}`;
       const {

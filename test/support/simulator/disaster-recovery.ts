@@ -5,7 +5,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import { randomId } from "../../../src/os/clock.ts";
 import { CALM } from "../../../src/sim/network.ts";
 import { Properties } from "../../../src/sim/properties.ts";
@@ -208,7 +208,8 @@ class WorstDay {
   }
 }
 
-const memberOf = ({ process }: Pick<Machine, "process">): Member | null => process?.member ?? null;
+const memberOf = ({ process }: Pick<Machine, "process">): Replica | null =>
+  process?.replica ?? null;
 
 function knowsChild({ disk }: Machine): boolean {
   return (tryReadIdentity(disk)?.children.length ?? 0) > 0;

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { assert } from "../../../src/base/assert.ts";
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import {
   computeChecksum,
@@ -402,7 +402,7 @@ function makeRecord(
 /** A process's commit index rose. */
 export interface Commit {
   readonly machine: Machine;
-  readonly member: Member;
+  readonly member: Replica;
   readonly index: LogIndex;
   readonly term: Term;
   /** The last entry of the record that holds entry `index`. */
@@ -428,7 +428,7 @@ export class CommittedLog {
   }
 
   /** Takes note of what a process knows committed now; null: nothing new. */
-  look(machine: Machine, member: Member): Commit | null {
+  look(machine: Machine, member: Replica): Commit | null {
     const { core, log } = member;
     const { commitIndex } = core;
     if (commitIndex <= (this.#seen.get(core) ?? log.baseIndex)) return null;

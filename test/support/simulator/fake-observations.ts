@@ -1,7 +1,7 @@
 /** Members, disks and commits as an invariant sees them, doctored to show what must never be. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import type { Member as NodeMember, MemberSizes } from "../../../src/node/replica/replica.ts";
+import type { Replica as NodeMember, ReplicaSizes } from "../../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { Configuration, Member, Role, Vote } from "../../../src/raft/types.ts";
 import type { Commit, DurableRecord } from "./durable-state.ts";
@@ -44,7 +44,7 @@ export class DoctoredMember {
   /** Of the log from entry 1 on. */
   chains: readonly number[] = [];
   termsKnown = true;
-  sizes: Partial<MemberSizes> = {};
+  sizes: Partial<ReplicaSizes> = {};
   readonly matched = new Map<NodeId, LogIndex>();
   readonly core = this;
   readonly log = this;

@@ -1,7 +1,7 @@
 /** Every invariant looking on while a cluster runs. */
 
 import type { LogIndex } from "../../../src/base/types.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Cluster } from "./cluster.ts";
 import { type Commit, CommittedLog, DurableDisks } from "./durable-state.ts";
@@ -44,7 +44,7 @@ export class Watch {
   }
 
   #look(machine: Machine): void {
-    const member = machine.process?.member ?? null;
+    const member = machine.process?.replica ?? null;
     if (member === null) return;
     const glance = this.#glances.get(machine) ?? { events: 0, seen: [] };
     this.#glances.set(machine, glance);
@@ -75,7 +75,7 @@ export class Watch {
   }
 
   /** Whether anything has changed since the last event. */
-  #hasChanged(glance: Glance, { core, log }: Member): boolean {
+  #hasChanged(glance: Glance, { core, log }: Replica): boolean {
     const { role, term, commitIndex, durableIndex } = core;
     const matched = role === "leader" ? sumOfMatched(core) : 0;
     const { lastIndex, lastChecksum: lastChain } = log;
@@ -106,13 +106,13 @@ export interface Evidence {
 /** One invariant's memory of one run. Each answers with a sentence when it is broken, else null. */
 export interface Check {
   /** After an event that changed a member's role, term, indexes or last chain. */
-  readonly turned?: (machine: Machine, member: Member) => string | null;
+  readonly turned?: (machine: Machine, member: Replica) => string | null;
   /** A process knows more to be committed than before. Asked before `turned`. */
   readonly committed?: (commit: Commit) => string | null;
   /** A file of a machine, or its directory, became durable. */
   readonly synced?: (machine: Machine, path: string) => string | null;
   /** Now and then: for what costs more to look at. */
-  readonly sampled?: (machine: Machine, member: Member) => string | null;
+  readonly sampled?: (machine: Machine, member: Replica) => string | null;
   /** At the end of the run, everything healed. */
   readonly ended?: () => string | null;
 }
@@ -126,7 +126,7 @@ export interface Invariant {
  *  hides something of its log, so that nothing can be compared; else that is a broken promise. */
 export function hiddenText(
   { id }: Machine,
-  { corruptRanges: damage, baseIndex }: Member["log"],
+  { corruptRanges: damage, baseIndex }: Replica["log"],
   index: LogIndex,
 ): string | null {
   if (damage.length > 0 || index <= baseIndex) return null;

@@ -102,7 +102,7 @@ export class Healer {
   #maybeInForce(committed: Configuration, machines: readonly Machine[]): readonly Configuration[] {
     const later = machines.flatMap((machine) => {
       const configuration = this.#evidence.disks.of(machine).log.tip?.configuration;
-      const inCore = machine.process?.member?.core.configuration;
+      const inCore = machine.process?.replica?.core.configuration;
       return [configuration ?? [], inCore ?? []].flat();
     });
     return [committed, ...later];
@@ -237,9 +237,9 @@ export class Healer {
     }
     const areHealed = () => this.#stillIn(rotten).every(({ id }) => spoiled.get(id) !== ROT);
     if (await this.#soon(areHealed)) return true;
-    const endsAt = Math.max(...rotten.map(({ process }) => process?.member?.log.lostUpTo ?? 0));
+    const endsAt = Math.max(...rotten.map(({ process }) => process?.replica?.log.lostUpTo ?? 0));
     const isShort = () =>
-      this.#members().every((one) => one.process!.member!.log.lastIndex < endsAt);
+      this.#members().every((one) => one.process!.replica!.log.lastIndex < endsAt);
     while (isShort()) if (!(await this.#sends())) return false;
     return this.#soon(areHealed);
   }
@@ -258,7 +258,7 @@ export class Healer {
     return [...machines.values()].filter((machine) => {
       const { id, process } = machine;
       if (spoiled.has(id) || !(members === null ? id <= plan.nodes : inForce.has(id))) return false;
-      if ((process?.member ?? null) === null) return true;
+      if ((process?.replica ?? null) === null) return true;
       return members !== null && disks.of(machine).incarnation !== inForce.get(id);
     });
   }
@@ -268,7 +268,7 @@ export class Healer {
     const configuration = this.#evidence.committed.tip?.configuration ?? null;
     if (configuration === null) return true;
     const here = this.#members().filter(
-      ({ process }) => process?.member?.core.status().votingDisabledReason === null,
+      ({ process }) => process?.replica?.core.status().votingDisabledReason === null,
     );
     const isHere = (member: Member): boolean => here.some(({ id }) => id === member.id);
     const joining = configuration.members.filter(({ role }) => role === "joining");
@@ -282,7 +282,7 @@ export class Healer {
     return members.flatMap(({ id, incarnation }) => {
       const machine = this.#cluster.machines.get(id);
       if (machine === undefined || disks.of(machine).incarnation !== incarnation) return [];
-      return machine.process?.member === null || machine.process === null ? [] : [machine];
+      return machine.process?.replica === null || machine.process === null ? [] : [machine];
     });
   }
 
@@ -315,7 +315,7 @@ export class Healer {
     const tips = new Set<DurableRecord | null>();
     const firstEntries = new Set<LogIndex>();
     for (const machine of machines) {
-      const member = machine.process?.member;
+      const member = machine.process?.replica;
       const { tip } = disks.of(machine).log;
       if (member === null || member === undefined) return false;
       if (member.core.commitIndex !== (tip?.head.lastIndex ?? 0)) return false;

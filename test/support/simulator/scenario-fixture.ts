@@ -4,7 +4,7 @@
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { ProcessEnd } from "../../../src/sim/machine.ts";
 import { CALM } from "../../../src/sim/network.ts";
@@ -93,14 +93,14 @@ export class Stage {
     return machine;
   }
 
-  member(id: NodeId): Member {
-    const member = this.machine(id).process?.member ?? null;
+  member(id: NodeId): Replica {
+    const member = this.machine(id).process?.replica ?? null;
     if (member === null) throw new Error(`node ${id} is no member`);
     return member;
   }
 
-  members(): readonly Member[] {
-    return [...this.cluster.machines.values()].flatMap(({ process }) => process?.member ?? []);
+  members(): readonly Replica[] {
+    return [...this.cluster.machines.values()].flatMap(({ process }) => process?.replica ?? []);
   }
 
   /** The leader of the highest term that has committed in it. */

@@ -261,7 +261,7 @@ export class Workload {
     // It never falls on a disk.
     const asked = this.#cluster.machines.get(node ?? 0);
     const disk = asked?.disk;
-    const isGone = (asked?.process?.member?.log.firstEntry ?? 1) > from;
+    const isGone = (asked?.process?.replica?.log.firstEntry ?? 1) > from;
     const callNs = this.#nowNs();
     const enough = new AbortController();
     if (follows) void simClient.sleep(this.#cluster.electionMs * 8).then(() => enough.abort());

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { AdminAudit } from "../../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
-import { refused } from "../../../src/node/responses.ts";
+import { rejection } from "../../../src/node/responses.ts";
 import type { AdminRequest, Response } from "../../../src/protocol/requests.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 
@@ -43,20 +43,20 @@ function outcomesOf(request: AdminRequest, ...responses: readonly Response[]): r
 
 describe("AdminAudit", () => {
   it("reports each outcome of a retransmitted request once", () => {
-    const [busy, late] = [refused("busy"), refused("bad request")];
-    const responses = [refused("not leader"), busy, busy, done(9), done(9), late];
+    const [busy, late] = [rejection("busy"), rejection("bad request")];
+    const responses = [rejection("not leader"), busy, busy, done(9), done(9), late];
     expect(outcomesOf(REMOVE, ...responses)).toEqual(["done"]);
     expect(outcomesOf(REMOVE, late, late)).toEqual(["rejected"]);
   });
 
   it("reports a rejection that the client retries only if the client gives up", () => {
-    const retries = Array.from({ length: 5 }, () => refused("busy"));
+    const retries = Array.from({ length: 5 }, () => rejection("busy"));
     expect(outcomesOf(REMOVE, ...retries, done(9))).toEqual(["done"]);
     expect(outcomesOf(REMOVE, ...retries)).toEqual(["rejected"]);
   });
 
   it("distinguishes an unknown outcome from a rejection", () => {
-    expect(outcomesOf(REMOVE, refused("unknown"))).toEqual(["unknown"]);
+    expect(outcomesOf(REMOVE, rejection("unknown"))).toEqual(["unknown"]);
   });
 
   it("does not report a request that changed nothing", () => {

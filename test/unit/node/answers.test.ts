@@ -1,7 +1,7 @@
 /** Whatever a member is asked has one answer, wherever the leadership goes meanwhile. */
 
 import { expect, it } from "vitest";
-import type { Answer } from "../../../src/node/responses.ts";
+import type { Respond } from "../../../src/node/responses.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
 import type { MembershipChange } from "../../../src/raft/types.ts";
@@ -38,7 +38,7 @@ function pass(world: MemberWorld, ms: number): void {
 }
 
 /** As clients, operators and other members do; false when there is nobody to ask. */
-function ask(world: MemberWorld, step: number, answer: Answer): boolean {
+function ask(world: MemberWorld, step: number, answer: Respond): boolean {
   const { rolls, nowMs } = world;
   const { member } = world.part(1 + rolls.below(3));
   const { core, log, reads } = member;

@@ -6,8 +6,8 @@ import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { unauthenticatedKey, RaftClient, startNode } from "../../../src/index.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
-import { NodeLoop } from "../../../src/node/event-loop.ts";
-import { Ending, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
+import { RaftNode } from "../../../src/node/event-loop.ts";
+import { Shutdown, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
 import type { NodeParts } from "../../../src/node/types.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
@@ -31,7 +31,7 @@ it("a stopping leader hands over to another one when the node that was to take o
   const { clock } = time;
   const turns = { ask: () => (wakes += 1) };
   const peers = { anyMemberHere: () => true };
-  const ending = new Ending({ clock, turns, peers } as unknown as NodeParts);
+  const ending = new Shutdown({ clock, turns, peers } as unknown as NodeParts);
   const heir = ending.handOver(core as unknown as Core);
   expect(await time.settled(heir)).toBe(2);
   expect(wakes).toBe(2);
@@ -62,7 +62,7 @@ describe("a fresh process that hears its id from another one", () => {
       turns: { stop: () => {} },
       emit: () => {},
     };
-    const ending = new Ending(parts as unknown as NodeParts);
+    const ending = new Shutdown(parts as unknown as NodeParts);
     const theirs = helloOf({ ...own, bootId: "2.2", ...other });
     ending.claimed(theirs, { host: "10.0.0.9", port: 7_402 }, false);
     founding = signed;
@@ -76,28 +76,28 @@ function broken(): never {
   throw new InvariantError("two and two are five");
 }
 
-type Break = (node: NodeLoop, client: RaftClient) => unknown;
+type Break = (node: RaftNode, client: RaftClient) => unknown;
 
 /** What is broken, and what then runs into it from outside the node. */
 const breaks: readonly (readonly [string, Break])[] = [
   [
     "a write ends",
-    ({ member }, client) => {
+    ({ replica: member }, client) => {
       Object.assign(member!.core, { reportLogWriteDone: broken });
       return client.send("x");
     },
   ],
   [
     "a datagram comes in",
-    ({ member }, client) => {
+    ({ replica: member }, client) => {
       Object.assign(member!.appends, { offer: broken });
       return client.send("x");
     },
   ],
-  ["a timer is over", ({ member }) => Object.assign(member!, { tick: broken })],
+  ["a timer is over", ({ replica: member }) => Object.assign(member!, { tick: broken })],
   [
     "somebody stops it",
-    ({ member }, client) => {
+    ({ replica: member }, client) => {
       Object.assign(member!.core, { transferLeadership: broken });
       return client.stopNode(1);
     },
@@ -105,7 +105,7 @@ const breaks: readonly (readonly [string, Break])[] = [
   [
     "its log is closed",
     (node) => {
-      Object.assign(node.member!.log, { close: broken });
+      Object.assign(node.replica!.log, { close: broken });
       return node.stop();
     },
   ],
@@ -121,7 +121,7 @@ describe("a broken invariant ends the node, with its reason, and not the program
     };
     const options = { ...here, id: 1, founders: [1], port: 0, dataDir };
     const node = await startNode(options);
-    if (!(node instanceof NodeLoop)) throw new Error("a node is a loop");
+    if (!(node instanceof RaftNode)) throw new Error("a node is a loop");
     const { host, port } = node.address;
     const client = await RaftClient.connect({ ...here, peers: [`${host}:${port}`] });
     await client.send("hello");

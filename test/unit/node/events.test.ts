@@ -2,18 +2,18 @@
 
 import { expect, it } from "vitest";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
-import { FactWatch } from "../../../src/node/diagnostic-tracker.ts";
+import { DiagnosticTracker } from "../../../src/node/diagnostic-tracker.ts";
 
 // ---------------------------------------------------------------------------------------------
 // When a fact is told: not at once, then ever more seldom.
 
 /** The seconds at which something is told, looking twice a second. `holds` null: nothing does. */
 function toldAt(seconds: number, holds: (second: number) => Fact | null): readonly number[] {
-  const watch = new FactWatch();
+  const watch = new DiagnosticTracker();
   const told: number[] = [];
   for (let nowMs = 0; nowMs <= seconds * 1_000; nowMs += 500) {
     const fact = holds(nowMs / 1_000);
-    const events = watch.look(fact === null ? [] : [fact], nowMs);
+    const events = watch.update(fact === null ? [] : [fact], nowMs);
     if (events.some(({ type }) => type === "fact")) told.push(nowMs / 1_000);
   }
   return told;
@@ -36,20 +36,20 @@ it("anew after a break, and not at all while breaks are short", () => {
 });
 
 it("is not over while only its details change", () => {
-  const watch = new FactWatch();
+  const watch = new DiagnosticTracker();
   const changed: Fact = { type: "outside", id: 4, members: [1, 2] };
-  for (const nowMs of [0, 2_000]) watch.look([outside], nowMs);
-  expect(watch.look([changed], 2_100)).toEqual([]);
-  expect(watch.look([], 2_200)).toEqual([{ type: "over", fact: changed }]);
+  for (const nowMs of [0, 2_000]) watch.update([outside], nowMs);
+  expect(watch.update([changed], 2_100)).toEqual([]);
+  expect(watch.update([], 2_200)).toEqual([{ type: "over", fact: changed }]);
 });
 
 it("and stands in the report of that node as long as it holds", () => {
-  const watch = new FactWatch();
+  const watch = new DiagnosticTracker();
   const told = [0, 1_900, 2_000].map((nowMs) => {
-    watch.look([outside], nowMs);
-    return watch.told.length;
+    watch.update([outside], nowMs);
+    return watch.reported.length;
   });
-  expect([told, watch.look([], 2_100), watch.told]).toEqual([
+  expect([told, watch.update([], 2_100), watch.reported]).toEqual([
     [0, 0, 1],
     [{ type: "over", fact: outside }],
     [],

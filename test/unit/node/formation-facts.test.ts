@@ -6,7 +6,7 @@ import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts"
 import type { DiscoveryReport } from "../../../src/discovery/discovery.ts";
 import { formationFacts, otherTimings } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
-import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
@@ -30,13 +30,13 @@ function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): Di
   return { beacon, address: { host, port: 7_402 }, receivedMs: 0 };
 }
 
-function formationOf(id: number): Formation {
+function formationOf(id: number): BootstrapState {
   const options = { cluster: CLUSTER, id, incarnation: `${id}a`, founders: [1, 2, 3] };
-  return new Formation({ ...options, record: null, member: false });
+  return new BootstrapState({ ...options, record: null, member: false });
 }
 
 function factsOf(
-  formation: Formation,
+  formation: BootstrapState,
   discovery: DiscoveryReport,
   unmet: readonly DiscoveredNode[] = [],
 ): readonly Fact[] {
@@ -91,7 +91,7 @@ it("a member is told of another key where it meets nobody, or where another memb
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
   const record = foundingRecord(CLUSTER, founders);
   const options = { cluster: CLUSTER, id: 1, incarnation: "1a", founders: [1, 2, 3] };
-  const member = new Formation({ ...options, record, member: true });
+  const member = new BootstrapState({ ...options, record, member: true });
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
   const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
   expect(factsOf(member, other)).toEqual([fact]);

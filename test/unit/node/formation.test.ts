@@ -9,7 +9,7 @@ import {
   type PresentCluster,
 } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
-import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { claimOfId } from "../../../src/node/bootstrap/id-conflict.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
@@ -28,18 +28,25 @@ function founder(
   id: NodeId,
   record: BootstrapRecord | null = null,
   { incarnation = `${id}a`, member = false } = {},
-): Formation {
+): BootstrapState {
   const founders = [1, 2, 3];
-  const formation = new Formation({ cluster: CLUSTER, id, incarnation, founders, record, member });
+  const formation = new BootstrapState({
+    cluster: CLUSTER,
+    id,
+    incarnation,
+    founders,
+    record,
+    member,
+  });
   formation.look([]);
   return formation;
 }
 
 /** Founder 1 of a founded cluster. */
-const memberOne = (): Formation => founder(1, R, { member: true });
+const memberOne = (): BootstrapState => founder(1, R, { member: true });
 
 /** Founder 2 on an empty disk, under a new incarnation. */
-const wipedTwo = (): Formation => founder(2, null, { incarnation: "2b" });
+const wipedTwo = (): BootstrapState => founder(2, null, { incarnation: "2b" });
 
 /** What a founder says that has met node 1. */
 const metOne: typeof helloOf = (parts) =>
@@ -50,7 +57,7 @@ const member = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: R, isMe
 
 /** What people are told where that node hears these. */
 function told(
-  formation: Formation,
+  formation: BootstrapState,
   hellos: readonly NodeHello[],
   cluster: PresentCluster | null = null,
 ): readonly Fact[] {
@@ -129,7 +136,7 @@ describe("what people are told", () => {
   const inForce = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const);
   const living = { clusterId: null, members: inForce, lives: true };
 
-  it.each<[string, Formation, readonly NodeHello[], readonly object[], PresentCluster?]>([
+  it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], PresentCluster?]>([
     [
       "a founder that only a peer hears",
       founder(1),

@@ -3,8 +3,8 @@
 import { expect, it } from "vitest";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
-import { Formation } from "../../../src/node/bootstrap/bootstrap-state.ts";
-import { Founding } from "../../../src/node/bootstrap/bootstrapper.ts";
+import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
+import { Bootstrapper } from "../../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS, type NodeEdges } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
@@ -26,7 +26,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   const met: NodeHello[] = [];
   const member = own !== null;
   const who = { cluster: CLUSTER, id, incarnation, founders: [1, 2, 3] };
-  const formation = new Formation({ ...who, record: member ? RECORD : null, member });
+  const formation = new BootstrapState({ ...who, record: member ? RECORD : null, member });
   const identity = { founding: null, foundedMs: 0, member, children: [] };
   const core = { configuration: own, reportRemoved: () => {} };
   const parts = {
@@ -53,7 +53,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
     },
     emit: ({ type }: { type: string }) => void done.push(type),
   };
-  const founding = new Founding(parts as unknown as NodeEdges);
+  const founding = new Bootstrapper(parts as unknown as NodeEdges);
   const show = (clusterId: string, shown: Configuration) => {
     const hello = helloOf({
       id: 1,
@@ -62,7 +62,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
       isMember: true,
       createdAtMs: 42,
     });
-    return founding.takeFence(hello, {
+    return founding.handleMembershipNotice(hello, {
       type: "membershipNotice",
       clusterId,
       term: 1,
@@ -71,10 +71,10 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   };
   const hear = (hello: NodeHello) => {
     met.splice(0, Infinity, ...met.filter(({ bootId }) => bootId !== hello.bootId), hello);
-    founding.heard(hello);
+    founding.handleHello(hello);
   };
   const look = (...heard: readonly DiscoveredNode[]) =>
-    founding.look({
+    founding.diagnose({
       interfaces: [],
       methods: [],
       discovered: heard,
@@ -87,7 +87,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
 it("whoever falls silent is told to the others at once: they sign with nobody who has met two of one id", () => {
   const { founding, formation, done, met, hear } = setUp(1);
   const both = [2, 3].map((id) => helloOf({ id }));
-  for (const goes of [() => founding.proceed(), () => hear(both[0]!)]) {
+  for (const goes of [() => founding.advance(), () => hear(both[0]!)]) {
     both.forEach(hear);
     done.length = met.length = 0;
     goes();

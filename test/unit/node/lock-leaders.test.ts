@@ -2,7 +2,7 @@
  *  when disks work. Numbers in the names of tests are those of other designs' mistakes. */
 
 import { expect, it } from "vitest";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { LeaseRequest } from "../../../src/protocol/leases.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
@@ -27,11 +27,11 @@ class Lab {
     this.until(() => this.world.parts.every(({ member }) => this.held(member) === this.token));
   }
 
-  get leader(): Member | undefined {
+  get leader(): Replica | undefined {
     return this.world.leader?.member;
   }
 
-  held({ log }: Member): number | undefined {
+  held({ log }: Replica): number | undefined {
     return log.names.get("vip")?.token;
   }
 
@@ -60,7 +60,7 @@ it("1: a leader confirms nobody before an entry of its own term is committed", (
     world.arrive();
     world.nowMs += STEP_MS;
     // No disk has done anything meanwhile.
-    for (const { loop } of world.parts) loop.turn();
+    for (const { loop } of world.parts) loop.runIteration();
   }
   expect([lab.leader?.core.role, told]).toEqual(["leader", []]);
   lab.until(() => told.length > 0);

@@ -50,18 +50,18 @@ class Stage {
 
   /** What is said then. */
   look(nowMs: number): readonly NodeEvent[] {
-    this.#watch.look(nowMs);
+    this.#watch.check(nowMs);
     return this.#events.splice(0);
   }
 
   /** What holds then. */
-  facts(nowMs: number): ReturnType<MemberWatch["look"]> {
-    return this.#watch.look(nowMs);
+  facts(nowMs: number): ReturnType<MemberWatch["check"]> {
+    return this.#watch.check(nowMs);
   }
 
   /** What kinds of things are said when these happen. */
   take(...events: readonly CoreEvent[]): readonly string[] {
-    for (const event of events) this.#watch.take(event, 5_000);
+    for (const event of events) this.#watch.handleCoreEvent(event, 5_000);
     return this.#events.splice(0).map(({ type }) => type);
   }
 }

@@ -1,8 +1,8 @@
 /** A member's one timer, the smallest deadline of all its parts; and what operators are told. */
 
 import { expect, it } from "vitest";
-import { HandOver } from "../../../src/node/replica/leadership-transfer.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import { LeadershipTransfer } from "../../../src/node/replica/leadership-transfer.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { RetentionRequest, Response } from "../../../src/protocol/requests.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { Rolls } from "../../support/fuzz/bytes.ts";
@@ -12,7 +12,7 @@ import { MemberWorld } from "../../support/fuzz/replica-fixture.ts";
 const RARE = { heartbeatMs: 5_000, electionMinMs: 15_000, electionMaxMs: 20_000 };
 
 /** With somebody who leads, and has committed an entry. */
-function led(): { readonly world: MemberWorld; readonly member: Member } {
+function led(): { readonly world: MemberWorld; readonly member: Replica } {
   const world = new MemberWorld(new Rolls(1), RARE);
   const members = world.parts.map(({ member }) => member);
   const leader = () => members.find(({ core }) => core.role === "leader" && core.commitIndex > 0);
@@ -67,7 +67,7 @@ const ELECTION_MAX_MS = 400;
 function ordersOf(held: (nowMs: number) => number): readonly number[] {
   const orders: number[] = [];
   const members = [1, 2, 3].map((id) => ({ id, role: "voter", incarnation: String(id) }));
-  const handOver = new HandOver(1, ELECTION_MAX_MS);
+  const handOver = new LeadershipTransfer(1, ELECTION_MAX_MS);
   for (let nowMs = 1; nowMs <= 10_000; nowMs += 50) {
     const core = {
       role: "leader",
@@ -79,7 +79,7 @@ function ordersOf(held: (nowMs: number) => number): readonly number[] {
         return { ok: true };
       },
     };
-    handOver.maybeHandOver(core as unknown as Core, null, nowMs);
+    handOver.maybeTransfer(core as unknown as Core, null, nowMs);
   }
   return orders;
 }
@@ -100,9 +100,9 @@ it("a leader without room hands over to one that has some, to another when that 
     role: "leader",
     transferLeadership: (to: number) => ({ ok: orders.push(to) > 0 }),
   } as unknown as Core;
-  const handOver = new HandOver(2, ELECTION_MAX_MS);
-  handOver.maybeHandOver(core, [], 1);
+  const handOver = new LeadershipTransfer(2, ELECTION_MAX_MS);
+  handOver.maybeTransfer(core, [], 1);
   expect(orders).toEqual([]);
-  for (const nowMs of [2, 3, 1_002, 3_002]) handOver.maybeHandOver(core, [1, 3], nowMs);
+  for (const nowMs of [2, 3, 1_002, 3_002]) handOver.maybeTransfer(core, [1, 3], nowMs);
   expect(orders).toEqual([3, 1, 3]);
 });

@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import { Names } from "../../../src/node/replica/leases.ts";
 import type { MemberParts } from "../../../src/node/replica/replica.ts";
-import { type Answer, refused } from "../../../src/node/responses.ts";
+import { type Respond, rejection } from "../../../src/node/responses.ts";
 import {
   hasUnknownOutcome,
   type LeaseRequest,
@@ -39,7 +39,7 @@ class Leader {
   readonly log = { acceptsEntries: true, lastIndex: 10, names: new LeaseTable(NO_LEASES) };
   readonly core = { commitIndex: 10 };
   /** Questions whose round is under way. */
-  readonly rounds: Answer[] = [];
+  readonly rounds: Respond[] = [];
   readonly timings = { electionMaxMs: 400 };
   /** Its wall clock may be set. */
   wallMs = 2 * HOUR_MS;
@@ -49,7 +49,7 @@ class Leader {
     options: { timings: this.timings },
     core: this.core,
     log: this.log,
-    reads: { offer: (_: null, answer: Answer) => void this.rounds.push(answer) },
+    reads: { offer: (_: null, answer: Respond) => void this.rounds.push(answer) },
     clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
     append: this.append.bind(this),
   } as unknown as MemberParts);
@@ -82,7 +82,7 @@ class Leader {
   answerRounds(isConfirmed = true): void {
     const { commitIndex: index } = this.core;
     for (const answer of this.rounds.splice(0))
-      answer(isConfirmed ? { type: "readIndex", index, term: 1 } : refused("no leader"));
+      answer(isConfirmed ? { type: "readIndex", index, term: 1 } : rejection("no leader"));
   }
 
   commit(): void {

@@ -6,7 +6,7 @@ import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { AddressBook } from "../../../src/node/address-book.ts";
 import { peerReports } from "../../../src/node/peer-reports.ts";
 import { Peers } from "../../../src/node/peers.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
 import type { NodeEdges } from "../../../src/node/types.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import { leaderOfThree } from "../../support/node/fake-status.ts";
@@ -52,7 +52,7 @@ function setUp(
   };
   const peers = new Peers(parts as unknown as NodeEdges);
   if (members !== null)
-    peers.membership = { core: { configuration: { members } } } as unknown as Member;
+    peers.membership = { core: { configuration: { members } } } as unknown as Replica;
   return { peers, edges: { ...parts, peers } as unknown as NodeEdges };
 }
 
@@ -62,14 +62,14 @@ it.each([
 ])("%s takes orders from its own machine and from those that run members", (_who, members) => {
   const { peers } = setUp([met(2, "10.0.0.2", { isMember: true }), met(5)], members);
   const hosts = ["127.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.5", "10.0.0.11"];
-  const may = hosts.map((host) => peers.mayOperate(met(9, host)));
+  const may = hosts.map((host) => peers.isAdmin(met(9, host)));
   expect(may).toEqual([true, true, true, false, false]);
 });
 
 it.each([true, false])("whoever has the node key may order, from anywhere: %s", (hasNodeKey) => {
   const remote = { kind: "client", hasNodeKey, address: { host: "10.0.0.11", port: 9 } } as const;
   const { peers } = setUp([], null, null, "key");
-  expect(peers.mayOperate({ remote } as Connection)).toBe(hasNodeKey);
+  expect(peers.isAdmin({ remote } as Connection)).toBe(hasNodeKey);
 });
 
 it.each([
@@ -82,10 +82,10 @@ it.each([
   const { peers } = setUp();
   for (const [nowMs, word] of words.entries()) {
     const hello = helloOf({ id: 2, bootId: word.slice(-1) });
-    if (word.startsWith("bye")) peers.left(hello, nowMs);
-    else if (!peers.hasLeft(hello.bootId)) peers.remember(hello, { host: "h", port: 1 }, nowMs);
+    if (word.startsWith("bye")) peers.handleGoodbye(hello, nowMs);
+    else if (!peers.hasLeft(hello.bootId)) peers.handleHello(hello, { host: "h", port: 1 }, nowMs);
   }
-  expect(peers.sightOf(2).stopped).toBe(isStopped);
+  expect(peers.statusOf(2).stopped).toBe(isStopped);
 });
 
 it.each([
@@ -98,7 +98,7 @@ it.each([
     met(4, "10.0.0.4", { incarnation: `b${at}` }, NOW_MS - ms),
   );
   const { peers } = setUp(connections, named === null ? [] : [{ id: 4, incarnation: named }]);
-  expect(peers.livingIncarnation(4, NOW_MS)).toBe(living);
+  expect(peers.liveIncarnation(4, NOW_MS)).toBe(living);
 });
 
 it.each([
@@ -111,7 +111,7 @@ it.each([
     [],
     members?.map((id) => ({ id, incarnation: `${id}a` })),
   );
-  peers.remember(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
+  peers.handleHello(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
   const theirs = founders === null ? null : { founders: founders.map((id) => ({ id })) };
   expect(peers.freeId(theirs as BootstrapRecord | null)).toBe(free);
 });
@@ -126,7 +126,7 @@ describe("a report", () => {
       met(3, "10.0.0.3", {}, 9_990),
     ];
     const { peers, edges } = setUp(connections, members);
-    peers.remember(helloOf({ id: 2 }), address, 1_000);
+    peers.handleHello(helloOf({ id: 2 }), address, 1_000);
     expect(peerReports(edges, leaderOfThree)).toMatchObject([
       { id: 2, incarnation: "2a", member: true, lastContactMs: 9_000 },
       { id: 2, incarnation: "2b", member: false, lastContactMs: 500 },
@@ -138,7 +138,7 @@ describe("a report", () => {
     const near = { host: "127.0.0.1", port: 7_402 };
     for (const met of [near, address]) {
       const { peers, edges } = setUp([], members);
-      peers.remember(helloOf({ id: 2, addresses: [address, near] }), met, 0);
+      peers.handleHello(helloOf({ id: 2, addresses: [address, near] }), met, 0);
       expect(peerReports(edges, leaderOfThree)[0]).toMatchObject({ id: 2, address });
     }
   });

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Repair } from "../../../src/node/replica/repair.ts";
-import { Scrub } from "../../../src/node/replica/scrubber.ts";
+import { Scrubber } from "../../../src/node/replica/scrubber.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 import { appendText, begun, flipInside, flushed } from "../../support/storage/log-fixture.ts";
@@ -86,7 +86,7 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   };
   const slow = Object.create(log, { readFromDisk: { value: readFromDisk } }) as LogStore;
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
-  const scrub = new Scrub(slow, { ...clock, after: () => () => {}, defer: () => {} });
+  const scrub = new Scrubber(slow, { ...clock, after: () => () => {}, defer: () => {} });
   /** Runs until a round has ended; gives the part of that time that went into it. */
   const round = (): number => {
     const { endedMs } = scrub;

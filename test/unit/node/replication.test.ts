@@ -1,7 +1,7 @@
 /** Where bytes meet outlines: a follower verifies, compares chains, keeps what the core says. */
 
 import { describe, expect, it } from "vitest";
-import { ChainCheck } from "../../../src/node/replica/divergence-check.ts";
+import { DivergenceCheck } from "../../../src/node/replica/divergence-check.ts";
 import { raftProblem } from "../../../src/node/replica/frame-validation.ts";
 import type { MemberParts } from "../../../src/node/replica/replica.ts";
 import { Replication } from "../../../src/node/replica/replication.ts";
@@ -201,7 +201,7 @@ describe("a node that remembers wrong terms", () => {
     expect(wrong([1, 1, 1], 4)).toThrow(WRONG);
     const { core, log } = follower(held, [1, 1, 1], null);
     const check = { type: "logChecksum", index: 3, term: 2, checksum: chainOf(third) } as const;
-    expect(() => new ChainCheck(core, log).differs(check)).toThrow(WRONG);
+    expect(() => new DivergenceCheck(core, log).differs(check)).toThrow(WRONG);
   });
 });
 
@@ -273,21 +273,21 @@ describe("a leader's send order", () => {
 describe("the comparison of committed chains", () => {
   it("sees a difference only where both know the index committed", () => {
     const { core, log } = follower([first, second], [1, 1], null);
-    const check = new ChainCheck(core, log);
+    const check = new DivergenceCheck(core, log);
     const at = (index: number, chain: number) =>
       ({ type: "logChecksum", index, term: 1, checksum: chain }) as const;
     expect(check.differs(at(2, chainOf(second)))).toBe(false);
     expect(check.differs(at(2, chainOf(second) ^ 1))).toBe(true);
     expect(check.differs(at(3, 1))).toBe(false);
     const behind = { commitIndex: 1, termAt: () => 1 } as unknown as Core;
-    expect(new ChainCheck(behind, log).differs(at(2, 1))).toBe(false);
+    expect(new DivergenceCheck(behind, log).differs(at(2, 1))).toBe(false);
     const seeking = { checksumAt: () => undefined } as unknown as LogStore;
-    expect(new ChainCheck(core, seeking).differs(at(2, 1))).toBe(false);
+    expect(new DivergenceCheck(core, seeking).differs(at(2, 1))).toBe(false);
   });
 
   it("lets go what a leader keeps no more, as far as its log was found to be this one", () => {
     const { core, log, done } = follower([first, second, third], [1, 1, 2], null);
-    const check = new ChainCheck(core, log);
+    const check = new DivergenceCheck(core, log);
     const differs = (chain: number): boolean =>
       check.differs({ type: "logChecksum", index: 2, term: 1, checksum: chain });
     check.letGo(9);
@@ -300,7 +300,7 @@ describe("the comparison of committed chains", () => {
   it("goes on with each follower where that one is, while entries flow", () => {
     const { log } = follower([first, second], [1, 1], null);
     const leader = { commitIndex: 2, termAt: () => 1 } as unknown as Core;
-    const check = new ChainCheck(leader, log);
+    const check = new DivergenceCheck(leader, log);
     const sent = () =>
       check.due().map(({ to, frame }) => [to, frame.type === "logChecksum" && frame.index]);
     check.peerCommitted(2, 1);

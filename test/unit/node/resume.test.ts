@@ -1,7 +1,7 @@
 /** How a node handles the request to stop waiting for a successor cluster. */
 
 import { describe, expect, it } from "vitest";
-import { Founding } from "../../../src/node/bootstrap/bootstrapper.ts";
+import { Bootstrapper } from "../../../src/node/bootstrap/bootstrapper.ts";
 import type { Child } from "../../../src/node/bootstrap/successors.ts";
 import type { NodeEdges } from "../../../src/node/types.ts";
 
@@ -12,7 +12,7 @@ const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
 function waitingNode(ageMs: number) {
   const identity: { children: readonly Child[] } = { children: WAITING };
   const connection = { remote: { hello: { clusterId: "A" } }, lastContactMs: NOW_MS - ageMs };
-  const founding = new Founding({
+  const founding = new Bootstrapper({
     clock: { monotonicMs: () => NOW_MS },
     directory: { identity, writeChildren: (children: Child[]) => (identity.children = children) },
     endpoint: { nodes: () => [connection], helloChanged: () => {} },

@@ -3,9 +3,9 @@
  *  node with the data that it always had. */
 
 import { describe, expect, it } from "vitest";
-import { Outgoing } from "../../../src/node/outgoing-requests.ts";
-import type { Member } from "../../../src/node/replica/replica.ts";
-import { Service } from "../../../src/node/request-router.ts";
+import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
+import { RequestRouter } from "../../../src/node/request-router.ts";
 import type { NodeParts } from "../../../src/node/types.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import {
@@ -51,9 +51,14 @@ function answerTo(request: Request, asked: Asked): Response | string | null {
   const from = {
     remote: { kind: "client", hasNodeKey: asked.hasNodeKey, address: leader.address },
   } as Connection;
-  const member = { core: { role: "leader" }, ...asked.member } as unknown as Member;
+  const member = { core: { role: "leader" }, ...asked.member } as unknown as Replica;
   const frame = { requestId: 1, hops: asked.hops ?? 0, body: encodeRequest(request) };
-  new Service(parts as unknown as NodeParts).take(from, { type: "request", ...frame }, member, 0);
+  new RequestRouter(parts as unknown as NodeParts).handleRequest(
+    from,
+    { type: "request", ...frame },
+    member,
+    0,
+  );
   const [answer] = answers;
   return answer?.type === "response" ? decodeResponse(answer.body) : null;
 }
@@ -73,7 +78,7 @@ it("a new leader is told to every client, and to no node, as an answer that nobo
     },
     self: { bootId: "b".repeat(32) },
   };
-  new Service(parts as unknown as NodeParts).tellClients();
+  new RequestRouter(parts as unknown as NodeParts).notifyClientsOfLeader();
   expect(told.map(({ to }) => to)).toEqual(clients);
   for (const { frame } of told) {
     if (frame.type !== "response") throw new Error(frame.type);
@@ -97,7 +102,7 @@ it.each([
     hops,
     member: { core: { role: "follower" } },
     peers,
-    outgoing: new Outgoing(endpoint as unknown as Endpoint),
+    outgoing: new OutgoingRequests(endpoint as unknown as Endpoint),
   });
   // The leader learns the address of the client, for its log.
   const caller = { type: "caller", requestId: 1, userHost: null, address: leader.address };

@@ -1,22 +1,22 @@
 /** When a node takes a turn, and what it says of the time in which nothing left it. */
 
 import { describe, expect, it } from "vitest";
-import { Pauses } from "../../../src/node/pause-monitor.ts";
-import { Turns } from "../../../src/node/scheduler.ts";
+import { PauseMonitor } from "../../../src/node/pause-monitor.ts";
+import { LoopScheduler } from "../../../src/node/scheduler.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 
 /** A pause from 1,000 to 1,500 ms: the turn begins at `startMs`, and this process used so much
  *  processor time meanwhile. */
 function told(startMs: number, usedMs: number): string | null {
   let processorMs = 40;
-  const pauses = new Pauses(200, () => processorMs);
-  pauses.turned(-9_000, -9_000, true);
-  pauses.due(950);
-  expect(pauses.turned(950, 951, true)).toBeNull();
+  const pauses = new PauseMonitor(200, () => processorMs);
+  pauses.recordIteration(-9_000, -9_000, true);
+  pauses.recordDue(950);
+  expect(pauses.recordIteration(950, 951, true)).toBeNull();
   processorMs += usedMs;
-  pauses.due(1_200);
-  pauses.due(1_000);
-  const text = pauses.turned(startMs, 1_500, true);
+  pauses.recordDue(1_200);
+  pauses.recordDue(1_000);
+  const text = pauses.recordIteration(startMs, 1_500, true);
   expect(pauses.longestMs).toBe(500);
   return text;
 }
@@ -32,13 +32,13 @@ it.each([
   );
 });
 
-function isTold(pauses: Pauses, fromMs: number, toMs: number, isMember = true): boolean {
-  pauses.due(fromMs);
-  return pauses.turned(toMs, toMs, isMember) !== null;
+function isTold(pauses: PauseMonitor, fromMs: number, toMs: number, isMember = true): boolean {
+  pauses.recordDue(fromMs);
+  return pauses.recordIteration(toMs, toMs, isMember) !== null;
 }
 
 it("nothing is said of what was no danger, or no worse than what was said just now", () => {
-  const pauses = new Pauses(200, () => 0);
+  const pauses = new PauseMonitor(200, () => 0);
   expect(isTold(pauses, -9_900, -9_000, false)).toBe(false);
   expect(isTold(pauses, 1_000, 1_199)).toBe(false);
   expect(isTold(pauses, 2_000, 2_300)).toBe(true);
@@ -49,7 +49,7 @@ it("nothing is said of what was no danger, or no worse than what was said just n
 });
 
 it("nothing is said while a node starts, nor just after it became a member", () => {
-  const pauses = new Pauses(200, () => 0);
+  const pauses = new PauseMonitor(200, () => 0);
   expect(isTold(pauses, 0, 700)).toBe(false);
   expect(isTold(pauses, 2_000, 2_700)).toBe(false);
   expect(isTold(pauses, 8_000, 8_700, false)).toBe(false);
@@ -59,14 +59,14 @@ it("nothing is said while a node starts, nor just after it became a member", () 
 
 /** The node of a process that stands still until `nowMs`, after `begin`: what happens then, and for
  *  how long it kept others waiting. */
-async function happens(begin: (turns: Turns) => void, nowMs: number) {
+async function happens(begin: (turns: LoopScheduler) => void, nowMs: number) {
   const time = new VirtualTime();
   const said: string[] = [];
-  const pauses = new Pauses(Infinity, () => 0);
-  const turns = new Turns(time.clock, pauses, () => {
+  const pauses = new PauseMonitor(Infinity, () => 0);
+  const turns = new LoopScheduler(time.clock, pauses, () => {
     said.push(`turn at ${time.nowMs}`);
-    if (said.length === 1) turns.ask();
-    pauses.turned(time.nowMs, time.nowMs, true);
+    if (said.length === 1) turns.schedule();
+    pauses.recordIteration(time.nowMs, time.nowMs, true);
   });
   begin(turns);
   time.nowMs = nowMs;
@@ -77,30 +77,30 @@ async function happens(begin: (turns: Turns) => void, nowMs: number) {
 
 describe("a turn", () => {
   it.each([
-    ["was asked for", (turns: Turns) => turns.ask(), 1_200],
-    ["was due", (turns: Turns) => turns.by(200, 0), 1_000],
+    ["was asked for", (turns: LoopScheduler) => turns.schedule(), 1_200],
+    ["was due", (turns: LoopScheduler) => turns.scheduleBy(200, 0), 1_000],
   ])("that %s while the process was stopped waits for what arrived", async (_, begin, pauseMs) => {
     expect(await happens(begin, 1_200)).toEqual({ said: ["heartbeat", "turn at 1200"], pauseMs });
   });
 
-  it.each<[string, (turns: Turns) => void, readonly string[]]>([
+  it.each<[string, (turns: LoopScheduler) => void, readonly string[]]>([
     [
       "comes at once where nothing was stopped, and again when one is asked for in it",
-      (turns) => turns.ask(),
+      (turns) => turns.schedule(),
       ["turn at 0", "heartbeat", "turn at 0"],
     ],
     [
       "comes by the earliest deadline",
-      (turns) => [100, 150, 50].forEach((dueMs) => turns.by(dueMs, 0)),
+      (turns) => [100, 150, 50].forEach((dueMs) => turns.scheduleBy(dueMs, 0)),
       ["heartbeat", "turn at 50"],
     ],
     [
       "does not come once the node has ended",
       (turns) => {
-        turns.by(100, 0);
-        turns.ask();
+        turns.scheduleBy(100, 0);
+        turns.schedule();
         turns.stop();
-        turns.by(50, 0);
+        turns.scheduleBy(50, 0);
       },
       ["heartbeat"],
     ],
@@ -109,6 +109,6 @@ describe("a turn", () => {
   });
 
   it("makes nobody wait for a deadline that was over when it was set", async () => {
-    expect((await happens((turns) => turns.by(-20_000, 0), 0)).pauseMs).toBe(0);
+    expect((await happens((turns) => turns.scheduleBy(-20_000, 0), 0)).pauseMs).toBe(0);
   });
 });

@@ -4,7 +4,7 @@ import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
 import { WAITERS_MAX } from "../../../../src/node/replica/append-queue.ts";
 import { HELD_MAX } from "../../../../src/node/replica/held-requests.ts";
-import type { Member } from "../../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { DEFAULT_LIMITS } from "../../../../src/node/types.ts";
 import type { Role } from "../../../../src/raft/types.ts";
 import type { Core } from "../../../../src/raft/core.ts";
@@ -22,7 +22,7 @@ export const knownTerms: Invariant = {
   name: "Known terms",
   watch({ disks }) {
     const seen = new WeakSet<Core>();
-    const compare = (machine: Machine, { core, log }: Member): string | null => {
+    const compare = (machine: Machine, { core, log }: Replica): string | null => {
       // Terms that damage hides are guessed until it is healed, and the core hears of that in the
       // turn behind.
       if (!log.isStateKnown || !core.areTermsKnown) return null;

@@ -243,7 +243,7 @@ function hasIt(
   term: Term,
 ): boolean {
   const machine = cluster.machines.get(id);
-  if ((machine?.process?.member?.core.term ?? 0) > term) return true;
+  if ((machine?.process?.replica?.core.term ?? 0) > term) return true;
   for (const { log, hardState } of disks.had(id, incarnation)) {
     if (log.at(index)?.head.chain === chain) return true;
     if ((hardState?.hardState.term ?? 0) > term) return true;

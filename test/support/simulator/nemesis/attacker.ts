@@ -5,7 +5,7 @@
 import { type Address, formatAddress, isSameAddress } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/beacon.ts";
-import type { NodeLoop } from "../../../../src/node/event-loop.ts";
+import type { RaftNode } from "../../../../src/node/event-loop.ts";
 import { randomId } from "../../../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
@@ -148,7 +148,7 @@ class Attack {
   }
 
   /** To each of the two he looks like the other one. */
-  #comeBetween(one: NodeLoop, other: NodeLoop): void {
+  #comeBetween(one: RaftNode, other: RaftNode): void {
     const [near, far] = [this.#freshAddress(), this.#freshAddress()];
     const bytesMax = pick(this.#random, [SMALL_BYTES, Infinity]);
     this.#ways.set(formatAddress(near), { from: far, to: other.address, bytesMax });
@@ -158,7 +158,7 @@ class Attack {
 
   /** Anybody can make a beacon: `whom` hears that a process like `other` is there. Gives back its
    *  length. */
-  #lure(whom: NodeLoop, other: NodeLoop, there: Address): number {
+  #lure(whom: RaftNode, other: RaftNode, there: Address): number {
     const entropy = entropyOf(this.#random);
     const mine = { bootId: randomId(entropy), port: there.port, isShuttingDown: false };
     const beacon = encodeBeacon({ ...other.beacon(), ...mine }, entropy);
@@ -187,8 +187,8 @@ class Attack {
 }
 
 /** Everything that a datagram which is believed changes: who is there, where, and heard when. */
-function knownTo(process: NodeLoop | null): string {
-  const connections = process?.member?.sizes.connections;
+function knownTo(process: RaftNode | null): string {
+  const connections = process?.replica?.sizes.connections;
   return JSON.stringify([process?.report().peers, connections]);
 }
 

@@ -235,7 +235,7 @@ function spoil(cluster: Cluster, random: Random, machine: Machine, place: LogPla
   const where = `${file} at ${place.offset + at} (entries ${place.from} to ${place.to})`;
   cluster.count(what, `${what} on node ${machine.id}: ${where}`);
   // Truncated, or nobody can ask for it any more.
-  const isOver = (log = machine.process?.member?.log): boolean =>
+  const isOver = (log = machine.process?.replica?.log): boolean =>
     log !== undefined && (log.lastIndex < place.from || log.firstEntry > place.to);
   // Healed, or replaced by another leader's.
   const isGone = (): boolean =>
@@ -258,7 +258,7 @@ function spoil(cluster: Cluster, random: Random, machine: Machine, place: LogPla
 }
 
 function readWhole(cluster: Cluster, random: Random, { id, process }: Machine): Promise<void> {
-  const from = process?.member?.log.firstEntry ?? 1;
+  const from = process?.replica?.log.firstEntry ?? 1;
   return command(cluster, random, id, async (client, timeoutMs) => {
     const entries = client.log({ node: id, from, all: true, timeoutMs });
     while ((await entries.next()).done !== true);
@@ -267,7 +267,7 @@ function readWhole(cluster: Cluster, random: Random, { id, process }: Machine): 
 
 /** It runs as a member, has read nothing that is damaged, and may vote. */
 function isWhole({ process }: Machine): boolean {
-  const member = process?.member ?? null;
+  const member = process?.replica ?? null;
   return (
     member !== null &&
     member.log.corruptRanges.length === 0 &&

@@ -73,7 +73,7 @@ export function incarnationOf(cluster: Cluster, id: NodeId): string | null {
 
 /** As the newest leader knows it, if it has committed it; else null. */
 function committedConfiguration(cluster: Cluster): Configuration | null {
-  const newest = cluster.leaders().at(-1)?.process?.member?.core;
+  const newest = cluster.leaders().at(-1)?.process?.replica?.core;
   if (newest === undefined || newest.configuration.index > newest.commitIndex) return null;
   return newest.termAt(newest.commitIndex) === newest.term ? newest.configuration : null;
 }

@@ -2,7 +2,7 @@
  *  please. At any time a majority of the founders are voters with good disks. */
 
 import type { LogIndex } from "../../../../src/base/types.ts";
-import type { Member } from "../../../../src/node/replica/replica.ts";
+import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim, RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
 import { budgetOf } from "./budget.ts";
@@ -82,7 +82,7 @@ export const trim: Nemesis = {
   everyElections: 5,
   strike(cluster, random) {
     const leader = cluster.leaders().find(({ life }) => life?.paused === false);
-    const member = leader?.process?.member ?? null;
+    const member = leader?.process?.replica ?? null;
     if (leader === undefined || member === null) return;
     const { commitIndex } = member.core;
     const { firstEntry } = member.log;
@@ -94,6 +94,6 @@ export const trim: Nemesis = {
 };
 
 /** False: this member does not lead, or takes nothing now. */
-export function letGo(member: Member, firstEntry: LogIndex): boolean {
+export function letGo(member: Replica, firstEntry: LogIndex): boolean {
   return member.appendOwn(RECORD_KIND.trim, encodeTrim(firstEntry)) !== null;
 }
