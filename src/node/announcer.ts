@@ -5,6 +5,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Discovery } from "../discovery/discovery.ts";
+import type { Core } from "../raft/core.ts";
 import { Peers } from "./peers.ts";
 
 /** A new leader says so in a burst: one lost datagram hides nobody. */
@@ -17,20 +18,28 @@ const QUERY_COMPLETE_MS = 5_000;
 /** An election is over by then, unless nobody is where he was. */
 const QUERY_LEADERLESS_MS = 50;
 
+/** The dependencies of `Announcer`. */
+export interface AnnouncerDependencies {
+  readonly peers: Pick<Peers, "isAnyPeerMissing">;
+  /** Returns the discovery service, or null until its sockets are open. */
+  readonly discovery: () => Pick<Discovery, "announce" | "query"> | null;
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () => Pick<Core, "role" | "leader"> | undefined;
+}
+
 export class Announcer {
-  readonly #discovery: Discovery;
-  readonly #peers: Peers;
+  readonly #deps: AnnouncerDependencies;
   #queryAtMs: MonotonicMs = 0;
   #announceAtMs: MonotonicMs[] = [];
 
-  constructor(discovery: Discovery, peers: Peers) {
-    this.#discovery = discovery;
-    this.#peers = peers;
+  constructor(deps: AnnouncerDependencies) {
+    this.#deps = deps;
   }
 
   /** This node leads, another one does, or nobody. */
   leaderChanged(nowMs: MonotonicMs): void {
-    const core = this.#peers.membership?.core;
+    if (this.#deps.discovery() === null) return;
+    const core = this.#deps.core();
     const leads = core?.role === "leader";
     this.#announceAtMs = leads ? BURST_MS.map((delayMs) => nowMs + delayMs) : [];
     if (core?.leader === null)
@@ -39,16 +48,18 @@ export class Announcer {
 
   /** Call in every turn. */
   tick(nowMs: MonotonicMs): void {
+    const discovery = this.#deps.discovery();
+    if (discovery === null) return;
     const announceAtMs = this.#announceAtMs[0];
     if (announceAtMs !== undefined && nowMs >= announceAtMs) {
       this.#announceAtMs.shift();
       if (this.#announceAtMs.length === 0) this.#announceAtMs.push(nowMs + ANNOUNCE_MS);
-      this.#discovery.announce();
+      discovery.announce();
     }
     if (nowMs >= this.#queryAtMs) {
-      const missing = this.#peers.isAnyPeerMissing();
+      const missing = this.#deps.peers.isAnyPeerMissing();
       this.#queryAtMs = nowMs + (missing ? QUERY_MISSING_MS : QUERY_COMPLETE_MS);
-      if (missing) this.#discovery.query();
+      if (missing) discovery.query();
     }
   }
 }

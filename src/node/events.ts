@@ -140,6 +140,9 @@ export type AdminOutcome =
 
 export type NodeEventListener = (event: NodeEvent, wallMs: WallMs) => void;
 
+/** Passes an event to the listener of this node. */
+export type Emit = (event: NodeEvent) => void;
+
 /** How a node ended. */
 export type NodeEnd =
   | { readonly type: "stopped" }

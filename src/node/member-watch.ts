@@ -1,17 +1,20 @@
 /** Turns what the core does, and what is heard of the other members, into events for people. It
  *  decides nothing: the core has decided already. */
 
-import type { LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeId, Term, NodeIdentity } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
+import type { Clock } from "../os/clock.ts";
 import type { Core } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { CoreStatus } from "../raft/status.ts";
-import type { Configuration, Member } from "../raft/types.ts";
-import { KEEP_ALIVE_MS } from "./peers.ts";
-import { SILENT_MS } from "./replica/member-resources.ts";
-import type { NodeEdges, NodeParts } from "./types.ts";
+import type { Configuration, Member, RaftTimings } from "../raft/types.ts";
+import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
+import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
+import type { Emit } from "./events.ts";
+import { KEEP_ALIVE_MS, type Peers } from "./peers.ts";
+import { REPORT_TIMEOUT_MS } from "./replica/disk-quorum.ts";
 
 /** What a leader knows of a peer that does not vote. */
 const WHY_NO_VOTE: { readonly [State in CoreStatus["peers"][number]["state"]]?: string } = {
@@ -38,9 +41,22 @@ function isQuorumLoss({ type }: Fact): boolean {
   return type === "no majority";
 }
 
+/** The dependencies of `MemberWatch`. */
+export interface MemberWatchDependencies {
+  readonly self: Pick<NodeIdentity, "id">;
+  readonly timings: Pick<RaftTimings, "electionMaxMs">;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly core: Pick<Core, "status">;
+  /** Returns the highest index that a leader is known to have committed. */
+  readonly leaderCommitIndex: () => LogIndex;
+  readonly peers: Pick<Peers, "statusOf" | "nameOf">;
+  readonly bootstrapper: Pick<Bootstrapper, "isNonMember">;
+  readonly diagnostics: Pick<DiagnosticTracker, "reported">;
+  readonly emit: Emit;
+}
+
 export class MemberWatch {
-  readonly #parts: NodeEdges & Pick<NodeParts, "founding">;
-  readonly #core: Pick<Core, "status">;
+  readonly #deps: MemberWatchDependencies;
   readonly #silentAfterMs: number;
   readonly #startedMs: MonotonicMs;
   /** Whom this leader misses: until it is heard again, and has caught up. */
@@ -65,26 +81,19 @@ export class MemberWatch {
   #configurationIndex: LogIndex;
   /** The last configuration that this node committed while catching up. It may be obsolete. */
   #replayed: Configuration | null = null;
-  readonly #leaderCommitIndex: () => LogIndex;
 
-  constructor(
-    parts: NodeEdges & Pick<NodeParts, "founding">,
-    core: Pick<Core, "status">,
-    leaderCommitIndex: () => LogIndex,
-  ) {
-    this.#leaderCommitIndex = leaderCommitIndex;
-    this.#parts = parts;
-    this.#core = core;
-    this.#silentAfterMs = parts.options.timings.electionMaxMs;
-    this.#startedMs = parts.clock.monotonicMs();
+  constructor(deps: MemberWatchDependencies) {
+    this.#deps = deps;
+    this.#silentAfterMs = deps.timings.electionMaxMs;
+    this.#startedMs = deps.clock.monotonicMs();
     this.#outage = { sinceMs: this.#startedMs, wasLeader: false, isReported: false };
-    this.#configurationIndex = core.status().configuration.index;
+    this.#configurationIndex = deps.core.status().configuration.index;
   }
 
   /** A change of role or leader, as the core reports it. */
   handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
-    const { self, peers, emit } = this.#parts;
-    const status = this.#core.status();
+    const { self, peers, emit } = this.#deps;
+    const status = this.#deps.core.status();
     this.#noteVote(status);
     if (status.leader === null)
       this.#outage ??= { sinceMs: nowMs, wasLeader: this.#leader === self.id, isReported: false };
@@ -113,9 +122,9 @@ export class MemberWatch {
   }
 
   #handleLeader(leader: NodeId, term: Term, nowMs: MonotonicMs): void {
-    const { facts, emit } = this.#parts;
+    const { diagnostics, emit } = this.#deps;
     const outage = this.#outage;
-    if (outage !== null && (outage.isReported || facts.reported.some(isQuorumLoss)))
+    if (outage !== null && (outage.isReported || diagnostics.reported.some(isQuorumLoss)))
       emit({ type: "quorum restored", leader, term, outageMs: nowMs - outage.sinceMs });
     this.#outage = null;
     this.#leader = leader;
@@ -131,34 +140,34 @@ export class MemberWatch {
     // After a restart, the core commits the configurations of the existing log again.
     if (reason !== "committed" || configuration.index <= this.#configurationIndex) return;
     this.#configurationIndex = configuration.index;
-    this.#replayed = commitIndex < this.#leaderCommitIndex() ? configuration : null;
-    if (this.#replayed === null) this.#parts.emit({ type: "members changed", configuration });
+    this.#replayed = commitIndex < this.#deps.leaderCommitIndex() ? configuration : null;
+    if (this.#replayed === null) this.#deps.emit({ type: "members changed", configuration });
   }
 
   /** Reports the last replayed configuration once this node has caught up, if it is current. */
   #maybeReportReplayed({ commitIndex, configuration }: CoreStatus): void {
-    if (this.#replayed === null || commitIndex < this.#leaderCommitIndex()) return;
+    if (this.#replayed === null || commitIndex < this.#deps.leaderCommitIndex()) return;
     if (this.#replayed.index === configuration.index)
-      this.#parts.emit({ type: "members changed", configuration });
+      this.#deps.emit({ type: "members changed", configuration });
     this.#replayed = null;
   }
 
   /** Records whether the loss of the quorum has been reported. A former leader reports it
    *  immediately. Other nodes wait like for any fact, because followers rarely hear each other. */
   #trackQuorumLoss(found: readonly Fact[]): void {
-    const { facts, emit } = this.#parts;
+    const { diagnostics, emit } = this.#deps;
     const outage = this.#outage;
     if (outage === null || outage.isReported) return;
     const fact = outage.wasLeader ? found.find(isQuorumLoss) : undefined;
     if (fact !== undefined) emit({ type: "fact", fact, seconds: 0 });
-    outage.isReported = fact !== undefined || facts.reported.some(isQuorumLoss);
+    outage.isReported = fact !== undefined || diagnostics.reported.some(isQuorumLoss);
   }
 
   /** Looks around for news of the others. Call periodically. Returns who does not vote, and
    *  why nobody leads, as far as this node can see. */
   check(nowMs: MonotonicMs): readonly Fact[] {
-    const { self, peers, founding } = this.#parts;
-    const status = this.#core.status();
+    const { self, peers, bootstrapper } = this.#deps;
+    const status = this.#deps.core.status();
     this.#noteVote(status);
     this.#maybeReportReplayed(status);
     const sights = this.#sights(status, nowMs);
@@ -172,7 +181,7 @@ export class MemberWatch {
     });
     const { votingDisabledReason: reason, hasLostData: lostData } = status;
     if (reason !== null) facts.push({ type, peer: peers.nameOf(self.id), reason, lostData });
-    if (status.leader !== null || founding.isNonMember) return facts;
+    if (status.leader !== null || bootstrapper.isNonMember) return facts;
     const causes = this.#leaderless(sights, status, nowMs);
     this.#trackQuorumLoss(causes);
     return [...facts, ...causes];
@@ -183,11 +192,11 @@ export class MemberWatch {
     { configuration }: CoreStatus,
     nowMs: MonotonicMs,
   ): readonly Fact[] {
-    const { self, peers } = this.#parts;
+    const { self, peers } = this.#deps;
     const voters = votersOf(configuration).length;
     // A non-voter takes no part in elections, so it hears a running voter only once a second.
     const isVoter = memberOf(configuration, self.id)?.role === "voter";
-    const silentAfterMs = Math.max(this.#silentAfterMs, isVoter ? 0 : SILENT_MS);
+    const silentAfterMs = Math.max(this.#silentAfterMs, isVoter ? 0 : REPORT_TIMEOUT_MS);
     const silent = sights.filter(({ voter, lastHeardMs }) => {
       return voter && nowMs - (lastHeardMs ?? -Infinity) > silentAfterMs;
     });
@@ -203,7 +212,7 @@ export class MemberWatch {
   }
 
   #lead({ term, votes }: Extract<CoreEvent, { type: "role" }>, nowMs: MonotonicMs): void {
-    const { self, emit } = this.#parts;
+    const { self, emit } = this.#deps;
     // It says what it sees afresh.
     this.#missed.clear();
     this.#graceUntilMs = nowMs + this.#silentAfterMs;
@@ -213,7 +222,7 @@ export class MemberWatch {
 
   /** Says once that this node has got a vote, when that is committed. */
   #noteVote({ configuration, commitIndex }: CoreStatus): void {
-    const { self, emit } = this.#parts;
+    const { self, emit } = this.#deps;
     const role = memberOf(configuration, self.id)?.role ?? null;
     const isNews = this.#ownRole !== null && this.#ownRole !== "voter" && role === "voter";
     if (isNews && commitIndex < configuration.index) return;
@@ -222,7 +231,7 @@ export class MemberWatch {
   }
 
   #sayReady(): void {
-    if (!this.#isReady) this.#parts.emit({ type: "ready" });
+    if (!this.#isReady) this.#deps.emit({ type: "ready" });
     this.#isReady = true;
   }
 
@@ -232,7 +241,7 @@ export class MemberWatch {
     { configuration, commitIndex }: CoreStatus,
     nowMs: MonotonicMs,
   ): void {
-    const { emit } = this.#parts;
+    const { emit } = this.#deps;
     const isSilent = ({ voter, matchIndex, stopped, lastHeardMs }: PeerSight): boolean => {
       const silentAfterMs = !voter && matchIndex === 0 ? LET_IN_MS : this.#silentAfterMs;
       return stopped || nowMs - (lastHeardMs ?? -Infinity) > silentAfterMs;
@@ -259,12 +268,12 @@ export class MemberWatch {
     left: Extract<Fact, { type: "silent" }>["left"],
   ): Fact {
     const silentMs = lastHeardMs === null ? 0 : nowMs - lastHeardMs;
-    const sinceMs = lastHeardMs === null ? null : this.#parts.clock.wallMs() - silentMs;
+    const sinceMs = lastHeardMs === null ? null : this.#deps.clock.wallMs() - silentMs;
     return { type: "silent", peer, sinceMs, silentMs, stopped, suspended: null, left };
   }
 
   #sights({ configuration, peers: known }: CoreStatus, nowMs: MonotonicMs): readonly PeerSight[] {
-    const { self, peers } = this.#parts;
+    const { self, peers } = this.#deps;
     const others = configuration.members.filter((member) => member.id !== self.id);
     return others.map(({ id, role }) => {
       const { lastHeardMs, stopped } = peers.statusOf(id);

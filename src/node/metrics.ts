@@ -3,10 +3,17 @@
  * scrape, so a node that is not monitored does no work for it.
  */
 
-import type { NodeId } from "../base/types.ts";
-import { sleep } from "../os/clock.ts";
+import type { NodeId, NodeIdentity } from "../base/types.ts";
+import { sleep, type Clock } from "../os/clock.ts";
 import { votersOf } from "../raft/membership.ts";
-import type { NodeParts, NodeMetrics, CorruptionCounts } from "./types.ts";
+import type { RaftTimings } from "../raft/types.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
+import type { UdpSocket } from "../transport/types.ts";
+import type { Peers } from "./peers.ts";
+import type { Replica } from "./replica/replica.ts";
+import type { RequestRouter } from "./request-router.ts";
+import type { LoopScheduler } from "./scheduler.ts";
+import type { NodeMetrics, CorruptionCounts } from "./types.ts";
 
 /** The longest wait for other voters. The gateway gives up on a scrape after 2 s. */
 const PROBE_TIMEOUT_MS_MAX = 1_000;
@@ -14,19 +21,33 @@ const PROBE_POLL_INTERVAL_MS = 10;
 
 const NO_CORRUPTION: CorruptionCounts = { found: 0, repaired: 0, unrepaired: 0 };
 
+/** The dependencies of `collectMetrics`. */
+export interface MetricsDependencies {
+  readonly self: Pick<NodeIdentity, "id">;
+  readonly timings: Pick<RaftTimings, "electionMaxMs">;
+  readonly clock: Clock;
+  readonly socket: Pick<UdpSocket, "queueDrops">;
+  readonly endpoint: Pick<Endpoint, "counters" | "helloChanged">;
+  readonly peers: Pick<Peers, "statusOf">;
+  readonly router: Pick<RequestRouter, "rejectedAppends">;
+  readonly scheduler: Pick<LoopScheduler, "schedule">;
+  /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
+  readonly replica: () => Pick<Replica, "core" | "log" | "corruption"> | null;
+}
+
 /** Collects the metrics. If a voter is down, this takes one election timeout, and at most 1 s. */
-export async function collectMetrics(parts: NodeParts): Promise<NodeMetrics> {
-  const reachableVoters = await countReachableVoters(parts);
-  const { peers, service, endpoint, socket } = parts;
-  const member = peers.membership;
+export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMetrics> {
+  const reachableVoters = await countReachableVoters(deps);
+  const { router, endpoint, socket } = deps;
+  const replica = deps.replica();
   return {
     reachableVoters,
-    rejectedAppends: { ...service.rejectedAppends },
+    rejectedAppends: { ...router.rejectedAppends },
     dropped: { ...endpoint.counters.dropped },
     queueDrops: socket.queueDrops?.() ?? 0,
-    corruption: member?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
-    lastClientIndex: member?.log.lastUserIndexAt(member.core.commitIndex) ?? 0,
-    consumers: [...(member?.log.names.active ?? [])].flatMap(({ kind, name, offset: position }) =>
+    corruption: replica?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
+    lastClientIndex: replica?.log.lastUserIndexAt(replica.core.commitIndex) ?? 0,
+    consumers: [...(replica?.log.names.active ?? [])].flatMap(({ kind, name, offset: position }) =>
       kind === "consumer" ? { name, offset: position ?? 0 } : [],
     ),
   };
@@ -39,11 +60,12 @@ export async function collectMetrics(parts: NodeParts): Promise<NodeMetrics> {
  * The probe is necessary because followers rarely send messages to each other, so the time of the
  * last contact alone would reveal a failure only after several seconds.
  */
-async function countReachableVoters(parts: NodeParts): Promise<number> {
-  const { self, peers, endpoint, turns, clock, options } = parts;
-  if (peers.membership === null) return 0;
-  const voters = votersOf(peers.membership.core.configuration).map(({ id }) => id);
-  const { electionMaxMs } = options.timings;
+async function countReachableVoters(deps: MetricsDependencies): Promise<number> {
+  const { self, peers, endpoint, scheduler, clock, timings } = deps;
+  const replica = deps.replica();
+  if (replica === null) return 0;
+  const voters = votersOf(replica.core.configuration).map(({ id }) => id);
+  const { electionMaxMs } = timings;
   const startedMs = clock.monotonicMs();
   const connectionTo = (id: NodeId) => peers.statusOf(id).connection;
   const isReachable = (id: NodeId): boolean =>
@@ -53,7 +75,7 @@ async function countReachableVoters(parts: NodeParts): Promise<number> {
   if (voters.some(mayStillRespond)) {
     // Nodes of every version acknowledge a hello, and the transport retransmits it until they do.
     endpoint.helloChanged(startedMs);
-    turns.schedule();
+    scheduler.schedule();
   }
   const deadlineMs = startedMs + Math.min(electionMaxMs, PROBE_TIMEOUT_MS_MAX);
   while (voters.some(mayStillRespond) && clock.monotonicMs() < deadlineMs)

@@ -1,22 +1,34 @@
 /** What a node says of the others, as `raft status` and GET /status show it. */
 
 import { externalAddress } from "../base/hosts.ts";
-import type { MonotonicMs } from "../base/types.ts";
+import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
+import type { Clock } from "../os/clock.ts";
 import type { PeerReport } from "../protocol/requests.ts";
 import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
 import type { NodeConnection } from "../transport/types.ts";
-import type { NodeEdges } from "./types.ts";
+import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
+import type { Peers } from "./peers.ts";
+
+/** The dependencies of `peerReports`. */
+export interface PeerReportDependencies {
+  readonly self: Pick<NodeIdentity, "id">;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly endpoint: Pick<Endpoint, "nodes">;
+  readonly peers: Peers;
+  readonly bootstrapState: Pick<BootstrapState, "founderIds">;
+}
 
 /** One row per configured member (or founder) other than this node and per stranger, by id; under
  *  one id the member first. What another process under a member's id does is the stranger's. */
 export function peerReports(
-  { self, formation, peers, endpoint, clock }: NodeEdges,
+  { self, bootstrapState, peers, endpoint, clock }: PeerReportDependencies,
   status: CoreStatus | null,
 ): PeerReport[] {
   const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
   const members = status?.configuration.members ?? [];
-  const configured = status === null ? formation.founderIds : members.map(({ id }) => id);
+  const configured = status === null ? bootstrapState.founderIds : members.map(({ id }) => id);
   // Whoever belongs to another cluster waits for nobody here.
   const strangers = [...peers.memories.values()].flatMap(({ hello }) =>
     peers.isForeign(hello) ? [] : hello.id,

@@ -12,16 +12,18 @@ import type {
 import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint, SuccessorNode } from "../protocol/requests.ts";
+import type { Core } from "../raft/core.ts";
 import { clusterIdOf } from "../storage/directory/identity.ts";
 import { isSuccessorOf } from "../storage/directory/successor.ts";
 import { ACTIVE_PEER_TIMEOUT_MS } from "../transport/connection-table.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
-import type { Connection } from "../transport/types.ts";
+import type { Connection, UdpSocket } from "../transport/types.ts";
 import { AddressBook } from "./address-book.ts";
 import { sameRecord } from "./bootstrap/bootstrap-record.ts";
+import type { DataDirectory } from "./data-directory.ts";
 import type { Seen } from "./log-positions.ts";
-import type { Replica } from "./replica/replica.ts";
-import { type NodeEdges, toldDirectory } from "./types.ts";
+import { toldDirectory, type NodeOptions } from "./types.ts";
 
 /** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
 export const KEEP_ALIVE_MS = 8_000;
@@ -54,21 +56,36 @@ interface PeerStatus {
   readonly stopped: boolean;
 }
 
+/** The dependencies of `Peers`. */
+export interface PeersDependencies {
+  readonly options: NodeOptions;
+  /** The user and host name of this process, such as "ana@lab-07". */
+  readonly userHost: string;
+  /** Returns the IP addresses of this machine, the most useful one first. */
+  readonly ownHosts: () => readonly string[];
+  readonly socket: Pick<UdpSocket, "address">;
+  readonly endpoint: Pick<Endpoint, "nodes" | "nodeConnection">;
+  readonly directory: Pick<
+    DataDirectory,
+    "identity" | "clusterId" | "rememberAddress" | "rememberedAddress" | "rememberSuccessor"
+  >;
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () => Pick<Core, "leader" | "term" | "configuration"> | undefined;
+}
+
 export class Peers {
   /** What each node last said, also after its connection is gone. */
   readonly memories = new Map<NodeId, PeerInfo>();
   /** What each was last known to hold: shown to people when it is silent. */
   readonly lastSeen = new Map<NodeId, Seen>();
-  /** This node as a member of its cluster; null until it is one. */
-  membership: Replica | null = null;
   /** Since when this node has known the leader. */
   leaderSinceMs: MonotonicMs | null = null;
   readonly #addressBook = new AddressBook();
   readonly #gone = new Set<BootId>();
-  readonly #parts: Omit<NodeEdges, "peers">;
+  readonly #deps: PeersDependencies;
 
-  constructor(parts: Omit<NodeEdges, "peers">) {
-    this.#parts = parts;
+  constructor(deps: PeersDependencies) {
+    this.#deps = deps;
   }
 
   addAddress(address: Address): void {
@@ -77,7 +94,7 @@ export class Peers {
 
   handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     const { id, bootstrapRecord: founding, userHost, dataDir } = hello;
-    const { directory } = this.#parts;
+    const { directory } = this.#deps;
     const own = directory.identity.founding;
     const incarnation = this.#memberIncarnation(id);
     const isSuccessor = own !== null && founding !== null && isSuccessorOf(founding, own);
@@ -95,7 +112,7 @@ export class Peers {
 
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
   successorOf(id: NodeId): SuccessorNode | undefined {
-    return this.#parts.directory.identity.successors?.find(
+    return this.#deps.directory.identity.successors?.find(
       (one) => one.id === id && one.incarnation === this.#memberIncarnation(id),
     );
   }
@@ -124,7 +141,7 @@ export class Peers {
 
   /** Keeps the memories as fresh as the connections. */
   refresh(): void {
-    for (const { remote, lastContactMs: lastHeardMs } of this.#parts.endpoint.nodes()) {
+    for (const { remote, lastContactMs: lastHeardMs } of this.#deps.endpoint.nodes()) {
       const memory = this.memories.get(remote.identity.id);
       if (memory?.hello.bootId === remote.identity.bootId)
         memory.lastHeardMs = Math.max(memory.lastHeardMs, lastHeardMs);
@@ -133,7 +150,7 @@ export class Peers {
 
   /** Known addresses where nobody is met, each at most every few seconds, for ever. */
   takeAddressesToDial(nowMs: MonotonicMs): readonly Address[] {
-    const met = this.#parts.endpoint
+    const met = this.#deps.endpoint
       .nodes()
       .filter(({ lastContactMs: lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
     const isMet = (address: Address): boolean =>
@@ -143,8 +160,8 @@ export class Peers {
 
   /** The live connection to that very (id, incarnation); null: to whoever counts for that id. */
   connectionTo(id: NodeId, incarnation: Incarnation | null): Connection | undefined {
-    if (incarnation === null) return this.#parts.endpoint.nodeConnection(id);
-    return this.#parts.endpoint.nodeConnection(
+    if (incarnation === null) return this.#deps.endpoint.nodeConnection(id);
+    return this.#deps.endpoint.nodeConnection(
       id,
       (identity) => identity.incarnation === incarnation,
     );
@@ -152,12 +169,12 @@ export class Peers {
 
   /** Who is met under that id and is no second cluster's, as far as this node has one itself. */
   connectionOf(id: NodeId): Connection | undefined {
-    return this.#parts.endpoint.nodeConnection(id, (_, hello) => !this.isForeign(hello));
+    return this.#deps.endpoint.nodeConnection(id, (_, hello) => !this.isForeign(hello));
   }
 
   /** Of a second cluster under this one's name, such as the one on whose log it was founded. */
   isForeign({ bootstrapRecord: founding }: NodeHello): boolean {
-    const own = this.#parts.directory.identity.founding;
+    const own = this.#deps.directory.identity.founding;
     return own !== null && founding !== null && !sameRecord(own, founding);
   }
 
@@ -165,15 +182,13 @@ export class Peers {
    *  else whoever has said something just now, for one that crashed may be followed at once. */
   liveIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
     const named = this.#memberIncarnation(id);
-    const living = this.#parts.endpoint
-      .nodes()
-      .flatMap(({ remote, lastContactMs: lastHeardMs }) => {
-        if (remote.identity.id !== id) return [];
-        const { incarnation } = remote.identity;
-        const withinMs = incarnation === named ? ACTIVE_PEER_TIMEOUT_MS : ANSWERED_MS;
-        const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
-        return isLiving ? [{ incarnation, lastHeardMs }] : [];
-      });
+    const living = this.#deps.endpoint.nodes().flatMap(({ remote, lastContactMs: lastHeardMs }) => {
+      if (remote.identity.id !== id) return [];
+      const { incarnation } = remote.identity;
+      const withinMs = incarnation === named ? ACTIVE_PEER_TIMEOUT_MS : ANSWERED_MS;
+      const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
+      return isLiving ? [{ incarnation, lastHeardMs }] : [];
+    });
     const own = living.find(({ incarnation }) => incarnation === named);
     const [latest] = living.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs);
     return (own ?? latest)?.incarnation ?? null;
@@ -188,7 +203,7 @@ export class Peers {
   /** True for a process that is heard. One that was met and fell silent may have another address by
    *  now. */
   isInContact(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
-    const met = this.#parts.endpoint.nodeConnection(id);
+    const met = this.#deps.endpoint.nodeConnection(id);
     if (met?.remote.kind !== "node" || met.remote.identity.bootId !== bootId) return false;
     return nowMs - met.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
   }
@@ -196,36 +211,36 @@ export class Peers {
   /** True while somebody is worth asking for: a founder, a configured member that is not met, or
    *  the leader. Those who were met may all have got other addresses. */
   isAnyPeerMissing(): boolean {
-    const core = this.membership?.core;
+    const core = this.#deps.core();
     if (core === undefined || core.leader === null) return true;
     return core.configuration.members.some(
       ({ id, incarnation }) =>
-        id !== this.#parts.options.id && this.connectionTo(id, incarnation) === undefined,
+        id !== this.#deps.options.id && this.connectionTo(id, incarnation) === undefined,
     );
   }
 
   /** False when every other member is gone: there is nobody to hand over to. */
   isAnyMemberConnected(): boolean {
-    const members = this.membership?.core.configuration.members ?? [];
+    const members = this.#deps.core()?.configuration.members ?? [];
     return members.some(({ id, incarnation }) => this.connectionTo(id, incarnation) !== undefined);
   }
 
   leaderConnection(): Connection | undefined {
-    const leader = this.membership?.core.leader ?? null;
+    const leader = this.#deps.core()?.leader ?? null;
     return leader === null ? undefined : this.#fellow(leader);
   }
 
   /** Who is met under that id in this cluster: a second one of its name may have the same ids, and
    *  would take what is passed on to its node. */
   #fellow(id: NodeId): Connection | undefined {
-    const own = this.#parts.directory.clusterId;
-    return this.#parts.endpoint.nodeConnection(id, (_, { clusterId }) => clusterId === own);
+    const own = this.#deps.directory.clusterId;
+    return this.#deps.endpoint.nodeConnection(id, (_, { clusterId }) => clusterId === own);
   }
 
   leaderHint(): LeaderHint | null {
-    const core = this.membership?.core;
+    const core = this.#deps.core();
     if (core === undefined || core.leader === null) return null;
-    const own = core.leader === this.#parts.options.id;
+    const own = core.leader === this.#deps.options.id;
     const address = own ? this.localAddress() : addressOf(this.#fellow(core.leader));
     return { id: core.leader, term: core.term, address };
   }
@@ -236,12 +251,12 @@ export class Peers {
   isAdmin({ remote }: Connection): boolean {
     if (remote.kind === "client" && !remote.hasNodeKey) return false;
     const { host } = remote.address;
-    if (this.#parts.options.key.auth === "key" || isLoopback(host)) return true;
-    if (this.#parts.ownHosts().includes(host)) return true;
-    const members = this.membership?.core.configuration.members;
+    if (this.#deps.options.key.auth === "key" || isLoopback(host)) return true;
+    if (this.#deps.ownHosts().includes(host)) return true;
+    const members = this.#deps.core()?.configuration.members;
     const operators =
       members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
-      this.#parts.endpoint.nodes().filter(({ remote: other }) => other.hello.isMember);
+      this.#deps.endpoint.nodes().filter(({ remote: other }) => other.hello.isMember);
     return operators.some((connection) => connection?.remote.address.host === host);
   }
 
@@ -259,8 +274,8 @@ export class Peers {
 
   /** A node as people know it, from what was heard last. */
   nameOf(id: NodeId): PeerName {
-    if (id === this.#parts.options.id) {
-      const { userHost, options } = this.#parts;
+    if (id === this.#deps.options.id) {
+      const { userHost, options } = this.#deps;
       return { id, userHost, address: this.localAddress(), dataDir: toldDirectory(options) };
     }
     const { memory } = this.statusOf(id);
@@ -272,17 +287,17 @@ export class Peers {
 
   /** Where others find a node that this one met before its start, perhaps on this very machine. */
   #rememberedAddress(id: NodeId): Address | null {
-    const met = this.#parts.directory.rememberedAddress(id);
+    const met = this.#deps.directory.rememberedAddress(id);
     if (met === null) return null;
     return externalAddress(
       met,
-      this.#parts.ownHosts().map((host) => ({ host, port: met.port })),
+      this.#deps.ownHosts().map((host) => ({ host, port: met.port })),
     );
   }
 
   /** The data directory that the cluster knows under that id; null: it is no member's. */
   #memberIncarnation(id: NodeId): Incarnation | null {
-    const members = this.membership?.core.configuration.members ?? [];
+    const members = this.#deps.core()?.configuration.members ?? [];
     return members.find((member) => member.id === id)?.incarnation ?? null;
   }
 
@@ -290,8 +305,8 @@ export class Peers {
    *  this node's; null: none was. One that was recovered names a single founder, though the others
    *  were let in again: so those count too that this node was told of, or knew as members. */
   freeId(theirs: BootstrapRecord | null): NodeId {
-    const { options } = this.#parts;
-    const members = this.membership?.core.configuration.members ?? [];
+    const { options } = this.#deps;
+    const members = this.#deps.core()?.configuration.members ?? [];
     const taken = new Set([options.id, ...this.memories.keys(), ...members.map(({ id }) => id)]);
     if (theirs !== null)
       for (const id of [...options.founders, ...theirs.founders.map((founder) => founder.id)])
@@ -302,7 +317,7 @@ export class Peers {
   }
 
   localAddress(): Address {
-    const { socket, ownHosts } = this.#parts;
+    const { socket, ownHosts } = this.#deps;
     const { host, port } = socket.address;
     return { host: host === "0.0.0.0" ? (ownHosts()[0] ?? "127.0.0.1") : host, port };
   }

@@ -2,8 +2,9 @@
  *  hop). */
 
 import { splitUserHost } from "../base/hosts.ts";
-import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
+import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import {
   decodeRequest,
@@ -16,14 +17,20 @@ import {
 } from "../protocol/requests.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member as ConfiguredMember, MembershipChange } from "../raft/types.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
 import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
-import type { Caller } from "./events.ts";
-import type { ResponseHandler } from "./outgoing-requests.ts";
+import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
+import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { Caller, Emit } from "./events.ts";
+import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
+import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type Respond, rejection } from "./responses.ts";
-import type { NodeEdges, NodeParts } from "./types.ts";
+import type { SelfDescription } from "./self-description.ts";
+import type { Shutdown } from "./shutdown.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */
 const PASS_ON_MS = 5_000;
@@ -40,18 +47,35 @@ const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set(["append", "lockedAppe
 /** A client numbers its questions from 1. */
 const UNASKED = 0;
 
-type Parts = NodeEdges & Pick<NodeParts, "description" | "ending" | "founding">;
+/** The dependencies of `RequestRouter`. */
+export interface RequestRouterDependencies {
+  readonly self: NodeIdentity;
+  /** The user and host name of this process, such as "ana@lab-07". */
+  readonly userHost: string;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly endpoint: Pick<Endpoint, "send" | "connections" | "helloChanged">;
+  readonly peers: Peers;
+  readonly outgoing: Pick<OutgoingRequests, "send">;
+  readonly directory: Pick<DataDirectory, "identity">;
+  readonly bootstrapState: Pick<BootstrapState, "standing">;
+  readonly bootstrapper: Pick<Bootstrapper, "resume">;
+  readonly description: Pick<SelfDescription, "report">;
+  readonly shutdown: Pick<Shutdown, "isLeaving" | "stopFor">;
+  /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
+  readonly replica: () => Replica | null;
+  readonly emit: Emit;
+}
 
 export class RequestRouter {
   /** The number of rejections of clients' append requests, by error code. The rejection of a
    *  forwarded request is counted only on the node that the client sent it to. */
   readonly rejectedAppends: Partial<Record<RejectionCode, number>> = {};
-  readonly #parts: Parts;
+  readonly #deps: RequestRouterDependencies;
   readonly #audit: AdminAudit;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
-    this.#audit = new AdminAudit(parts.emit, () => parts.clock.monotonicMs());
+  constructor(deps: RequestRouterDependencies) {
+    this.#deps = deps;
+    this.#audit = new AdminAudit(deps.emit, () => deps.clock.monotonicMs());
   }
 
   /** Reports the rejected requests that their clients have given up. Call periodically. */
@@ -64,9 +88,9 @@ export class RequestRouter {
   handleRequest(
     from: Connection,
     frame: Extract<Frame, { type: "request" }>,
-    replica: Replica | null,
     nowMs: MonotonicMs,
   ): void {
+    const replica = this.#deps.replica();
     const { requestId, hops } = frame;
     const request = decodeRequest(frame.body);
     const isClientAppend =
@@ -74,7 +98,7 @@ export class RequestRouter {
       typeof request !== "string" &&
       (request.type === "append" || request.type === "lockedAppend");
     const respond = (said: Response): void => {
-      const { peers, endpoint } = this.#parts;
+      const { peers, endpoint } = this.#deps;
       if (isClientAppend && said.type === "refused")
         this.rejectedAppends[said.code] = (this.rejectedAppends[said.code] ?? 0) + 1;
       const isRefused = said.type === "refused" && said.leader === null;
@@ -96,7 +120,7 @@ export class RequestRouter {
     switch (request.type) {
       case "status":
         if (request.of !== null) return this.#statusOf(request.of, answer, nowMs);
-        return answer({ type: "status", report: this.#parts.description.report() });
+        return answer({ type: "status", report: this.#deps.description.report() });
       case "leader":
         return answer(this.#leader());
       case "stop":
@@ -115,11 +139,11 @@ export class RequestRouter {
    *  for a leader that died goes on at once; a lost datagram is made up for by its own asking. */
   notifyClientsOfLeader(): void {
     const body = encodeResponse(this.#leader());
-    const clients = this.#parts.endpoint
+    const clients = this.#deps.endpoint
       .connections()
       .filter(({ remote }) => remote.kind === "client");
     for (const client of clients.slice(0, CLIENTS_TOLD_MAX))
-      this.#parts.endpoint.send(client, { type: "response", requestId: UNASKED, body });
+      this.#deps.endpoint.send(client, { type: "response", requestId: UNASKED, body });
   }
 
   #ofMember(
@@ -131,10 +155,10 @@ export class RequestRouter {
     nowMs: MonotonicMs,
   ): void {
     if (replica === null) {
-      const isOutside = this.#parts.formation.standing === "outside";
+      const isOutside = this.#deps.bootstrapState.standing === "outside";
       return answer(rejection(isOutside ? "not member" : "not founded"));
     }
-    if (this.#parts.ending.isLeaving)
+    if (this.#deps.shutdown.isLeaving)
       return answer(rejection("stopping", "the node is shutting down"));
     if (request.type === "read") return replica.reads.offer(request, answer, nowMs);
     if (request.type === "readEntries")
@@ -145,7 +169,7 @@ export class RequestRouter {
     }
     if (request.type === "sessions") return replica.reads.offerSessions(answer, nowMs);
     const operates = !CLIENTS_OWN.has(request.type);
-    if (operates && !this.#parts.peers.isAdmin(from)) return answer(this.#forbidden(from));
+    if (operates && !this.#deps.peers.isAdmin(from)) return answer(this.#forbidden(from));
     if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
@@ -172,7 +196,7 @@ export class RequestRouter {
     answer: Respond,
     nowMs: MonotonicMs,
   ): void {
-    const { peers, outgoing } = this.#parts;
+    const { peers, outgoing } = this.#deps;
     if (peers.leaderHint() === null) return answer(rejection("no leader"));
     const leader = peers.leaderConnection();
     if (hops < 1 || leader === undefined) return answer(rejection("not leader"));
@@ -182,7 +206,7 @@ export class RequestRouter {
 
   /** Asks another node for its own view, for a client that cannot reach it. */
   #statusOf(id: NodeId, answer: Respond, nowMs: MonotonicMs): void {
-    const { peers, outgoing } = this.#parts;
+    const { peers, outgoing } = this.#deps;
     const node = peers.connectionOf(id);
     if (node === undefined)
       return answer(rejection("bad request", `it is not connected to node ${id}`));
@@ -191,28 +215,28 @@ export class RequestRouter {
   }
 
   #leader(): Response {
-    const core = this.#parts.peers.membership?.core;
+    const core = this.#deps.replica()?.core;
     return {
       type: "leader",
-      leader: this.#parts.peers.leaderHint(),
+      leader: this.#deps.peers.leaderHint(),
       commitIndex: core?.commitIndex ?? 0,
-      bootId: this.#parts.self.bootId,
+      bootId: this.#deps.self.bootId,
       configurationIndex: core?.configuration.index ?? 0,
     };
   }
 
   #stop(from: Connection, request: Extract<Request, { type: "stop" }>, answer: Respond): void {
-    if (!this.#parts.peers.isAdmin(from)) return answer(this.#forbidden(from));
-    if (request.bootId !== this.#parts.self.bootId) {
+    if (!this.#deps.peers.isAdmin(from)) return answer(this.#forbidden(from));
+    if (request.bootId !== this.#deps.self.bootId) {
       return answer(rejection("outdated", "the node's process has already exited"));
     }
     answer({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
-    this.#parts.ending.stopFor(request, from.remote.address);
+    this.#deps.shutdown.stopFor(request, from.remote.address);
   }
 
   #resume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
-    if (!this.#parts.peers.isAdmin(from)) return this.#forbidden(from);
-    const running = this.#parts.founding.resume(successors, nowMs);
+    if (!this.#deps.peers.isAdmin(from)) return this.#forbidden(from);
+    const running = this.#deps.bootstrapper.resume(successors, nowMs);
     if (running === null) return { type: "done", text: "", configuration: null };
     return rejection("busy", `it is still in contact with cluster ${shortId(running)}`);
   }
@@ -238,7 +262,7 @@ export class RequestRouter {
     answer: Respond,
     nowMs: MonotonicMs,
   ): void {
-    const { self, peers, endpoint, directory } = this.#parts;
+    const { self, peers, endpoint, directory } = this.#deps;
     const { configuration } = replica.core;
     const { id } = asked;
     const named = memberOf(configuration, id);
@@ -276,7 +300,7 @@ export class RequestRouter {
   }
 
   #forbidden({ remote }: Connection): Response {
-    const { host } = splitUserHost(this.#parts.userHost);
+    const { host } = splitUserHost(this.#deps.userHost);
     const isClients = remote.kind === "client" && !remote.hasNodeKey;
     return rejection(
       "forbidden",

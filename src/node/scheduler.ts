@@ -13,7 +13,7 @@ const TIMER_EARLY_MS_MAX = 100;
 /** Asked for by whatever comes in, and due at the smallest deadline of all parts: a node has this
  *  one timer. */
 export class LoopScheduler {
-  readonly pauses: PauseMonitor;
+  readonly #pauses: PauseMonitor;
   readonly #clock: Clock;
   readonly #take: () => void;
   #isAsked = false;
@@ -27,7 +27,7 @@ export class LoopScheduler {
   /** `take`: one turn. */
   constructor(clock: Clock, pauses: PauseMonitor, take: () => void) {
     this.#clock = clock;
-    this.pauses = pauses;
+    this.#pauses = pauses;
     this.#take = take;
   }
 
@@ -35,7 +35,7 @@ export class LoopScheduler {
   schedule(): void {
     if (this.#isAsked || this.#isOver) return;
     this.#isAsked = true;
-    this.pauses.recordDue(this.#clock.monotonicMs());
+    this.#pauses.recordDue(this.#clock.monotonicMs());
     const take = (): void => {
       this.#isAsked = false;
       if (this.#isOver) return;
@@ -60,7 +60,7 @@ export class LoopScheduler {
     this.#dueMs = dueMs;
     this.#cancel = afterPendingIo(this.#clock, dueMs - nowMs, () => {
       this.#dueMs = Infinity;
-      this.pauses.recordDue(dueMs);
+      this.#pauses.recordDue(dueMs);
       this.schedule();
     });
   }

@@ -1,11 +1,12 @@
 /** What a node says of itself: hello to those it meets, a beacon to everybody, a report to who
  *  asks. */
 
-import type { MonotonicMs } from "../base/types.ts";
+import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import { commandVoice, type Fact, SEEN_BY_ONE, sentenceOf } from "../diagnostics/diagnostics.ts";
 import { type DiskUse, fullDisks, fullInMs } from "../diagnostics/findings.ts";
 import { hostText } from "../diagnostics/format.ts";
 import type { Beacon } from "../discovery/beacon.ts";
+import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import {
   NO_RETENTION_POLICY,
@@ -14,42 +15,71 @@ import {
   MAX_WARNINGS,
 } from "../protocol/requests.ts";
 import { votersOf } from "../raft/membership.ts";
-import type { CoreStatus } from "../raft/status.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
 import { keyTagOf } from "../transport/key.ts";
+import type { UdpSocket } from "../transport/types.ts";
+import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { heirOf } from "./bootstrap/successors.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
+import type { PauseMonitor } from "./pause-monitor.ts";
 import { peerReports } from "./peer-reports.ts";
-import { hintsOf, type NodeEdges, toldDirectory } from "./types.ts";
+import type { Peers } from "./peers.ts";
+import type { Replica } from "./replica/replica.ts";
+import { hintsOf, toldDirectory, type NodeOptions } from "./types.ts";
+
+/** The dependencies of `SelfDescription`. */
+export interface SelfDescriptionDependencies {
+  readonly options: NodeOptions;
+  readonly self: NodeIdentity;
+  /** The user and host name of this process, such as "ana@lab-07". */
+  readonly userHost: string;
+  /** Returns the IP addresses of this machine, the most useful one first. */
+  readonly ownHosts: () => readonly string[];
+  /** The number of bytes that a peer may have in flight to this node. */
+  readonly receiveWindowBytes: number;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly socket: Pick<UdpSocket, "address">;
+  readonly endpoint: Pick<Endpoint, "nodes">;
+  readonly peers: Peers;
+  readonly directory: DataDirectory;
+  readonly bootstrapState: BootstrapState;
+  readonly diagnostics: Pick<DiagnosticTracker, "reported">;
+  readonly pauses: Pick<PauseMonitor, "longestMs">;
+  /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
+  readonly replica: () => Replica | null;
+}
 
 export class SelfDescription {
-  readonly #about: NodeEdges;
+  readonly #deps: SelfDescriptionDependencies;
   readonly #startedMs: MonotonicMs;
 
-  constructor(about: NodeEdges) {
-    this.#about = about;
-    this.#startedMs = about.clock.monotonicMs();
+  constructor(deps: SelfDescriptionDependencies) {
+    this.#deps = deps;
+    this.#startedMs = deps.clock.monotonicMs();
   }
 
   hello(): NodeHello {
-    const { options, self, socket, directory, formation, userHost } = this.#about;
+    const { options, self, socket, directory, bootstrapState, userHost } = this.#deps;
     return {
       id: self.id,
       incarnation: self.incarnation,
       bootId: self.bootId,
       bootCount: directory.identity.bootCount,
       clusterId: directory.clusterId,
-      bootstrapRecord: formation.record,
+      bootstrapRecord: bootstrapState.record,
       createdAtMs: directory.identity.foundedMs,
-      lastIndex: this.#about.peers.membership?.log.lastIndex ?? 0,
-      isMember: formation.member,
-      initialVoters: formation.founders,
+      lastIndex: this.#deps.replica()?.log?.lastIndex ?? 0,
+      isMember: bootstrapState.member,
+      initialVoters: bootstrapState.founders,
       timings: options.timings,
-      connectedMembers: formation.met(),
+      connectedMembers: bootstrapState.met(),
       version: options.version,
-      addresses: this.#about.ownHosts().map((host) => ({ host, port: socket.address.port })),
-      receiveWindowBytes: this.#about.receiveWindowBytes,
+      addresses: this.#deps.ownHosts().map((host) => ({ host, port: socket.address.port })),
+      receiveWindowBytes: this.#deps.receiveWindowBytes,
       userHost,
-      uptimeMs: Math.floor(this.#about.clock.monotonicMs() - this.#startedMs),
+      uptimeMs: Math.floor(this.#deps.clock.monotonicMs() - this.#startedMs),
       dataDir: toldDirectory(options),
       successors: directory.identity.children,
     };
@@ -57,7 +87,7 @@ export class SelfDescription {
 
   /** `bye`: this node is going. */
   beacon(bye: boolean): Beacon {
-    const { options, self, socket, directory, userHost } = this.#about;
+    const { options, self, socket, directory, userHost } = this.#deps;
     return {
       cluster: options.key.cluster,
       auth: options.key.auth,
@@ -74,16 +104,16 @@ export class SelfDescription {
   }
 
   report(): NodeReport {
-    const { options, self, directory, formation, peers, userHost } = this.#about;
-    const nowMs = this.#about.clock.monotonicMs();
-    const member = peers.membership;
-    const status = member?.core.status() ?? null;
+    const { options, self, directory, bootstrapState, peers, userHost } = this.#deps;
+    const nowMs = this.#deps.clock.monotonicMs();
+    const replica = this.#deps.replica();
+    const status = replica?.core.status() ?? null;
     const sinceMs = peers.leaderSinceMs;
     const parent = directory.identity.founding?.parent ?? null;
-    const before = member?.log.configurations.findLast(
+    const before = replica?.log.configurations.findLast(
       ({ index }) => index <= (parent?.index ?? -1),
     );
-    const waits = formation.standing === "outside" ? "outside" : "waiting";
+    const waits = bootstrapState.standing === "outside" ? "outside" : "waiting";
     return {
       cluster: options.key.cluster,
       auth: options.key.auth,
@@ -95,18 +125,18 @@ export class SelfDescription {
       incarnation: self.incarnation,
       bootId: self.bootId,
       version: options.version,
-      state: member === null ? waits : "member",
+      state: replica === null ? waits : "member",
       leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
-      founders: formation.founderIds,
-      syncMs: member?.log.syncLatency.recent ?? directory.syncMs,
-      longestPauseMs: this.#about.turns.pauses.longestMs,
+      founders: bootstrapState.founderIds,
+      syncMs: replica?.log.syncLatency.recent ?? directory.syncMs,
+      longestPauseMs: this.#deps.pauses.longestMs,
       address: peers.localAddress(),
       userHost,
       uptimeMs: nowMs - this.#startedMs,
       executable: options.executable,
       networkDisk: directory.networkDisk,
       acceptsEntries: directory.roomBytes > 0,
-      disk: { ...this.#diskUse(), scrubbedMs: member?.scrub.endedMs ?? null },
+      disk: { ...this.#diskUse(), scrubbedMs: replica?.scrub.endedMs ?? null },
       dataDir: toldDirectory(options),
       dataPath: options.dataDir,
       awaitedSuccessor: heirOf(directory.identity.children)?.clusterId,
@@ -116,29 +146,29 @@ export class SelfDescription {
       term: status?.term ?? 0,
       votedFor: status?.votedFor?.id ?? null,
       leader: status?.leader ?? null,
-      firstIndex: member?.log.firstEntry ?? 1,
+      firstIndex: replica?.log.firstEntry ?? 1,
       lastIndex: status?.lastIndex ?? 0,
-      lastTerm: member?.core.termAt(status?.lastIndex ?? 0) ?? 0,
+      lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: member?.log.summary.retention ?? NO_RETENTION_POLICY,
+      keep: replica?.log.summary.retention ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
       mute: status?.votingDisabledReason ?? null,
       lostData: status?.hasLostData ?? false,
-      peers: peerReports(this.#about, status),
-      health: member?.health(nowMs),
+      peers: peerReports(this.#deps, status),
+      health: replica?.health(nowMs),
     };
   }
 
   /** What people should know of this node's disk. */
   get facts(): readonly Fact[] {
-    const { self, directory, peers } = this.#about;
+    const { self, directory, peers } = this.#deps;
     if (directory.roomBytes > 0) return [];
     return fullDisks([{ ...this.#diskUse(), peer: peers.nameOf(self.id) }]);
   }
 
   #diskUse(): DiskUse {
-    const { directory, peers, clock } = this.#about;
-    const log = peers.membership?.log;
+    const { directory, clock } = this.#deps;
+    const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
     const { rule } = log?.summary.retention ?? NO_RETENTION_POLICY;
@@ -151,7 +181,7 @@ export class SelfDescription {
   }
 
   #troubles(): readonly string[] {
-    const { options, facts, peers } = this.#about;
+    const { options, diagnostics, peers } = this.#deps;
     // Who asks is elsewhere.
     const machine = hostText(peers.nameOf(options.id), false);
     const voice = {
@@ -159,17 +189,17 @@ export class SelfDescription {
       self: options.id,
       machine,
     };
-    const seen = facts.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
+    const seen = diagnostics.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
     const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, MAX_TEXT_CHARACTERS));
     return troubles.slice(0, MAX_WARNINGS);
   }
 
   #beaconState(): Beacon["state"] {
-    const { peers, formation } = this.#about;
-    const core = peers.membership?.core;
+    const { bootstrapState } = this.#deps;
+    const core = this.#deps.replica()?.core;
     if (core?.role === "leader") return { type: "leader", term: core.term };
     if (core !== undefined) return { type: "member", term: core.term, leader: core.leader };
-    if (formation.standing === "outside") return { type: "nonMember" };
-    return { type: "waiting", for: formation.waitingFor };
+    if (bootstrapState.standing === "outside") return { type: "nonMember" };
+    return { type: "waiting", for: bootstrapState.waitingFor };
   }
 }

@@ -6,15 +6,21 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { Discovery } from "../discovery/discovery.ts";
-import { sleep } from "../os/clock.ts";
+import { sleep, type Clock } from "../os/clock.ts";
 import { DiskFailure, CorruptionError } from "../os/disk.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Core } from "../raft/core.ts";
+import type { LogStore } from "../storage/log/store.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
+import type { UdpSocket } from "../transport/types.ts";
 import { claimOfId } from "./bootstrap/id-conflict.ts";
-import { diskFailedText } from "./data-directory.ts";
-import type { NodeEnd } from "./events.ts";
-import { type NodeEdges, type NodeParts, StartError } from "./types.ts";
+import { diskFailedText, type DataDirectory } from "./data-directory.ts";
+import type { NodeEnd, Emit } from "./events.ts";
+import type { Peers } from "./peers.ts";
+import type { LoopScheduler } from "./scheduler.ts";
+import type { SelfDescription } from "./self-description.ts";
+import { StartError, type NodeOptions } from "./types.ts";
 
 /** A fresh node whose id another one keeps ends after this: all founders have met both by then. */
 export const FRESH_DOUBLE_MS = 1_000;
@@ -25,20 +31,35 @@ const HAND_OVER_MS = 1_500;
 /** How often a leader that hands over looks whether another leads. */
 const LOOK_MS = 5;
 
-type Parts = NodeEdges & Pick<NodeParts, "description">;
+/** The dependencies of `Shutdown`. */
+export interface ShutdownDependencies {
+  readonly options: Pick<NodeOptions, "dataDir" | "beforeStop">;
+  readonly clock: Clock;
+  readonly socket: Pick<UdpSocket, "close">;
+  readonly endpoint: Pick<Endpoint, "connections" | "send" | "flush">;
+  readonly peers: Pick<Peers, "freeId" | "isAnyMemberConnected">;
+  readonly directory: Pick<DataDirectory, "identity" | "close" | "abandon">;
+  readonly scheduler: Pick<LoopScheduler, "schedule" | "stop">;
+  readonly description: Pick<SelfDescription, "hello">;
+  /** Returns the discovery service, or null until its sockets are open. */
+  readonly discovery: () => Pick<Discovery, "announce" | "close"> | null;
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () => Core | undefined;
+  /** Returns the log, or undefined while this node has no replica. */
+  readonly log: () => Pick<LogStore, "close"> | undefined;
+  readonly emit: Emit;
+}
 
 export class Shutdown {
   readonly ended: Promise<NodeEnd>;
-  /** Null until it is open. */
-  discovery: Discovery | null = null;
   /** It takes no more requests, and says goodbye. */
   isLeaving = false;
   isOver = false;
-  readonly #parts: Parts;
+  readonly #deps: ShutdownDependencies;
   #settle: (end: NodeEnd) => void = () => {};
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: ShutdownDependencies) {
+    this.#deps = deps;
     this.ended = new Promise((resolve) => {
       this.#settle = resolve;
     });
@@ -46,7 +67,7 @@ export class Shutdown {
 
   /** By whoever runs this node. */
   async stop(): Promise<void> {
-    const { beforeStop } = this.#parts.options;
+    const { beforeStop } = this.#deps.options;
     if (beforeStop !== undefined) await beforeStop();
     if (this.isLeaving || this.isOver) {
       await this.ended;
@@ -62,7 +83,7 @@ export class Shutdown {
 
   /** By an operator elsewhere. */
   stopFor({ by, kill, asLeader }: Extract<Request, { type: "stop" }>, address: Address): void {
-    const { emit, endpoint, clock } = this.#parts;
+    const { emit, endpoint, clock } = this.#deps;
     emit({ type: "stopped by", by, address, kill, asLeader });
     endpoint.flush(clock.monotonicMs());
     clock.defer(() => void (kill ? this.close({ type: "killed" }) : this.stop()));
@@ -70,14 +91,14 @@ export class Shutdown {
 
   /** By what was thrown in it. */
   fail(error: unknown): Promise<void> {
-    return this.close(endOf(error, this.#parts.options.dataDir));
+    return this.close(endOf(error, this.#deps.options.dataDir));
   }
 
   /** By another process that claims its id, unless this one keeps it. Of two fresh ones the loser
    *  stays for a moment: the other founders may be signing with it, and those who meet it must hear
    *  its goodbye. `again`: the claim was heard before. */
   claimed(theirs: NodeHello, address: Address, again: boolean): void {
-    const { clock, description } = this.#parts;
+    const { clock, description } = this.#deps;
     const outcome = claimOfId(description.hello(), theirs);
     if (outcome === "both" || (again && outcome === "mine")) return;
     if (outcome !== "theirs" || theirs.bootstrapRecord !== null)
@@ -89,7 +110,7 @@ export class Shutdown {
 
   #settleClaim(theirs: NodeHello, address: Address, keeps: boolean): void {
     if (this.isOver) return;
-    const { clock, directory, peers, emit } = this.#parts;
+    const { clock, directory, peers, emit } = this.#deps;
     const { id, userHost, dataDir } = theirs;
     const peer: PeerName = { id, userHost, address, dataDir };
     if (keeps) return emit({ type: "fact", fact: { type: "second node", peer }, seconds: 0 });
@@ -104,9 +125,9 @@ export class Shutdown {
   }
 
   async #takeLeave(): Promise<void> {
-    const { clock, peers, emit } = this.#parts;
+    const { clock, emit } = this.#deps;
     const startedMs = clock.monotonicMs();
-    const core = peers.membership?.core ?? null;
+    const core = this.#deps.core() ?? null;
     const led = core?.role === "leader";
     const leader = led ? await this.handOver(core) : (core?.leader ?? null);
     const handedOverMs = led && leader !== null ? clock.monotonicMs() - startedMs : null;
@@ -118,15 +139,15 @@ export class Shutdown {
   /** Orders a transfer and waits for it. The new leader, or null when nobody could take over in
    *  time. */
   async handOver(core: Core): Promise<NodeId | null> {
-    const { clock, peers, turns } = this.#parts;
+    const { clock, peers, scheduler } = this.#deps;
     const startedMs = clock.monotonicMs();
     if (core.transferLeadership(null, startedMs).to === null) return null;
-    turns.schedule();
+    scheduler.schedule();
     while (clock.monotonicMs() - startedMs < HAND_OVER_MS) {
       if (this.isOver || !peers.isAnyMemberConnected()) return null;
       if (core.role !== "leader" && core.leader !== null) return core.leader;
       // The one that was under way, or this one, may have gone to a node that died.
-      if (core.transferLeadership(null, clock.monotonicMs()).ok) turns.schedule();
+      if (core.transferLeadership(null, clock.monotonicMs()).ok) scheduler.schedule();
       await sleep(clock, LOOK_MS);
     }
     return null;
@@ -135,23 +156,23 @@ export class Shutdown {
   /** Whoever hears it counts on this process no longer. Clients, too: the answer to whoever ordered
    *  a stop may be lost. */
   #sayGoodbye(reason: string): void {
-    const { endpoint, clock } = this.#parts;
+    const { endpoint, clock } = this.#deps;
     for (const connection of endpoint.connections())
       endpoint.send(connection, { type: "shutdown", reason });
     endpoint.flush(clock.monotonicMs());
-    this.discovery?.announce();
+    this.#deps.discovery()?.announce();
   }
 
   /** Lets go of everything, at once. */
   async close(end: NodeEnd): Promise<void> {
     if (this.isOver) return;
     this.isOver = true;
-    const { turns, socket, directory, peers, options } = this.#parts;
-    turns.stop();
+    const { scheduler, socket, directory, options } = this.#deps;
+    scheduler.stop();
     try {
-      await this.discovery?.close();
+      await this.#deps.discovery()?.close();
       await socket.close();
-      peers.membership?.log.close();
+      this.#deps.log()?.close();
       // Others may have just signed with this node: what it is stays on its disk.
       if (end.type === "stopped" || end.type === "id in use") directory.close();
       this.#settle(end);

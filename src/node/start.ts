@@ -7,29 +7,14 @@ import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
 import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
 import { type Clock, randomId } from "../os/clock.ts";
-import { Endpoint } from "../transport/endpoint.ts";
-import type { UdpSocket } from "../transport/types.ts";
-import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
-import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
 import { openDataSocket } from "./data-socket.ts";
-import { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import { type NodeEnvironment, systemEnvironment } from "./environment.ts";
-import { RaftNode } from "./event-loop.ts";
-import type { NodeEvent } from "./events.ts";
-import { OutgoingRequests } from "./outgoing-requests.ts";
-import { PauseMonitor } from "./pause-monitor.ts";
-import { Peers } from "./peers.ts";
-import { RequestRouter } from "./request-router.ts";
-import { LoopScheduler } from "./scheduler.ts";
-import { SelfDescription } from "./self-description.ts";
-import { Shutdown } from "./shutdown.ts";
-import { hintsOf, type NodeEdges, type NodeOptions, type RunningNode } from "./types.ts";
+import type { Emit } from "./events.ts";
+import { RaftNode } from "./node.ts";
+import { hintsOf, type NodeOptions, type RunningNode } from "./types.ts";
 
 const AGAIN_MS = 10_000;
-
-/** Tells people here. */
-type Emit = (event: NodeEvent) => void;
 
 /** Starts a node on this machine. It runs until `stop`, `kill`, or its end; `ended` says which.
  *  Throws StartError when the directory, the port or the id cannot be had. */
@@ -63,12 +48,15 @@ export async function startNodeIn(
       env,
       options,
       directory.identity.port,
-      (datagram, from) => running?.handleDatagram(datagram, from),
+      (datagram, from) => running?.dispatcher.handleDatagram(datagram, from),
     );
     const { socket, portTaken } = dataSocket;
-    const loop = createLoop(env, directory, options, bootId, socket, emit);
-    running = loop;
-    const { address } = loop;
+    const { port } = socket.address;
+    directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
+    const self = { id: options.id, incarnation: directory.identity.incarnation, bootId };
+    const node = new RaftNode(options, { env, directory, socket, self, emit });
+    running = node;
+    const { address } = node;
     directory.describeAddress(address);
     const { id, version, key, dataDir } = options;
     const { past, networkDisk, clusterId } = directory;
@@ -86,20 +74,20 @@ export async function startNodeIn(
       host: socket.address.host,
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
-      beacon: () => loop.beacon(),
-      onDiscovered: (hint) => loop.handleAnnouncement(hint),
-      onAddress: (address) => loop.handleAddress(address),
+      beacon: () => node.beacon(),
+      onDiscovered: (hint) => node.dispatcher.handleAnnouncement(hint),
+      onAddress: (address) => node.dispatcher.handleAddress(address),
       multicastPort: options.multicastPort,
       now: clock.monotonicMs,
       after: clock.after,
     };
-    loop.start(await Discovery.open(heard, discovery));
+    node.start(await Discovery.open(heard, discovery));
     const listening =
       options.listen === null
         ? `the network is up: other machines can reach this node on UDP port ${address.port}`
         : `the network is up: this node is now listening on ${formatAddress(socket.address)}`;
-    void keepTrying({ ended: loop.ended, clock, emit }, dataSocket.listen, listening);
-    return loop;
+    void keepTrying({ ended: node.ended, clock, emit }, dataSocket.listen, listening);
+    return node;
   } catch (error) {
     // Taking the lock has removed the evidence, so the next start could not report it.
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
@@ -108,66 +96,6 @@ export async function startNodeIn(
     directory.giveUp();
     throw error;
   }
-}
-
-/** Makes the parts of a node, one from the other, and the loop around them. Only what comes in
- *  finds its way up: what the endpoint opens, and the time for a turn. */
-function createLoop(
-  env: NodeEnvironment,
-  directory: DataDirectory,
-  options: NodeOptions,
-  bootId: string,
-  socket: UdpSocket,
-  emit: Emit,
-): RaftNode {
-  const { clock, userHost } = env;
-  const { entropy } = env.discovery;
-  const { id, key, listen, timings } = options;
-  const { port } = socket.address;
-  const { identity } = directory;
-  directory.rememberPort(port === DISCOVERY_PORT + id ? null : port);
-  const self = { id, incarnation: identity.incarnation, bootId };
-  const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const datagramBytesMax = env.datagramSizes(options.mtuBytes);
-  const endpoint = new Endpoint({
-    key,
-    self: { kind: "node", identity: self },
-    entropy,
-    receiveWindowBytes,
-    maxDatagramBytes: datagramBytesMax,
-    hello: () => description.hello(),
-    pendingRequestBytes: () => loop.replica?.appends.heldBytes ?? 0,
-    transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
-    onHello: (connection, hello, isNew) => loop.handleHello(connection, hello, isNew),
-    onFrame: (connection, frame, nowMs) => loop.handleFrame(connection, frame, nowMs),
-    onDuplicateId: (hello, address, again) => ending.claimed(hello, address, again),
-  });
-  const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
-  const formation = new BootstrapState({
-    cluster: key.cluster,
-    id,
-    incarnation: self.incarnation,
-    founders: options.founders,
-    record: identity.founding,
-    member: identity.member,
-  });
-  const wire = { socket, receiveWindowBytes, datagramBytesMax, endpoint };
-  const about = { options, clock, entropy, self, userHost, directory, formation, emit };
-  const given = {
-    ...wire,
-    ...about,
-    ownHosts: () => (listen === null ? env.ownHosts(options.loopbackOnly) : [listen]),
-    outgoing: new OutgoingRequests(endpoint),
-    turns: new LoopScheduler(clock, pauses, () => loop.runIteration()),
-    facts: new DiagnosticTracker(),
-  };
-  const edges: NodeEdges = { ...given, peers: new Peers(given) };
-  const description = new SelfDescription(edges);
-  const ending = new Shutdown({ ...edges, description });
-  const founding = new Bootstrapper(edges);
-  const service = new RequestRouter({ ...edges, description, ending, founding });
-  const loop = new RaftNode({ ...edges, description, ending, founding, service });
-  return loop;
 }
 
 /** Until when something is tried again, by which clock, and who is told how it goes. */

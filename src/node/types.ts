@@ -2,25 +2,12 @@
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { NodeId, NodeIdentity, LogIndex } from "../base/types.ts";
+import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, Hints } from "../diagnostics/command-suggestions.ts";
-import type { Clock, Entropy } from "../os/clock.ts";
 import type { NodeReport, RejectionCode } from "../protocol/requests.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
-import type { UdpSocket } from "../transport/types.ts";
-import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
-import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
-import type { DataDirectory } from "./data-directory.ts";
-import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
-import type { NodeEnd, NodeEvent, NodeEventListener } from "./events.ts";
-import type { OutgoingRequests } from "./outgoing-requests.ts";
-import type { Peers } from "./peers.ts";
-import type { RequestRouter } from "./request-router.ts";
-import type { LoopScheduler } from "./scheduler.ts";
-import type { SelfDescription } from "./self-description.ts";
-import type { Shutdown } from "./shutdown.ts";
+import type { NodeEnd, NodeEventListener } from "./events.ts";
 
 export interface NodeOptions {
   /** 1 to 999. */
@@ -157,41 +144,3 @@ export const DEFAULT_LIMITS: RaftLimits = {
   maxUncommittedBytes: 64 << 20,
   maxUncommittedEntries: 1_000_000,
 };
-
-// ---------------------------------------------------------------------------------------------
-// What a node is made of (start.ts).
-
-/** What all its parts stand on. */
-export interface NodeEdges {
-  readonly options: NodeOptions;
-  readonly clock: Clock;
-  readonly entropy: Entropy;
-  readonly self: NodeIdentity;
-  /** "ana@lab-07" */
-  readonly userHost: string;
-  /** Interfaces' addresses, the most useful first. */
-  readonly ownHosts: () => readonly string[];
-  readonly directory: DataDirectory;
-  /** The data socket; its host may be 0.0.0.0. */
-  readonly socket: UdpSocket;
-  /** What others may have in flight to this node. */
-  readonly receiveWindowBytes: number;
-  readonly datagramBytesMax: (address: Address) => number;
-  readonly endpoint: Endpoint;
-  readonly outgoing: OutgoingRequests;
-  readonly formation: BootstrapState;
-  readonly peers: Peers;
-  readonly turns: LoopScheduler;
-  /** When what holds is told. */
-  readonly facts: DiagnosticTracker;
-  /** Tells people here. */
-  readonly emit: (event: NodeEvent) => void;
-}
-
-/** The parts, each of which is given some of those before it. */
-export interface NodeParts extends NodeEdges {
-  readonly description: SelfDescription;
-  readonly ending: Shutdown;
-  readonly founding: Bootstrapper;
-  readonly service: RequestRouter;
-}

@@ -3,8 +3,8 @@
 import type { Random } from "../base/random.ts";
 import type { CallbackRunner, NodeId } from "../base/types.ts";
 import type { NodeEnvironment } from "../node/environment.ts";
-import type { RaftNode } from "../node/event-loop.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
+import type { RaftNode } from "../node/node.ts";
 import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
 import {

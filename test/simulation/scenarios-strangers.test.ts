@@ -33,7 +33,7 @@ it("what is passed on for a client goes to the own leader, not to its namesake o
   await stage.until("its namesake leads, too", () => {
     for (const { process } of others)
       process?.replica?.core.transferLeadership(leader.id, cluster.nowMs);
-    namesake.process?.runIteration();
+    namesake.process?.loop.runIteration();
     return namesake.process?.replica?.core.role === "leader";
   });
   // The follower hears the other cluster first.

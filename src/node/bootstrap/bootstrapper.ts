@@ -3,19 +3,31 @@
 
 import { assert } from "../../base/assert.ts";
 import { isLoopback, splitUserHost } from "../../base/hosts.ts";
-import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import type {
+  ClusterId,
+  BootstrapRecord,
+  MonotonicMs,
+  NodeId,
+  WallMs,
+  NodeIdentity,
+} from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
+import type { Clock } from "../../os/clock.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
+import type { Core } from "../../raft/core.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ACTIVE_PEER_TIMEOUT_MS } from "../../transport/connection-table.ts";
+import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
-import { KEEP_ALIVE_MS } from "../peers.ts";
-import type { NodeEdges } from "../types.ts";
+import type { DataDirectory } from "../data-directory.ts";
+import type { Emit } from "../events.ts";
+import { KEEP_ALIVE_MS, type Peers } from "../peers.ts";
+import type { NodeOptions } from "../types.ts";
 import {
   formationFacts,
   nameOf,
@@ -23,8 +35,9 @@ import {
   type PresentCluster,
 } from "./bootstrap-diagnostics.ts";
 import type { Founder } from "./bootstrap-record.ts";
+import type { BootstrapState } from "./bootstrap-state.ts";
 import { type Child, childrenHeard, heirOf } from "./successors.ts";
-import { SupersededReport } from "./superseded.ts";
+import type { SupersededReport } from "./superseded.ts";
 
 /** Whoever is there has answered by then. */
 const LISTEN_MS = 1_000;
@@ -34,10 +47,40 @@ const ANSWERED_MS = 500;
 
 type Shown = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
 
+/** The dependencies of `Bootstrapper`. */
+export interface BootstrapperDependencies {
+  readonly options: Pick<NodeOptions, "key" | "timings" | "loopbackOnly">;
+  readonly self: NodeIdentity;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
+  readonly peers: Pick<Peers, "memories" | "connectionTo" | "nameOf" | "localAddress">;
+  readonly directory: Pick<
+    DataDirectory,
+    "identity" | "clusterId" | "isCopy" | "writeFounding" | "writeChildren" | "becomeMember"
+  >;
+  readonly bootstrapState: BootstrapState;
+  /** The source of the diagnostics for a cluster that has been superseded. */
+  readonly superseded: Pick<SupersededReport, "facts">;
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () =>
+    | Pick<
+        Core,
+        | "role"
+        | "leader"
+        | "term"
+        | "commitIndex"
+        | "configuration"
+        | "setAbstaining"
+        | "reportRemoved"
+      >
+    | undefined;
+  readonly emit: Emit;
+}
+
 /** Whatever comes in may make this node a member: then the founding record is returned by which it
  *  is one from now on, else null. */
 export class Bootstrapper {
-  readonly #parts: NodeEdges;
+  readonly #deps: BootstrapperDependencies;
   /** Founders for whom a "met" event was emitted. */
   readonly #met = new Set<NodeId>();
   readonly #startedMs: MonotonicMs;
@@ -50,26 +93,24 @@ export class Bootstrapper {
   #living: ClusterId | null = null;
   /** Until then nobody knows whether this cluster was founded anew while the node was away. */
   #listensUntilMs: MonotonicMs = -Infinity;
-  readonly #leftBehind: SupersededReport;
 
-  constructor(parts: NodeEdges) {
-    this.#parts = parts;
-    this.#startedMs = parts.clock.monotonicMs();
-    this.#leftBehind = new SupersededReport(parts);
+  constructor(deps: BootstrapperDependencies) {
+    this.#deps = deps;
+    this.#startedMs = deps.clock.monotonicMs();
   }
 
   /** Call it when a member that was one before has begun. It listens before it votes. */
   start(): BootstrapRecord | null {
-    this.#listensUntilMs = this.#parts.clock.monotonicMs() + LISTEN_MS;
+    this.#listensUntilMs = this.#deps.clock.monotonicMs() + LISTEN_MS;
     this.#heedChildren();
     return this.advance();
   }
 
   /** A met node's hello, first or changed. */
   handleHello(hello: NodeHello): BootstrapRecord | null {
-    const { formation, emit } = this.#parts;
+    const { bootstrapState, emit } = this.#deps;
     // At once: all may have signed before this node looks around.
-    if (this.#waits && formation.founderIds.includes(hello.id) && !this.#met.has(hello.id)) {
+    if (this.#waits && bootstrapState.founderIds.includes(hello.id) && !this.#met.has(hello.id)) {
       this.#met.add(hello.id);
       emit({ type: "met", peer: nameOf(hello) });
     }
@@ -77,7 +118,7 @@ export class Bootstrapper {
   }
 
   get #waits(): boolean {
-    const { standing } = this.#parts.formation;
+    const { standing } = this.#deps.bootstrapState;
     return standing === "waiting" || standing === "signed";
   }
 
@@ -88,8 +129,8 @@ export class Bootstrapper {
     hello: NodeHello,
     fence: Extract<Frame, { type: "membershipNotice" }>,
   ): BootstrapRecord | null {
-    const { directory, formation, peers, self, emit } = this.#parts;
-    const core = peers.membership?.core;
+    const { directory, bootstrapState, self, emit } = this.#deps;
+    const core = this.#deps.core();
     const { clusterId, configuration } = fence;
     const { index, members } = configuration;
     if (clusterId !== (core === undefined ? hello.clusterId : directory.clusterId)) return null;
@@ -99,9 +140,14 @@ export class Bootstrapper {
     this.#shown = { clusterId, createdAtMs: foundedMs, ...configuration };
     const named = members.find((member) => isSame(member, self));
     if (named === undefined) core?.reportRemoved(index);
-    if (named === undefined || !hello.isMember || founding === null || !formation.admits(founding))
+    if (
+      named === undefined ||
+      !hello.isMember ||
+      founding === null ||
+      !bootstrapState.admits(founding)
+    )
       return null;
-    formation.admitted(founding);
+    bootstrapState.admitted(founding);
     const record = this.#makeDurable(foundedMs);
     emit({ type: "admitted", role: named.role });
     return record;
@@ -110,8 +156,8 @@ export class Bootstrapper {
   /** What tells a member that it is none any more. One that was let in again hears of it through
    *  its log, not by a fence. */
   get #removal(): Fact | null {
-    const { self, directory, peers } = this.#parts;
-    const own = peers.membership?.core.configuration;
+    const { self, directory } = this.#deps;
+    const own = this.#deps.core()?.configuration;
     const { clusterId, createdAtMs: foundedMs, index, members } = this.#shown;
     const names = (of: Configuration): boolean => of.members.some((one) => isSame(one, self));
     if (own === undefined || clusterId !== directory.clusterId || names(this.#shown)) return null;
@@ -124,24 +170,24 @@ export class Bootstrapper {
   }
 
   get isNonMember(): boolean {
-    return this.#removal !== null || this.#parts.directory.isCopy || this.#heir !== undefined;
+    return this.#removal !== null || this.#deps.directory.isCopy || this.#heir !== undefined;
   }
 
   get #heir(): Child | undefined {
-    return heirOf(this.#parts.directory.identity.children);
+    return heirOf(this.#deps.directory.identity.children);
   }
 
   /** This node gives no vote while its cluster may be over: it waits for a child, or listens for
    *  one. That it does at its start, and while it hears no other voter, and for a moment after; but
    *  not where all members are there. */
   #heedChildren(): void {
-    const { self, formation, directory, peers, endpoint, clock } = this.#parts;
-    const core = peers.membership?.core;
+    const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;
+    const core = this.#deps.core();
     const { founding, children: known } = directory.identity;
     if (core === undefined || founding === null) return;
     const nowMs = clock.monotonicMs();
     const leads = core.role === "leader";
-    const children = childrenHeard(known, founding, leads, formation.processes);
+    const children = childrenHeard(known, founding, leads, bootstrapState.processes);
     if (JSON.stringify(children) !== JSON.stringify(known)) {
       directory.writeChildren(children);
       endpoint.helloChanged(nowMs);
@@ -170,7 +216,7 @@ export class Bootstrapper {
    *   otherwise null.
    */
   resume(successors: readonly ClusterId[], nowMs: MonotonicMs): ClusterId | null {
-    const { directory, endpoint } = this.#parts;
+    const { directory, endpoint } = this.#deps;
     for (const { remote, lastContactMs: lastHeardMs } of endpoint.nodes()) {
       const { clusterId } = remote.hello;
       const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_MS + ACTIVE_PEER_TIMEOUT_MS;
@@ -189,20 +235,20 @@ export class Bootstrapper {
   /** Those who wait outside hear of it: when one is committed, and again with each keep-alive,
    *  because that word may be lost. */
   broadcastMembership(): void {
-    for (const connection of this.#parts.endpoint.nodes())
+    for (const connection of this.#deps.endpoint.nodes())
       this.maybeSendMembership(connection, connection.remote.hello);
   }
 
   /** What stands in the way now. */
   diagnose(discovery: DiscoveryReport): readonly Fact[] {
-    const { options, formation, peers, directory } = this.#parts;
+    const { options, bootstrapState, peers, directory } = this.#deps;
     this.#heedChildren();
     const heir = this.#heir;
-    if (heir !== undefined) return this.#leftBehind.facts(heir);
+    if (heir !== undefined) return this.#deps.superseded.facts(heir);
     this.#tellMissing();
-    const timings = otherTimings(formation.processes, options.timings);
+    const timings = otherTimings(bootstrapState.processes, options.timings);
     const { host } = peers.localAddress();
-    const around = formationFacts(formation, {
+    const around = formationFacts(bootstrapState, {
       discovery,
       key: options.key,
       ownHost: isLoopback(host) && !options.loopbackOnly ? null : host,
@@ -221,28 +267,28 @@ export class Bootstrapper {
 
   /** For whom this node waits: once. */
   #tellMissing(): void {
-    const { self, formation, clock, emit } = this.#parts;
+    const { self, bootstrapState, clock, emit } = this.#deps;
     // Those who run answer in that time, and may say that the cluster is there.
-    const isFounded = formation.processes.some(({ isMember: member }) => member);
+    const isFounded = bootstrapState.processes.some(({ isMember: member }) => member);
     const isEarly = clock.monotonicMs() < this.#startedMs + ANSWERED_MS;
     if (!this.#waits || isFounded || isEarly) return;
-    const ids = formation.founderIds.filter((id) => id !== self.id && !this.#met.has(id));
+    const ids = bootstrapState.founderIds.filter((id) => id !== self.id && !this.#met.has(id));
     if (ids.length === 0 || this.#waitsFor === ids.join()) return;
     this.#waitsFor = ids.join();
     emit({ type: "fact", fact: { type: "not founded", ids }, seconds: 0 });
   }
 
   /** This node's cluster, or the one that has shown itself to it; null: none. */
-  #cluster({ discovered: heard: handleHello }: DiscoveryReport): PresentCluster | null {
-    const { formation, directory, peers } = this.#parts;
-    const core = peers.membership?.core;
+  #cluster({ discovered }: DiscoveryReport): PresentCluster | null {
+    const { bootstrapState, directory } = this.#deps;
+    const core = this.#deps.core();
     const clusterId = core === undefined ? this.#shown.clusterId : directory.clusterId;
     if (clusterId === null) return null;
     const saysSo = ({ beacon }: DiscoveredNode): boolean =>
       beacon.clusterId === clusterId &&
-      formation.processes.some(({ bootId }) => bootId === beacon.bootId) &&
+      bootstrapState.processes.some(({ bootId }) => bootId === beacon.bootId) &&
       knowsLeader(beacon);
-    const isLed = core === undefined ? handleHello.some(saysSo) : core.leader !== null;
+    const isLed = core === undefined ? discovered.some(saysSo) : core.leader !== null;
     if (isLed) this.#living = clusterId;
     const own = core?.configuration ?? this.#shown;
     const { members } = own.index < this.#shown.index ? this.#shown : own;
@@ -253,20 +299,20 @@ export class Bootstrapper {
    *  killed says no goodbye. The others hear of it: they sign with nobody who has met two of one
    *  id. */
   advance(): BootstrapRecord | null {
-    const { formation, endpoint, clock } = this.#parts;
-    const before = formation.processes.length;
-    formation.look(endpoint.nodes().map(({ remote }) => remote.hello));
+    const { bootstrapState, endpoint, clock } = this.#deps;
+    const before = bootstrapState.processes.length;
+    bootstrapState.look(endpoint.nodes().map(({ remote }) => remote.hello));
     const record = this.#makeDurable(null);
     if (record !== null) this.#sayFounded(record);
-    if (formation.processes.length < before) endpoint.helloChanged(clock.monotonicMs());
+    if (bootstrapState.processes.length < before) endpoint.helloChanged(clock.monotonicMs());
     return record;
   }
 
   /** What the formation has decided: before anybody hears of it, and once each. `createdAtMs`: when
    *  the cluster was founded, as the member has it that admits this node; null: now. */
   #makeDurable(foundedMs: WallMs | null): BootstrapRecord | null {
-    const { formation, directory, endpoint, clock } = this.#parts;
-    const { record, member } = formation;
+    const { bootstrapState, directory, endpoint, clock } = this.#deps;
+    const { record, member } = bootstrapState;
     const { identity } = directory;
     const becomesMember = member && !identity.member;
     if (record === null || (identity.founding !== null && !becomesMember)) return null;
@@ -277,7 +323,7 @@ export class Bootstrapper {
   }
 
   #sayFounded(record: BootstrapRecord): void {
-    const { peers, directory, emit } = this.#parts;
+    const { peers, directory, emit } = this.#deps;
     const founders = record.founders.map(({ id }) => peers.nameOf(id));
     const users = new Set(founders.map(({ userHost }) => splitUserHost(userHost ?? "").user));
     assert(directory.clusterId !== null, "founded with a cluster id");
@@ -294,8 +340,8 @@ export class Bootstrapper {
   /** Shows the configuration to a node that it does not name, or that does not know yet that it
    *  does. Only a committed one is shown. */
   maybeSendMembership(connection: Connection, hello: NodeHello): void {
-    const { directory, endpoint, peers } = this.#parts;
-    const core = peers.membership?.core;
+    const { directory, endpoint } = this.#deps;
+    const core = this.#deps.core();
     const { clusterId } = directory;
     if (core === undefined || clusterId === null) return;
     const { configuration, term, commitIndex } = core;

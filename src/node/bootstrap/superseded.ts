@@ -5,31 +5,46 @@
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
+import type { Clock } from "../../os/clock.ts";
 import { readRecordHeader } from "../../protocol/record.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
-import type { ResponseHandler } from "../outgoing-requests.ts";
-import type { NodeEdges } from "../types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { Endpoint } from "../../transport/endpoint.ts";
+import type { DataDirectory } from "../data-directory.ts";
+import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
+import type { NodeOptions } from "../types.ts";
 import type { Child } from "./successors.ts";
 
 /** The child is asked again while nobody has answered. */
 const ASK_AGAIN_MS = 1_000;
 
+/** The dependencies of `SupersededReport`. */
+export interface SupersededReportDependencies {
+  readonly options: Pick<NodeOptions, "id" | "dataDir">;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly endpoint: Pick<Endpoint, "nodes">;
+  readonly outgoing: Pick<OutgoingRequests, "send">;
+  readonly directory: Pick<DataDirectory, "clusterId">;
+  /** Returns the log, or undefined while this node has no replica. */
+  readonly log: () => Pick<LogStore, "lastIndex" | "checksumAt"> | undefined;
+}
+
 export class SupersededReport {
-  readonly #parts: NodeEdges;
+  readonly #deps: SupersededReportDependencies;
   /** Up to there the child has what this log has; null: not known, or it differs before. */
   #sharedTo: LogIndex | null = null;
   #isCompared = false;
   #askAtMs: MonotonicMs = -Infinity;
 
-  constructor(parts: NodeEdges) {
-    this.#parts = parts;
+  constructor(deps: SupersededReportDependencies) {
+    this.#deps = deps;
   }
 
   /** Call about ten times a second. */
   facts({ clusterId }: Child): readonly Fact[] {
-    const { options, directory, peers } = this.#parts;
+    const { options, directory } = this.#deps;
     if (!this.#isCompared) this.#ask(clusterId);
-    const lastIndex = peers.membership?.log.lastIndex ?? 0;
+    const lastIndex = this.#deps.log()?.lastIndex ?? 0;
     const shared = this.#sharedTo;
     const entries = shared === null ? null : lastIndex - shared;
     const { id, dataDir } = options;
@@ -41,8 +56,8 @@ export class SupersededReport {
   /** The same chain at an index means the same entries up to there. A log that ends earlier than
    *  the other one proves nothing by that. */
   #ask(clusterId: Child["clusterId"]): void {
-    const { endpoint, peers, outgoing, clock } = this.#parts;
-    const log = peers.membership?.log;
+    const { endpoint, outgoing, clock } = this.#deps;
+    const log = this.#deps.log();
     const nowMs = clock.monotonicMs();
     if (log === undefined || nowMs < this.#askAtMs) return;
     for (const connection of endpoint.nodes()) {

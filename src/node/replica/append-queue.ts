@@ -23,6 +23,7 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
 import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
 import {
   checkPayloads,
@@ -34,10 +35,15 @@ import {
   type RecordHeader,
 } from "../../protocol/record.ts";
 import type { AppendRequest, Response } from "../../protocol/requests.ts";
+import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 import { type Respond, rejection } from "../responses.ts";
+import type { LoopScheduler } from "../scheduler.ts";
+import type { ClusterClock } from "./cluster-clock.ts";
+import type { DiskQuorum } from "./disk-quorum.ts";
 import { type Held, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
-import type { MemberParts } from "./replica.ts";
+import type { Reads } from "./reads.ts";
 
 /** Records whose requesters wait for an answer. */
 export const WAITERS_MAX = 262_144;
@@ -58,8 +64,6 @@ const CALM_BYTES_MAX = 524_288;
 /** Read of the log at once to find a record in it. */
 const PIECE_BYTES = 32_768;
 
-type Parts = Pick<MemberParts, "core" | "log" | "reads" | "machines" | "clock" | "turns">;
-
 /** A record in this leader's log that is not known to be committed. */
 interface Waiter extends Pick<RecordHeader, "firstIndex" | "lastIndex" | "term" | "timeMs"> {
   readonly requesters: {
@@ -77,8 +81,35 @@ type Decision = "append" | "duplicate" | "hold" | Response;
 
 const UNDECIDED = "the leader is still waiting for an earlier entry to be committed";
 
+/** The dependencies of `AppendQueue`. */
+export interface AppendQueueDependencies {
+  readonly core: Pick<
+    Core,
+    "commitIndex" | "uncommittedBytes" | "termAt" | "propose" | "persistedOn"
+  >;
+  readonly log: Pick<
+    LogStore,
+    | "baseIndex"
+    | "lastIndex"
+    | "unflushedBytes"
+    | "acceptsEntries"
+    | "summary"
+    | "names"
+    | "session"
+    | "lastUserIndexAt"
+    | "appendNew"
+    | "read"
+    | "isReadPending"
+  >;
+  readonly reads: Pick<Reads, "offer">;
+  readonly diskQuorum: Pick<DiskQuorum, "isFull">;
+  readonly clusterClock: Pick<ClusterClock, "timeMs">;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Pick<LoopScheduler, "schedule">;
+}
+
 export class AppendQueue {
-  readonly #parts: Parts;
+  readonly #deps: AppendQueueDependencies;
   /** Sorted by index; those before #waitersFrom have been answered. */
   #waiters: Waiter[] = [];
   #waitersFrom = 0;
@@ -87,8 +118,8 @@ export class AppendQueue {
   /** From the log to the disks of a majority, ms. */
   readonly took = new Histogram(LATENCY_BOUNDS_MS);
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: AppendQueueDependencies) {
+    this.#deps = deps;
   }
 
   /** Takes one request of a client; call only on the leader. It is answered once, now or later. */
@@ -110,7 +141,7 @@ export class AppendQueue {
       const waiter = this.#waiters[this.#waitersFrom]!;
       if (commitIndex < waiter.lastIndex) break;
       const { firstIndex, term, sinceMs } = waiter;
-      const found = this.#parts.core.termAt(firstIndex);
+      const found = this.#deps.core.termAt(firstIndex);
       assert(found === term, () => `a leader's entry ${firstIndex} of term ${term}, not ${found}`);
       this.#waitersFrom++;
       if (sinceMs !== undefined) this.took.add(nowMs - sinceMs);
@@ -123,9 +154,9 @@ export class AppendQueue {
    *  in every turn. Returns whether any entered. */
   release(nowMs: MonotonicMs): boolean {
     if (this.#held.count === 0) return false;
-    const { lastIndex } = this.#parts.log;
+    const { lastIndex } = this.#deps.log;
     for (const clientId of this.#held.comparing()) this.#releaseHeld(clientId, nowMs);
-    return this.#parts.log.lastIndex > lastIndex;
+    return this.#deps.log.lastIndex > lastIndex;
   }
 
   /** This node no longer leads. What was held was never appended; what was appended may still
@@ -160,7 +191,7 @@ export class AppendQueue {
   }
 
   get #pendingBytes(): number {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     return Math.max(core.uncommittedBytes, log.unflushedBytes);
   }
 
@@ -192,11 +223,11 @@ export class AppendQueue {
 
   /** Whether this node still leads, in a round sent from now on. */
   #askMembers(held: Held): void {
-    const { reads, clock, turns } = this.#parts;
+    const { reads, clock, scheduler } = this.#deps;
     const answer = (response: Response): void => {
       const index = response.type === "readIndex" ? response.index : null;
       this.#confirmed(held, index, clock.monotonicMs());
-      turns.schedule();
+      scheduler.schedule();
     };
     reads.offer(null, answer, clock.monotonicMs());
   }
@@ -216,7 +247,7 @@ export class AppendQueue {
   /** The rules of a session, in the order that matters: a duplicate is recognised before anything
    *  refuses it. `readIndex`: see Held. `isOver`: it has waited for long enough. */
   #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
-    const { core, log, machines } = this.#parts;
+    const { core, log, diskQuorum } = this.#deps;
     const row = log.session(request.clientId);
     const sequence = checkSequence(request, row, log.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
@@ -234,7 +265,7 @@ export class AppendQueue {
       );
     }
     if (sequence === "early") return "hold";
-    if (!log.acceptsEntries || machines.isShort()) return rejection("disk full");
+    if (!log.acceptsEntries || diskQuorum.isFull()) return rejection("disk full");
     // A majority may be faster than this node's own disk, for long.
     const isBusy = log.unflushedBytes > UNFLUSHED_BYTES_MAX || this.#waiters.length >= WAITERS_MAX;
     if (isBusy || buggify("busy append")) return rejection("busy");
@@ -248,7 +279,7 @@ export class AppendQueue {
   /** Goes by the end of the log, but refuses only for what is committed: a release may be lost with
    *  its leader, and then a late copy of the entry would enter after all. */
   #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     if (log.names.isHeld(lock)) return "append";
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
     if (!isKnown || log.names.isHeld(lock, core.commitIndex)) return "hold";
@@ -259,7 +290,7 @@ export class AppendQueue {
   /** Compares with the last user entry in the log, but refuses only on a committed one, and only
    *  after a round: a leader that was deposed unawares does not know of what came since. */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const last = log.summary.lastClientIndex;
     if (last === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
@@ -272,7 +303,7 @@ export class AppendQueue {
 
   /** The record is made once, here: the payloads are copied into it and never again. */
   #append(request: AppendRequest, answer: Respond, nowMs: MonotonicMs): boolean {
-    const { core, log, machines } = this.#parts;
+    const { core, log, clusterClock } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
@@ -280,7 +311,7 @@ export class AppendQueue {
       return false;
     }
     const { firstIndex, term } = proposed;
-    const timeMs = machines.timeMs();
+    const timeMs = clusterClock.timeMs();
     const kind = RECORD_KIND.user;
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
     const previous = this.#waiters.at(-1);
@@ -302,7 +333,7 @@ export class AppendQueue {
 
   /** Answers with the place of the original: at once if it is committed, else when it is. */
   #duplicate(request: AppendRequest, answer: Respond): void {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const head = this.#find(request);
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
     const isHeld = head !== undefined && this.#isIn(head, offset, request);
@@ -339,7 +370,7 @@ export class AppendQueue {
    *  passed over, for a record that is no longer in memory is slow to read. */
   #find(request: AppendRequest): RecordHeader | undefined {
     const lastWanted = request.firstSequence + request.count - 1;
-    const row = this.#parts.log.session(request.clientId);
+    const row = this.#deps.log.session(request.clientId);
     let index = row === undefined ? 0 : row.lastIndex - (row.lastSequence - lastWanted);
     let piece: readonly RecordHeader[] = [];
     for (let pieces = 0, records = 0; index > 0;) {
@@ -365,7 +396,7 @@ export class AppendQueue {
   /** The heads of a piece of the log, `entries` long at most, that ends with the record that
    *  contains `index`. Empty: it cannot be read. */
   #recordsTo(index: LogIndex, entries: number): readonly RecordHeader[] {
-    const { log } = this.#parts;
+    const { log } = this.#deps;
     for (let before = entries - 1; ;) {
       const from = Math.max(index - before, log.baseIndex + 1);
       const read = log.read(from, PIECE_BYTES);
@@ -379,7 +410,7 @@ export class AppendQueue {
 
   /** Whether the payloads of that record from `offset` on are those of the request. */
   #isIn(head: RecordHeader, offset: number, { count, payloads }: AppendRequest): boolean {
-    const read = this.#parts.log.read(head.firstIndex, 0);
+    const read = this.#deps.log.read(head.firstIndex, 0);
     const all = read === null ? null : payloadsOf(read.bytes, 0);
     const held = all?.slice(offset, offset + count) ?? [];
     // One set of payloads has one encoding. A large one comes again under load: byte by byte in
@@ -414,14 +445,14 @@ export class AppendQueue {
   }
 
   #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
-    const expected = (this.#parts.log.session(request.clientId)?.lastSequence ?? 0) + 1;
+    const expected = (this.#deps.log.session(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
     answer(isGap ? rejection("expected", "", expected) : rejection("busy", UNDECIDED));
   }
 
   #appended(record: Waiter): void {
     const { firstIndex, lastIndex, term, timeMs, requesters } = record;
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     const { commitIndex } = core;
     const holders = core.persistedOn(lastIndex);
     const type = "appended" as const;

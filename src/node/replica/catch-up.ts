@@ -20,9 +20,9 @@ const CATCH_UP_BYTES_PER_MS = 65_536;
 const CATCH_UP_DATAGRAMS_PER_MS = 24;
 
 /** The pace for a peer that is sent datagrams of so many bytes. */
-export function catchUpBytesPerMs(datagramBytesMax: number): number {
+export function catchUpBytesPerMs(maxDatagramBytes: number): number {
   if (buggify("slow catch-up")) return 100;
-  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * datagramBytesMax);
+  return Math.min(CATCH_UP_BYTES_PER_MS, CATCH_UP_DATAGRAMS_PER_MS * maxDatagramBytes);
 }
 
 /** After so much another turn goes on. */

@@ -12,6 +12,7 @@
 import { groupBy } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
 import {
   isHeldBy,
   type LeaseRequest,
@@ -23,9 +24,13 @@ import {
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/requests.ts";
+import type { Core } from "../../raft/core.ts";
+import type { RaftTimings } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { DataDirectory } from "../data-directory.ts";
 import type { Respond } from "../responses.ts";
-import type { MemberParts } from "./replica.ts";
-import { type Pending, refusal } from "./retention.ts";
+import { type Pending, refusal, type AppendInternal } from "./internal-entries.ts";
+import type { Reads } from "./reads.ts";
 
 /** A lock outlasts the election of another leader if its period has so many election timeouts:
  *  half of it has to. */
@@ -42,11 +47,6 @@ const TOO_MANY_NAMES = "the cluster already has the maximum number of locks and 
 const PREDECESSOR_MAY_HOLD =
   "this cluster was restored or recovered less than one TTL ago, and a client of the old cluster may still hold the lock";
 
-type Parts = Pick<
-  MemberParts,
-  "options" | "core" | "log" | "reads" | "clock" | "append" | "directory"
->;
-
 /** Whoever wants what that token has. */
 interface Waiting {
   readonly name: string;
@@ -55,9 +55,20 @@ interface Waiting {
   readonly answer: Respond;
 }
 
+/** The dependencies of `Names`. */
+export interface NamesDependencies {
+  readonly timings: Pick<RaftTimings, "electionMaxMs">;
+  readonly core: Pick<Core, "commitIndex">;
+  readonly log: Pick<LogStore, "lastIndex" | "acceptsEntries" | "names">;
+  readonly reads: Pick<Reads, "offer">;
+  readonly directory: Pick<DataDirectory, "identity">;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly append: AppendInternal;
+}
+
 /** All of it is for the leader to ask. */
 export class Names {
-  readonly #parts: Parts;
+  readonly #deps: NamesDependencies;
   #leadsSinceMs: MonotonicMs = 0;
   /** When a token was given out by this leader, or its holder asked last. */
   #heardMs = new Map<LogIndex, MonotonicMs>();
@@ -66,8 +77,8 @@ export class Names {
   /** Releases that are not committed yet: then those who wait are answered. */
   #releases: LogIndex[] = [];
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: NamesDependencies) {
+    this.#deps = deps;
   }
 
   /** This node leads since now; null: no more. */
@@ -95,9 +106,9 @@ export class Names {
     const pending = ask.type === "get" ? null : this.#change(ask, nowMs);
     if (pending !== null) return pending;
     const token = "token" in ask ? ask.token : 0;
-    if (ask.name !== null && this.#parts.log.names.isHeld({ name: ask.name, token }))
+    if (ask.name !== null && this.#deps.log.names.isHeld({ name: ask.name, token }))
       this.#heardMs.set(token, nowMs);
-    this.#parts.reads.offer(
+    this.#deps.reads.offer(
       null,
       (response) => {
         const said = response.type === "readIndex" ? this.#rows(ask.name, token) : response;
@@ -109,14 +120,14 @@ export class Names {
   }
 
   nextDeadlineMs(): MonotonicMs {
-    return (this.#releases[0] ?? Infinity) <= this.#parts.core.commitIndex ? 0 : this.#lookAtMs;
+    return (this.#releases[0] ?? Infinity) <= this.#deps.core.commitIndex ? 0 : this.#lookAtMs;
   }
 
   /** Takes back what its holder has not asked for in time. Call at nextDeadlineMs. */
   look(nowMs: MonotonicMs): void {
     const heardMs = new Map<LogIndex, MonotonicMs>();
     this.#lookAtMs = Infinity;
-    for (const { name, kind, holder, ttlMs, token } of [...this.#parts.log.names.active]) {
+    for (const { name, kind, holder, ttlMs, token } of [...this.#deps.log.names.active]) {
       if (holder === null) continue;
       const lastMs = this.#heardAtMs(token);
       heardMs.set(token, lastMs);
@@ -126,7 +137,7 @@ export class Names {
       this.#lookAtMs = Math.min(this.#lookAtMs, overMs > nowMs ? overMs : nowMs + AGAIN_MS);
     }
     this.#heardMs = heardMs;
-    const { commitIndex } = this.#parts.core;
+    const { commitIndex } = this.#deps.core;
     this.#releases = this.#releases.filter((index) => index > commitIndex);
     this.#answerWaiting(nowMs);
   }
@@ -151,14 +162,14 @@ export class Names {
   }
 
   #committed(name: string): Lease | undefined {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     return log.names.get(name, core.commitIndex);
   }
 
   /** Null: it would change nothing, such as a copy of what was done. */
   #change(asked: LeaseChange, nowMs: MonotonicMs): Pending | null {
-    const { options, log, clock, append } = this.#parts;
-    const change = outlasting(asked, options.timings.electionMaxMs);
+    const { timings, log, clock, append } = this.#deps;
+    const change = outlasting(asked, timings.electionMaxMs);
     const row = log.names.get(change.name);
     if (change.type === "offset" && change.offset > log.lastIndex) {
       const text = `the consumer cannot continue at index ${change.offset + 1}, because the log ends at index ${log.lastIndex}; choose an index of at most ${log.lastIndex + 1}`;
@@ -192,7 +203,7 @@ export class Names {
    * long as theirs. If its command is still running, only its exit code is lost.
    */
   #endLongestSilentJob(nowMs: MonotonicMs): void {
-    const jobs = [...this.#parts.log.names.active].filter(({ kind }) => kind === "once");
+    const jobs = [...this.#deps.log.names.active].filter(({ kind }) => kind === "once");
     const { name, token } = jobs.reduce((a, b) => {
       const order = this.#heardAtMs(a.token) - this.#heardAtMs(b.token) || a.token - b.token;
       return order < 0 ? a : b;
@@ -209,15 +220,15 @@ export class Names {
    * value bounds the delay if the clock is behind.
    */
   #mayBeHeldInPredecessor({ kind, ttlMs }: Extract<LeaseChange, { type: "acquire" }>): boolean {
-    const { founding, foundedMs } = this.#parts.directory.identity;
+    const { founding, foundedMs } = this.#deps.directory.identity;
     if (kind === "once" || (founding?.parent ?? null) === null || foundedMs === null) return false;
-    return Math.abs(this.#parts.clock.wallMs() - foundedMs) < ttlMs;
+    return Math.abs(this.#deps.clock.wallMs() - foundedMs) < ttlMs;
   }
 
   /** As they are committed. Null while the asker's release is in the log and not committed: it may
    *  be lost with this leader. */
   #rows(name: string | null, token: LogIndex): Response | null {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     if (name === null) {
       const waiting = groupBy(this.#waiting, (one) => one.token);
       return this.#told(log.names.snapshotAt(core.commitIndex).rows, waiting);
@@ -231,7 +242,7 @@ export class Names {
     rows: readonly (Lease | undefined)[],
     waiting: ReadonlyMap<LogIndex, readonly Waiting[]> = new Map(),
   ): Response {
-    const { core, clock } = this.#parts;
+    const { core, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
     const told = rows.flatMap((row) => {
       if (row === undefined) return [];

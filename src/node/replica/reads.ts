@@ -12,10 +12,12 @@ import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
 import type { ReadRequest, Response } from "../../protocol/requests.ts";
+import type { Core } from "../../raft/core.ts";
+import type { LogStore } from "../../storage/log/store.ts";
 import type { LogRead } from "../../storage/types.ts";
-import type { ResponseHandler } from "../outgoing-requests.ts";
+import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
+import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
-import type { MemberParts } from "./replica.ts";
 
 /** Reads waiting at once; more are refused as "busy". */
 const READS_MAX = 10_000;
@@ -47,18 +49,24 @@ interface Waiting {
   pollUntilMs: MonotonicMs;
 }
 
-type Parts = Pick<MemberParts, "core" | "log" | "peers" | "outgoing">;
+/** The dependencies of `Reads`. */
+export interface ReadsDependencies {
+  readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
+  readonly log: Pick<LogStore, "firstEntry" | "read" | "isReadPending" | "encodeSessions">;
+  readonly peers: Pick<Peers, "leaderConnection">;
+  readonly outgoing: Pick<OutgoingRequests, "send">;
+}
 
 export class Reads {
   /** When this node last heard from a leader of its term; null: never in this process. */
   leaderHeardMs: MonotonicMs | null = null;
-  readonly #parts: Parts;
+  readonly #deps: ReadsDependencies;
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 1;
   #turnBytes = 0;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: ReadsDependencies) {
+    this.#deps = deps;
   }
 
   /** Call at the beginning of every turn. */
@@ -71,7 +79,7 @@ export class Reads {
   offer(request: ReadRequest | null, answer: Respond, nowMs: MonotonicMs): void {
     if (this.#waiting.size >= READS_MAX || buggify("busy read"))
       return answer(rejection("busy", "the node has too many pending reads"));
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     const id = this.#nextId++;
     const waiting: Waiting = {
       answer,
@@ -108,7 +116,7 @@ export class Reads {
     const respond: Respond = (response) =>
       answer(
         response.type === "records"
-          ? { type: "sessions", rows: this.#parts.log.encodeSessions() }
+          ? { type: "sessions", rows: this.#deps.log.encodeSessions() }
           : response,
       );
     const from = Number.MAX_SAFE_INTEGER;
@@ -118,7 +126,7 @@ export class Reads {
 
   /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
   #payloads(indexes: readonly LogIndex[], first: Uint8Array): (Uint8Array | null)[] {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const payloads = userPayloadsAt(first, indexes);
     while (payloads.length < indexes.length && this.#turnBytes < TURN_BYTES_MAX) {
       const index = indexes[payloads.length]!;
@@ -142,7 +150,7 @@ export class Reads {
   }
 
   #askIndex(id: number, request: ReadRequest | null, nowMs: MonotonicMs): boolean {
-    const { core, peers, outgoing } = this.#parts;
+    const { core, peers, outgoing } = this.#deps;
     if (core.role === "leader") return core.readIndex(id, nowMs);
     const leader = peers.leaderConnection();
     if (request === null || leader === undefined) return false;
@@ -178,7 +186,7 @@ export class Reads {
 
   nextDeadlineMs(): MonotonicMs {
     let deadlineMs = Infinity;
-    const { commitIndex } = this.#parts.core;
+    const { commitIndex } = this.#deps.core;
     for (const { index, giveUpMs, pollUntilMs } of this.#waiting.values()) {
       const behind = index === null || index > commitIndex;
       deadlineMs = Math.min(deadlineMs, behind ? Math.max(giveUpMs, pollUntilMs) : pollUntilMs);
@@ -187,7 +195,7 @@ export class Reads {
   }
 
   #settle(id: number, waiting: Waiting, nowMs: MonotonicMs): void {
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     const index = waiting.index ?? Infinity;
     if (core.commitIndex < index) {
       if (nowMs < Math.max(waiting.giveUpMs, waiting.pollUntilMs)) return;
@@ -219,7 +227,7 @@ export class Reads {
 
   /** Null: the log still looks for them. */
   #records({ from, bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
     if (from < log.firstEntry) return rejection("trimmed", "", log.firstEntry);
     const empty = from > commitIndex;
@@ -247,7 +255,7 @@ export class Reads {
 
   /** Since this node last heard from a leader, ms; 0 on the leader; null: never. */
   #staleMs(nowMs: MonotonicMs): number | null {
-    if (this.#parts.core.role === "leader") return 0;
+    if (this.#deps.core.role === "leader") return 0;
     return this.leaderHeardMs === null ? null : nowMs - this.leaderHeardMs;
   }
 }

@@ -3,9 +3,10 @@
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
+import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
-import { MAINTENANCE_SLACK_MS } from "../../os/clock.ts";
+import { MAINTENANCE_SLACK_MS, type Clock, type Entropy } from "../../os/clock.ts";
 import { CURRENT_FORMAT, versionToFormat } from "../../protocol/format.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { LeaseRequest } from "../../protocol/leases.ts";
@@ -30,40 +31,38 @@ import type {
   Ready,
   SendAction,
 } from "../../raft/ready.ts";
-import type { MembershipChange } from "../../raft/types.ts";
+import type { MembershipChange, RaftTimings } from "../../raft/types.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
+import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
 import { heirOf } from "../bootstrap/successors.ts";
+import type { DataDirectory } from "../data-directory.ts";
+import type { Emit } from "../events.ts";
 import { noteSeen } from "../log-positions.ts";
+import type { OutgoingRequests } from "../outgoing-requests.ts";
+import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
-import { type NodeMetrics, DEFAULT_LIMITS, type NodeEdges } from "../types.ts";
+import type { LoopScheduler } from "../scheduler.ts";
+import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { catchUpBytesPerMs, isOld } from "./catch-up.ts";
+import { ClusterClock } from "./cluster-clock.ts";
+import { DiskQuorum } from "./disk-quorum.ts";
 import { DivergenceCheck } from "./divergence-check.ts";
 import { raftProblem } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
+import type { Pending } from "./internal-entries.ts";
 import { STUCK_TIMEOUTS, LeadershipTransfer } from "./leadership-transfer.ts";
 import { Names } from "./leases.ts";
-import { Machines } from "./member-resources.ts";
 import { Reads } from "./reads.ts";
 import { Repair } from "./repair.ts";
 import { Replication } from "./replication.ts";
-import { Keeping, type Pending } from "./retention.ts";
+import { Keeping } from "./retention.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { assertTermHeld } from "./term-check.ts";
-
-/** What a member consists of, each part given some of those before it. */
-export interface MemberParts extends NodeEdges {
-  readonly core: Core;
-  readonly log: LogStore;
-  /** Puts a record of the cluster itself into the log: its index; null: not now. */
-  readonly append: (kind: RecordKind, payload: Uint8Array) => LogIndex | null;
-  readonly reads: Reads;
-  readonly machines: Machines;
-}
 
 /** How much a member holds in memory, for whoever looks on, such as a simulation. */
 export interface ReplicaSizes {
@@ -79,6 +78,24 @@ export interface ReplicaSizes {
   readonly datagramsOut: number;
 }
 
+/** The dependencies of `Replica`. */
+export interface ReplicaDependencies {
+  readonly self: NodeIdentity;
+  readonly timings: RaftTimings;
+  readonly clock: Clock;
+  readonly entropy: Entropy;
+  readonly endpoint: Pick<Endpoint, "send" | "nodeConnection" | "connections" | "counters">;
+  /** The number of bytes that a peer may have in flight to this node. */
+  readonly receiveWindowBytes: number;
+  /** Returns the size limit for a datagram to the given address, in bytes. */
+  readonly maxDatagramBytes: (address: Address) => number;
+  readonly peers: Pick<Peers, "connectionTo" | "leaderConnection" | "lastSeen">;
+  readonly outgoing: Pick<OutgoingRequests, "send">;
+  readonly directory: Pick<DataDirectory, "identity" | "roomBytes">;
+  readonly scheduler: Pick<LoopScheduler, "schedule">;
+  readonly emit: Emit;
+}
+
 export class Replica {
   readonly core: Core;
   readonly log: LogStore;
@@ -88,9 +105,10 @@ export class Replica {
   /** The highest index that a leader is known to have committed. It exceeds this node's commit
    *  index while the node catches up. */
   leaderCommitIndex: LogIndex = 0;
-  readonly #parts: NodeEdges;
+  readonly #deps: ReplicaDependencies;
   readonly #store: OpenedStore;
-  readonly #machines: Machines;
+  readonly #diskQuorum: DiskQuorum;
+  readonly #clusterClock: ClusterClock;
   readonly #keeping: Keeping;
   readonly #names: Names;
   /** Whoever waits for a record of the cluster itself to be committed. */
@@ -118,11 +136,11 @@ export class Replica {
   /** A leader that has sent what this node cannot go on with, and until when it is not heeded. */
   #unheeded: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
-  constructor(parts: NodeEdges, store: OpenedStore) {
-    const { self, clock, entropy, receiveWindowBytes } = parts;
-    const { timings } = parts.options;
+  constructor(deps: ReplicaDependencies, store: OpenedStore) {
+    const { self, clock, entropy, timings, receiveWindowBytes } = deps;
+    const { endpoint, maxDatagramBytes, peers, outgoing, directory, scheduler } = deps;
     const { log } = store;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
     this.#handOver = new LeadershipTransfer(self.id, timings.electionMaxMs);
@@ -146,14 +164,26 @@ export class Replica {
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
       nowMs: clock.monotonicMs(),
     });
-    const given = { ...parts, core: this.core, log, append: this.appendOwn.bind(this) };
-    this.#replication = new Replication(given);
-    this.reads = new Reads(given);
-    this.#machines = new Machines(given);
-    const made = { ...given, reads: this.reads, machines: this.#machines };
-    this.appends = new AppendQueue(made);
-    this.#keeping = new Keeping(made);
-    this.#names = new Names(made);
+    const { core } = this;
+    const append = this.appendOwn.bind(this);
+    const reads = new Reads({ core, log, peers, outgoing });
+    const diskQuorum = new DiskQuorum({ self, core, log, directory });
+    const clusterClock = new ClusterClock({ self, clock, core, log });
+    this.reads = reads;
+    this.#diskQuorum = diskQuorum;
+    this.#clusterClock = clusterClock;
+    this.#replication = new Replication({ core, log, endpoint, maxDatagramBytes });
+    this.appends = new AppendQueue({
+      core,
+      log,
+      reads,
+      diskQuorum,
+      clusterClock,
+      clock,
+      scheduler,
+    });
+    this.#keeping = new Keeping({ core, log, clusterClock, append });
+    this.#names = new Names({ timings, core, log, reads, directory, clock, append });
     this.#repair = new Repair(log);
     this.scrub = new Scrubber(log, clock);
     this.#chainCheck = new DivergenceCheck(this.core, log);
@@ -161,7 +191,7 @@ export class Replica {
   }
 
   get sizes(): ReplicaSizes {
-    const { endpoint } = this.#parts;
+    const { endpoint } = this.#deps;
     const { datagramsOut } = endpoint.counters;
     const connections = endpoint.connections().length;
     return { ...this.appends.sizes, ...this.log.sizes, connections, datagramsOut };
@@ -191,10 +221,10 @@ export class Replica {
   met(connection: Connection, isNew: boolean, nowMs: MonotonicMs): void {
     const { remote } = connection;
     if (remote.kind !== "node") return;
-    this.#parts.endpoint.send(connection, this.#machines.own());
+    this.#deps.endpoint.send(connection, this.#resourceReport());
     if (isNew) this.core.reportPeerRestarted(remote.identity, nowMs);
     const { id, receiveWindowBytes } = remote.hello;
-    const bytesPerMs = catchUpBytesPerMs(this.#parts.datagramBytesMax(remote.address));
+    const bytesPerMs = catchUpBytesPerMs(this.#deps.maxDatagramBytes(remote.address));
     this.core.setPeerLimits(id, receiveWindowBytes, bytesPerMs);
   }
 
@@ -246,13 +276,14 @@ export class Replica {
         return;
       case "repairRequest": {
         const supply = this.#repair.supply(frame);
-        if (supply !== null) this.#parts.endpoint.send(from, supply);
+        if (supply !== null) this.#deps.endpoint.send(from, supply);
         return;
       }
       case "trimNotice":
         return this.#chainCheck.letGo(frame.firstEntry);
       case "resourceReport":
-        return this.#machines.heard(peer.incarnation, frame, nowMs);
+        this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
+        return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairResponse":
         return this.#repair.take(frame, (from, to) => {
           this.#repairedEntries += this.#countEntries(from, to);
@@ -268,7 +299,7 @@ export class Replica {
     const { message } = frame;
     const problem = raftProblem(frame, this.log);
     if (problem !== null) return this.#dropped(peer.id, "a Raft message", problem);
-    noteSeen(this.#parts.peers.lastSeen, peer, message);
+    noteSeen(this.#deps.peers.lastSeen, peer, message);
     const isLeaders = LEADERS_OWN.has(message.type);
     if (isLeaders && peer.id === this.#unheeded.id && nowMs < this.#unheeded.untilMs) return;
     // The trim that caused a snapshot is itself a committed entry after that snapshot.
@@ -278,7 +309,7 @@ export class Replica {
       const damage = this.#replication.takeAppend(peer, frame, message, nowMs);
       if (damage !== null) {
         // A majority that cannot take it elects another one meanwhile.
-        const { electionMaxMs } = this.#parts.options.timings;
+        const { electionMaxMs } = this.#deps.timings;
         this.#unheeded = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
         return this.#dropped(peer.id, "an AppendEntries request", damage);
       }
@@ -301,7 +332,7 @@ export class Replica {
 
   #dropped(from: NodeId, what: string, reason: string): void {
     const text = `rejected ${what} from node ${from} because it is invalid: ${reason}`;
-    this.#parts.emit({ type: "note", topic: "message rejected", text });
+    this.#deps.emit({ type: "note", topic: "message rejected", text });
   }
 
   // ------------------------------------------------------------------------------------------
@@ -325,7 +356,7 @@ export class Replica {
       !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("yield");
     this.#handOver.maybeTransfer(
       this.core,
-      shouldTransfer ? this.#machines.withRoom(nowMs) : null,
+      shouldTransfer ? this.#diskQuorum.votersWithSpace(nowMs) : null,
       nowMs,
     );
     if (nowMs >= this.#secondMs) this.#everySecond(nowMs);
@@ -335,15 +366,22 @@ export class Replica {
    *  not kept any more, and compares its log with those of its followers. */
   #everySecond(nowMs: MonotonicMs): void {
     this.#secondMs = nowMs + SECOND_MS;
-    this.#machines.look(nowMs);
+    this.#clusterClock.update(nowMs);
+    this.#diskQuorum.update(nowMs);
     this.#store.hardStates.scrub();
     for (const { id } of this.core.configuration.members)
-      this.#send(this.#connectionTo(id), this.#machines.own());
+      this.#send(this.#connectionTo(id), this.#resourceReport());
     if (this.core.role !== "leader") return;
     this.#stallWatch.sample(nowMs);
     this.#maybeRaiseFormat(nowMs);
     this.#applyRetention(nowMs);
     for (const { to, frame } of this.#chainCheck.due()) this.#send(this.#connectionTo(to), frame);
+  }
+
+  /** Returns the frame that reports this node's wall clock and disk limit to another member. */
+  #resourceReport(): Frame {
+    const fullAtBytes = this.#diskQuorum.localLimitBytes();
+    return { type: "resourceReport", wallMs: this.#deps.clock.wallMs(), fullAtBytes };
   }
 
   /** Trims the log if the retention policy requires it, and reports the trim once it is
@@ -354,7 +392,7 @@ export class Replica {
     const { index, firstEntry } = this.log.summary.trim;
     if (index === before) return;
     this.#answerWhenTrue({ index, response: { type: "kept", firstEntry } }, ({ type }) => {
-      if (type === "kept") this.#parts.emit({ type: "trimmed", firstIndex: firstEntry });
+      if (type === "kept") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
     });
   }
 
@@ -362,7 +400,7 @@ export class Replica {
    *  each can go back to the release before. */
   #maybeRaiseFormat(nowMs: MonotonicMs): void {
     if (this.log.summary.format >= CURRENT_FORMAT) return;
-    const { self, peers } = this.#parts;
+    const { self, peers } = this.#deps;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
       const met = peers.connectionTo(id, incarnation);
       if (met?.remote.kind !== "node" || nowMs - met.lastContactMs > SECOND_MS)
@@ -375,7 +413,7 @@ export class Replica {
   /** Counts the entries in an inclusive range, without the index gaps of restores and recoveries. A
    *  range that only covers a gap counts as the one record that spans it. */
   #countEntries(from: LogIndex, to: LogIndex): number {
-    const parent = this.#parts.directory.identity.founding?.parent ?? null;
+    const parent = this.#deps.directory.identity.founding?.parent ?? null;
     return Math.max(1, countEntriesBetween(parent, from - 1, to));
   }
 
@@ -420,7 +458,7 @@ export class Replica {
     return {
       writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
       diverged: core.isDiverged,
-      superseded: heirOf(this.#parts.directory.identity.children) !== undefined,
+      superseded: heirOf(this.#deps.directory.identity.children) !== undefined,
       corrupt: log.corruptRanges.length > 0,
       corruptHeader: log.headerScrubber.corrupt.length > 0,
       intactFrom: log.intactFrom,
@@ -430,10 +468,10 @@ export class Replica {
 
   /** Term and vote start towards the disk. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
-    const { clock, turns } = this.#parts;
+    const { clock, scheduler } = this.#deps;
     this.#store.hardStates.write(hardState, () => {
       this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
-      turns.schedule();
+      scheduler.schedule();
     });
   }
 
@@ -512,12 +550,12 @@ export class Replica {
    *  already waits for more (GroupCommit). */
   writeRecords(nowMs: MonotonicMs): void {
     if (this.#groupCommit.goesOn(this.core, this.log, nowMs)) return;
-    const { clock, turns } = this.#parts;
+    const { clock, scheduler } = this.#deps;
     this.log.flush(
       () => this.core.reportLogWriteStarted(),
       (writeId) => {
         this.core.reportLogWriteDone(writeId, clock.monotonicMs());
-        turns.schedule();
+        scheduler.schedule();
       },
     );
   }
@@ -537,7 +575,7 @@ export class Replica {
   // ------------------------------------------------------------------------------------------
 
   #send(to: Connection | undefined, frame: Frame): void {
-    if (to !== undefined) this.#parts.endpoint.send(to, frame);
+    if (to !== undefined) this.#deps.endpoint.send(to, frame);
   }
 
   #fulfil(order: SendAction, nowMs: MonotonicMs): number {
@@ -556,7 +594,7 @@ export class Replica {
   #appendOwn(kind: RecordKind, firstIndex: LogIndex, term: Term, payload: Uint8Array): void {
     const { lastIndex, lastChecksum: lastChain } = this.log;
     assert(firstIndex === lastIndex + 1, `own record at ${firstIndex} after ${lastIndex}`);
-    const timeMs = this.#machines.timeMs();
+    const timeMs = this.#clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChain));
   }
@@ -573,7 +611,7 @@ export class Replica {
     const { role, commitIndex } = this.core;
     const isHeldUp = role === "leader" && (this.log.corruptRanges.at(-1)?.to ?? 0) > commitIndex;
     this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
-    if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#parts.options.timings.electionMaxMs) {
+    if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#deps.timings.electionMaxMs) {
       this.#damage = "known members";
       this.#damageTerm = this.core.term;
       this.core.reportLogCorrupt(false);
@@ -581,7 +619,7 @@ export class Replica {
     if (this.#damage !== "none") this.#noteRepaired();
     if (this.#damage === "known members") this.#maybeForgetLostEntries();
     if (nowMs < this.#repair.nextDeadlineMs()) return;
-    const { peers, endpoint } = this.#parts;
+    const { peers, endpoint } = this.#deps;
     const met = this.core.configuration.members.flatMap(
       ({ id, incarnation }) => peers.connectionTo(id, incarnation) ?? [],
     );
@@ -626,13 +664,13 @@ export class Replica {
   #connectionTo(id: NodeId): Connection | undefined {
     const named = this.core.configuration.members.find((member) => member.id === id);
     if (named === undefined) return undefined;
-    return this.#parts.peers.connectionTo(id, named.incarnation);
+    return this.#deps.peers.connectionTo(id, named.incarnation);
   }
 
   /** Who asked may not be in this node's configuration (yet): a member that was replaced while this
    *  one was away. */
   #connectionToProcess({ id, bootId }: NodeIdentity): Connection | undefined {
-    return this.#parts.endpoint.nodeConnection(id, (identity) => identity.bootId === bootId);
+    return this.#deps.endpoint.nodeConnection(id, (identity) => identity.bootId === bootId);
   }
 }
 

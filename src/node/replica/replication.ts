@@ -4,6 +4,7 @@
  *  ordered to send, a follower verifies the chain, asks the core what to keep, and keeps that. */
 
 import { buggify } from "../../base/buggify.ts";
+import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import {
@@ -16,16 +17,15 @@ import type { Core } from "../../raft/core.ts";
 import type { AppendEntries, RecordMetadata } from "../../raft/messages.ts";
 import type { SendAction } from "../../raft/ready.ts";
 import type { LogStore } from "../../storage/log/store.ts";
+import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
 import { CATCH_UP_APPEND_BYTES, isOld } from "./catch-up.ts";
-import type { MemberParts } from "./replica.ts";
 import { assertTermHeld, assertTermIs } from "./term-check.ts";
 
 /** Room in a datagram for header, tag, timestamps and the append's own fields. */
 const APPEND_OVERHEAD_BYTES = 160;
 
-type Parts = Pick<MemberParts, "core" | "log" | "endpoint" | "datagramBytesMax">;
 type RaftFrame = Extract<Frame, { type: "raft" }>;
 
 const EARLY_MAX = 4_096;
@@ -38,8 +38,17 @@ interface EarlyAppend {
   readonly lastIndex: LogIndex;
 }
 
+/** The dependencies of `Replication`. */
+export interface ReplicationDependencies {
+  readonly core: Core;
+  readonly log: LogStore;
+  readonly endpoint: Pick<Endpoint, "send">;
+  /** Returns the size limit for a datagram to the given address, in bytes. */
+  readonly maxDatagramBytes: (address: Address) => number;
+}
+
 export class Replication {
-  readonly #parts: Parts;
+  readonly #deps: ReplicationDependencies;
   /** Appends that wait for those before them, by prevIndex. The core has refused them, so the
    *  leader knows what is missing, and that these arrived. Taking one again later is what a network
    *  does that delivers twice: it needs no other proof. */
@@ -47,8 +56,8 @@ export class Replication {
   #earlyTerm: Term = 0;
   #earlyBytes = 0;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: ReplicationDependencies) {
+    this.#deps = deps;
   }
 
   /** Reads the records of one order and queues them as one frame. Reports to the core what went
@@ -59,11 +68,11 @@ export class Replication {
     connection: Connection | undefined,
     nowMs: MonotonicMs,
   ): number {
-    const { core, log, endpoint, datagramBytesMax } = this.#parts;
+    const { core, log, endpoint, maxDatagramBytes } = this.#deps;
     if (core.role !== "leader" || core.term !== order.term) return 0;
     const isBackground = isOld(order);
     const datagramBytes =
-      connection === undefined ? 0 : datagramBytesMax(connection.remote.address);
+      connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
     const appendBytes = Math.max(
       datagramBytes - APPEND_OVERHEAD_BYTES,
       isBackground ? CATCH_UP_APPEND_BYTES : 0,
@@ -102,7 +111,7 @@ export class Replication {
     message: AppendEntries,
     nowMs: MonotonicMs,
   ): string | null {
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     const taken = this.#take(from, frame, message, nowMs);
     if (typeof taken === "string") return taken;
     if (message.prevLogIndex > core.lastIndex && message.term === core.term)
@@ -119,7 +128,7 @@ export class Replication {
     message: AppendEntries,
     nowMs: MonotonicMs,
   ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const { bytes = EMPTY, prevChecksum: prevChain = 0 } = frame;
     const { prevLogIndex: prevIndex } = message;
     let heads: readonly RecordHeader[] = [];
@@ -168,7 +177,7 @@ export class Replication {
 
   /** One that joins the log as it is now, or null. */
   #next(): EarlyAppend | null {
-    const { term, lastIndex } = this.#parts.core;
+    const { term, lastIndex } = this.#deps.core;
     if (this.#early.size === 0) return null;
     if (term !== this.#earlyTerm) {
       this.#forgetEarly(term);

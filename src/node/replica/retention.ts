@@ -17,39 +17,39 @@ import {
 import type { RetentionRequest, Response } from "../../protocol/requests.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { rejection } from "../responses.ts";
+import type { ClusterClock } from "./cluster-clock.ts";
 import { ExpirySearches } from "./expiry.ts";
-import type { MemberParts } from "./replica.ts";
+import { type Pending, refusal, type AppendInternal } from "./internal-entries.ts";
 
-type Parts = Pick<MemberParts, "core" | "log" | "machines" | "append">;
-
-/** An answer, and the index that has to be committed before it is true. */
-export interface Pending {
-  readonly index: LogIndex;
-  readonly response: Response;
+/** The dependencies of `Keeping`. */
+export interface KeepingDependencies {
+  readonly core: Pick<Core, "term" | "commitIndex" | "termAt">;
+  readonly log: LogStore;
+  readonly clusterClock: Pick<ClusterClock, "agreedTimeMs" | "steadyTimeMs">;
+  readonly append: AppendInternal;
 }
 
 /** All of it is for the leader to ask. */
 export class Keeping {
-  readonly #parts: Parts;
+  readonly #deps: KeepingDependencies;
   readonly #searches: ExpirySearches;
   #stepAtMs: MonotonicMs = 0;
   /** Whether expired entries wait until the clock has been steady for long enough. */
   #isDelayed = false;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
-    this.#searches = new ExpirySearches(parts.log);
+  constructor(deps: KeepingDependencies) {
+    this.#deps = deps;
+    this.#searches = new ExpirySearches(deps.log);
   }
 
   /** An operator's wish. A copy of an earlier one is answered as that one is. */
   offer(request: RetentionRequest): Pending {
-    const { log, machines } = this.#parts;
+    const { log, clusterClock } = this.#deps;
     // Until then nobody knows which of the inherited records stay.
     if (!this.#isSettled()) return refusal("busy", UNSETTLED);
     if (request.type === "trim") return this.#offerTrim(request.firstEntry);
     const { after, rule } = request;
-    const firstEntry = this.#firstRetained(rule, machines.agreedTimeMs());
+    const firstEntry = this.#firstRetained(rule, clusterClock.agreedTimeMs());
     if (firstEntry === null)
       return refusal("busy", "the leader is still searching the log for expired entries");
     const response = { type: "kept", firstEntry } as const;
@@ -72,12 +72,12 @@ export class Keeping {
 
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
-    const { core, log, machines } = this.#parts;
+    const { core, log, clusterClock } = this.#deps;
     const { index, rule } = log.summary.retention;
     this.#isDelayed = false;
     if (!this.#isSettled() || index > core.commitIndex) return;
-    const steadyMs = machines.steadyTimeMs(nowMs, rule.ageMs ?? 0);
-    const due = this.#firstRetained(rule, machines.agreedTimeMs());
+    const steadyMs = clusterClock.steadyTimeMs(nowMs, rule.ageMs ?? 0);
+    const due = this.#firstRetained(rule, clusterClock.agreedTimeMs());
     const firstEntry = steadyMs === null ? this.#firstRetained(rule, null) : due;
     if (firstEntry === null) return;
     this.#isDelayed = due !== null && due > firstEntry;
@@ -98,20 +98,20 @@ export class Keeping {
   /** The reasons why this leader does not delete entries by age. */
   get facts(): readonly Fact[] {
     if (this.isTimeless) return [{ type: "clocks apart" }];
-    const { rule } = this.#parts.log.summary.retention;
+    const { rule } = this.#deps.log.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", rule }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
   get isTimeless(): boolean {
-    const { log, machines } = this.#parts;
-    return log.summary.retention.rule.ageMs !== null && machines.agreedTimeMs() === null;
+    const { log, clusterClock } = this.#deps;
+    return log.summary.retention.rule.ageMs !== null && clusterClock.agreedTimeMs() === null;
   }
 
   /** Returns the first index that a policy retains, or null while that is being determined. If
    *  `wallMs` is null, only the size limit applies. */
   #firstRetained(rule: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
-    const { core, log } = this.#parts;
+    const { core, log } = this.#deps;
     const bySize = Math.max(firstKept(rule, log, core, null), log.firstEntry);
     if (rule.ageMs === null || wallMs === null) return bySize;
     const boundary = firstKept(rule, log, core, wallMs);
@@ -124,7 +124,7 @@ export class Keeping {
    *  them takes a trim record and a segment that expire in turn, so an idle log would never stop
    *  writing. */
   #isWorthTrimming(firstEntry: LogIndex): boolean {
-    const expired = this.#parts.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
+    const expired = this.#deps.log.closedSegments.filter((one) => one.lastIndex < firstEntry);
     return (
       expired.some(({ firstIndex, lastClientIndex }) => lastClientIndex >= firstIndex) ||
       expired.reduce((sum, { recordBytes }) => sum + recordBytes, 0) >= INTERNAL_TRIM_BYTES_MIN
@@ -134,7 +134,7 @@ export class Keeping {
   /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
    *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
   #retainForConsumers(firstEntry: LogIndex): LogIndex {
-    const { closedSegments, names } = this.#parts.log;
+    const { closedSegments, names } = this.#deps.log;
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
     const offsetMin = Math.max(last.lastClientIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
@@ -146,7 +146,7 @@ export class Keeping {
   }
 
   #offerTrim(firstEntry: LogIndex): Pending {
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     if (firstEntry > core.commitIndex) {
       // Lowered instead, it would let go more with each copy.
       const text = `cannot trim before index ${firstEntry} because the last committed index is ${core.commitIndex}`;
@@ -156,7 +156,7 @@ export class Keeping {
   }
 
   #letGo(firstEntry: LogIndex): Pending {
-    const { log } = this.#parts;
+    const { log } = this.#deps;
     const { trim } = log.summary;
     // A restored log may begin later than any of its trim records says.
     const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
@@ -166,13 +166,13 @@ export class Keeping {
   }
 
   #append(kind: RecordKind, payload: Uint8Array, response: Response): Pending {
-    const index = this.#parts.append(kind, payload);
+    const index = this.#deps.append(kind, payload);
     return index === null ? refusal("busy") : { index, response };
   }
 
   /** Everything that this leader inherited is committed. */
   #isSettled(): boolean {
-    const { core } = this.#parts;
+    const { core } = this.#deps;
     return core.termAt(core.commitIndex) === core.term;
   }
 }
@@ -218,9 +218,4 @@ export function firstKept(
 
 function isSame(one: RetentionPolicy, other: RetentionPolicy): boolean {
   return one.bytes === other.bytes && one.ageMs === other.ageMs;
-}
-
-/** Nothing to wait for. */
-export function refusal(...why: Parameters<typeof rejection>): Pending {
-  return { index: 0, response: rejection(...why) };
 }

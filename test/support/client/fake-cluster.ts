@@ -73,7 +73,7 @@ export class FakeCluster {
     readonly hops: number;
     readonly atMs: number;
   }[] = [];
-  #queue = new AppendQueue(this.host.parts);
+  #queue = new AppendQueue(this.host.deps);
   leader: number | null = null;
   #hint: LeaderHint | null = null;
   commitMs = 2;
@@ -120,7 +120,7 @@ export class FakeCluster {
     const hint: LeaderHint = { id, term: this.host.term, address: this.node(id).address };
     this.#hint = hint;
     // A new leader's memory of its own waiters is empty.
-    this.#queue = new AppendQueue(this.host.parts);
+    this.#queue = new AppendQueue(this.host.deps);
     for (const node of this.nodes.values()) node.leader = hint;
     this.#commitSoon();
   }

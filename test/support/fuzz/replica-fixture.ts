@@ -3,19 +3,21 @@
 
 import { pack } from "../../../src/base/msgpack.ts";
 import type { NodeIdentity } from "../../../src/base/types.ts";
-import type { Discovery } from "../../../src/discovery/discovery.ts";
-import { RaftNode } from "../../../src/node/event-loop.ts";
+import { EventLoop } from "../../../src/node/event-loop.ts";
+import { MemberWatch } from "../../../src/node/member-watch.ts";
 import type { ResponseHandler } from "../../../src/node/outgoing-requests.ts";
-import type { Replica } from "../../../src/node/replica/replica.ts";
-import { DEFAULT_TIMINGS, type NodeParts } from "../../../src/node/types.ts";
-import type { Frame } from "../../../src/protocol/frames.ts";
+import type { Peers } from "../../../src/node/peers.ts";
+import { Replica, type ReplicaDependencies } from "../../../src/node/replica/replica.ts";
+import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
+import type { Frame, OutgoingFrame } from "../../../src/protocol/frames.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
-import type { Request, Response } from "../../../src/protocol/requests.ts";
+import type { Response } from "../../../src/protocol/requests.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/transport/codec.ts";
 import type { Connection } from "../../../src/transport/types.ts";
-import { FOUNDING, create, open } from "../storage/log-fixture.ts";
 import { MemoryDisk } from "../storage/fake-disk.ts";
+import { FOUNDING, create, open } from "../storage/log-fixture.ts";
+import { stub } from "../stub.ts";
 import { helloOf } from "../transport/transport-fixture.ts";
 import type { Rolls } from "./bytes.ts";
 
@@ -29,7 +31,7 @@ export interface Sent {
 /** One of the three. */
 export interface Part {
   readonly self: NodeIdentity;
-  readonly loop: RaftNode;
+  readonly loop: EventLoop;
   readonly member: Replica;
   readonly connections: ReadonlyMap<number, Connection>;
 }
@@ -90,8 +92,8 @@ export class MemberWorld {
   }
 
   deliver({ from, to, frame }: Sent): void {
-    const { loop, connections } = this.part(to);
-    loop.handleFrame(connections.get(from)!, frame, this.nowMs);
+    const { member, connections } = this.part(to);
+    member.takeFrame(connections.get(from)!, identityOf(from), frame, this.nowMs);
   }
 
   /** A client's next entry, at whoever leads. */
@@ -112,73 +114,33 @@ export class MemberWorld {
     const connections = new Map(
       IDS.filter((other) => other !== id).map((other) => [other as number, connectionTo(other)]),
     );
-    const nothing = (): void => {};
-    const endpoint = {
-      tick: nothing,
-      nextDeadlineMs: () => Infinity,
-      nodes: () => [],
-      send: (connection: Connection, frame: Frame) => this.#send(id, connection, frame),
-      nodeConnection: (peer: number) => connections.get(peer),
-      connections: () => [...connections.values()],
-      helloChanged: nothing,
-      flush: nothing,
-      flushBackground: () => false,
-    };
-    const peers = {
-      memories: new Map(),
-      lastSeen: new Map(),
-      connectionTo: (peer: number, incarnation: string) =>
-        identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
-      sightOf: (peer: number) => {
-        const connection = connections.get(peer);
-        return { connection, lastHeardMs: connection?.lastContactMs ?? null, stopped: false };
-      },
-      nameOf: (peer: number) => ({ id: peer }),
-      membership: null as Replica | null,
-      leaderConnection: (): Connection | undefined =>
-        connections.get(peers.membership?.core.leader ?? 0),
-      toDial: () => [],
-      refresh: nothing,
-      somebodyMissing: () => false,
-    };
-    const nobody = (): null => null;
-    const parts = {
-      options: { id, timings: this.#timings, verbose: false },
-      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
-      entropy: (count: number) => this.rolls.bytes(count),
+    const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
+    const deps = stub<ReplicaDependencies>({
       self,
+      timings: this.#timings,
+      clock,
+      entropy: (count) => this.rolls.bytes(count),
+      endpoint: {
+        send: (connection, frame) => this.#send(id, connection, frame),
+        nodeConnection: (peer) => connections.get(peer),
+        connections: () => [...connections.values()],
+      },
       receiveWindowBytes: 524_288,
-      datagramBytesMax: () => 1_200,
-      directory: {
-        identity: { member: true, founding: FOUNDING },
-        openStore: () => store,
-        tick: nothing,
-        roomBytes: Infinity,
+      maxDatagramBytes: () => 1_200,
+      peers: {
+        lastSeen: new Map(),
+        connectionTo: (peer, incarnation) =>
+          identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
+        leaderConnection: () => connections.get(member.core.leader ?? 0),
       },
-      endpoint,
-      turns: { ask: nothing, by: nothing, pauses: { turned: nobody } },
-      peers,
-      founding: {
-        start: nobody,
-        takeFence: nobody,
-        proceed: nobody,
-        look: () => [],
-        showConfiguration: nothing,
-      },
-      outgoing: {
-        look: nothing,
-        ask: (to: Connection, _: Request, asker: ResponseHandler) =>
-          this.#askReadIndex(id, to, asker),
-      },
-      description: { facts: [] },
-      service: { tellClients: nothing, tick: nothing },
-      ending: {},
-      facts: { look: () => [], told: [] },
-      emit: nothing,
-    };
-    const loop = new RaftNode(parts as unknown as NodeParts);
-    loop.start({ report: nothing, announce: nothing } as unknown as Discovery);
-    return { self, loop, member: loop.replica!, connections };
+      outgoing: { send: (to, _, onResponse) => this.#askReadIndex(id, to, onResponse) },
+      directory: { identity: { founding: FOUNDING }, roomBytes: Infinity },
+      scheduler: { schedule: ignore },
+      emit: ignore,
+    });
+    const member: Replica = new Replica(deps, store);
+    for (const connection of connections.values()) member.met(connection, true, this.nowMs);
+    return { self, loop: loopAround(member, deps, connections), member, connections };
   }
 
   /** At whom `from` takes for the leader. */
@@ -192,13 +154,52 @@ export class MemberWorld {
     return true;
   }
 
-  #send(from: number, connection: Connection, frame: Frame): void {
+  #send(from: number, connection: Connection, frame: OutgoingFrame): void {
     if (connection.remote.kind !== "node") return;
     // Frames alias the log's memory; these are bytes that nobody else has.
     const read = decodeLargeFrame(pack(encodeFrame(frame)));
     if (typeof read === "string") throw new Error(read);
     this.flying.push({ from, to: connection.remote.identity.id, frame: read });
   }
+}
+
+function ignore(): void {}
+
+/** Returns an event loop that drives `replica` and a `MemberWatch`, without a network or timers. */
+function loopAround(
+  replica: Replica,
+  { self, timings, clock }: ReplicaDependencies,
+  connections: ReadonlyMap<number, Connection>,
+): EventLoop {
+  const watch = new MemberWatch({
+    self,
+    timings,
+    clock,
+    core: replica.core,
+    leaderCommitIndex: () => replica.leaderCommitIndex,
+    peers: stub<Peers>({
+      statusOf: (id) => ({
+        lastHeardMs: connections.get(id)?.lastContactMs ?? null,
+        stopped: false,
+      }),
+      nameOf: (id) => ({ id }),
+    }),
+    bootstrapper: { isNonMember: false },
+    diagnostics: { reported: [] },
+    emit: ignore,
+  });
+  const never = (): number => Infinity;
+  return new EventLoop({
+    clock,
+    endpoint: { tick: ignore, flush: ignore, flushBackground: () => false, nextDeadlineMs: never },
+    scheduler: { schedule: ignore, scheduleBy: ignore },
+    pauses: { recordIteration: () => null },
+    maintenance: { tick: (nowMs) => void watch.check(nowMs), nextDeadlineMs: never },
+    announcer: { tick: ignore },
+    replica: () => replica,
+    onCoreEvent: (event, nowMs) => watch.handleCoreEvent(event, nowMs),
+    emit: ignore,
+  });
 }
 
 function identityOf(id: number): NodeIdentity {

@@ -17,7 +17,7 @@ interface Offered extends Partial<Omit<AppendRequest, "type">> {
 
 export class QueueStage {
   readonly leader = new FakeLeader();
-  readonly queue = new AppendQueue(this.leader.parts);
+  readonly queue = new AppendQueue(this.leader.deps);
   /** What was answered since they were taken last. */
   readonly told: { readonly name: string; readonly response: Response }[] = [];
 

@@ -1,6 +1,7 @@
 /** The core and the log of a leader, as lists in memory. */
 
-import type { MemberParts } from "../../../src/node/replica/replica.ts";
+import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
+import type { ReadsDependencies } from "../../../src/node/replica/reads.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { readU32 } from "../../../src/protocol/bytes.ts";
 import {
@@ -9,11 +10,13 @@ import {
   RECORD_KIND,
   type RecordHeader,
 } from "../../../src/protocol/record.ts";
-import type { RejectionCode } from "../../../src/protocol/requests.ts";
+import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
+import type { Connection } from "../../../src/transport/types.ts";
+import { stub } from "../stub.ts";
 
 /** So many entries that are all alike. */
 export function payloadsOf(count: number): Uint8Array {
@@ -28,7 +31,7 @@ export class FakeLeader {
   acceptsEntries = true;
   isShort = false;
   term = 1;
-  refuse: RejectionCode | null = null;
+  refuse: Extract<ReturnType<Core["propose"]>, { ok: false }>["reason"] | null = null;
   /** Rounds that nobody has answered. */
   readonly rounds: Respond[] = [];
   role: Role = "leader";
@@ -48,18 +51,18 @@ export class FakeLeader {
   readonly names = new LeaseTable(NO_LEASES);
 
   /** What a queue before it is given. */
-  get parts(): MemberParts {
-    const parts = {
+  get deps(): AppendQueueDependencies & ReadsDependencies {
+    return {
       core: this,
-      log: this,
-      reads: { offer: (_: null, answer: Respond) => void this.rounds.push(answer) },
-      machines: { isShort: () => this.isShort, timeMs: () => 0 },
+      log: stub<AppendQueueDependencies["log"] & ReadsDependencies["log"]>(this),
+      reads: { offer: (_, answer) => void this.rounds.push(answer) },
+      diskQuorum: { isFull: () => this.isShort },
+      clusterClock: { timeMs: () => 0 },
       clock: { monotonicMs: () => this.nowMs },
-      turns: { ask: () => {} },
-      peers: { leaderConnection: () => (this.leader === null ? undefined : {}) },
-      outgoing: { ask: () => ++this.askedElsewhere > 0 },
+      scheduler: { schedule: () => {} },
+      peers: { leaderConnection: () => (this.leader === null ? undefined : stub<Connection>({})) },
+      outgoing: { send: () => ++this.askedElsewhere > 0 },
     };
-    return parts as unknown as MemberParts;
   }
 
   get lastIndex(): number {
@@ -130,7 +133,7 @@ export class FakeLeader {
     for (const answer of this.rounds.splice(0))
       answer(index === null ? rejection("busy") : { type: "readIndex", index, term });
   }
-  propose(): unknown {
+  propose(): ReturnType<Core["propose"]> {
     if (this.refuse !== null) return { ok: false, reason: this.refuse };
     return { ok: true, firstIndex: this.lastIndex + 1, term: this.term };
   }

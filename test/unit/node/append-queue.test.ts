@@ -1,19 +1,22 @@
 /** The rules of the leader's append queue. */
 
 import { describe, expect, it, vi } from "vitest";
-import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
+import {
+  AppendQueue,
+  type AppendQueueDependencies,
+} from "../../../src/node/replica/append-queue.ts";
 import { GroupCommit } from "../../../src/node/replica/group-commit.ts";
-import type { MemberParts } from "../../../src/node/replica/replica.ts";
 import { encodePayloads, NO_CLIENT } from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
-import type { Role } from "../../../src/raft/types.ts";
 import type { Core } from "../../../src/raft/core.ts";
+import type { Role } from "../../../src/raft/types.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
-import { appendText, create, flushed, open, written } from "../../support/storage/log-fixture.ts";
-import { MemoryDisk } from "../../support/storage/fake-disk.ts";
-import { payloadsOf } from "../../support/node/fake-leader.ts";
 import { A, B, QueueStage } from "../../support/node/append-queue-fixture.ts";
+import { payloadsOf } from "../../support/node/fake-leader.ts";
+import { MemoryDisk } from "../../support/storage/fake-disk.ts";
+import { appendText, create, flushed, open, written } from "../../support/storage/log-fixture.ts";
+import { stub } from "../../support/stub.ts";
 
 const MIB = 1_048_576;
 
@@ -237,10 +240,18 @@ function leader(disk = new MemoryDisk(), firstIndex = 1) {
   const core = {
     commitIndex: Infinity,
     persistedOn: () => [],
-    propose: (entries: number) => ({ ok: true, firstIndex: log.lastIndex + 1, term: 1, entries }),
+    propose: (entries: number) => ({
+      ok: true as const,
+      firstIndex: log.lastIndex + 1,
+      term: 1,
+      entries,
+    }),
   };
-  const machines = { isShort: () => false, timeMs: () => 1 };
-  const queue = new AppendQueue({ core, log, machines } as unknown as MemberParts);
+  const diskQuorum = { isFull: () => false };
+  const clusterClock = { timeMs: () => 1 };
+  const queue = new AppendQueue(
+    stub<AppendQueueDependencies>({ core, log, diskQuorum, clusterClock }),
+  );
   /** Null: it was taken, and is not committed. */
   const offer = (clientId: string, firstSequence: number, payload: Uint8Array): Response | null => {
     const given = { clientId, firstSequence, bornAt: 1, count: 1, ifLast: null };

@@ -6,14 +6,18 @@ import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { unauthenticatedKey, RaftClient, startNode } from "../../../src/index.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
-import { RaftNode } from "../../../src/node/event-loop.ts";
-import { Shutdown, FRESH_DOUBLE_MS } from "../../../src/node/shutdown.ts";
-import type { NodeParts } from "../../../src/node/types.ts";
+import { RaftNode } from "../../../src/node/node.ts";
+import {
+  Shutdown,
+  FRESH_DOUBLE_MS,
+  type ShutdownDependencies,
+} from "../../../src/node/shutdown.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import { VirtualTime } from "../../support/client/fake-clock.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { freePort } from "../../support/sockets.ts";
 import { temporaryFolder } from "../../support/temporary-directory.ts";
+import { stub } from "../../support/stub.ts";
 
 it("a stopping leader hands over to another one when the node that was to take over has died", async () => {
   const time = new VirtualTime();
@@ -29,9 +33,9 @@ it("a stopping leader hands over to another one when the node that was to take o
   };
   let wakes = 0;
   const { clock } = time;
-  const turns = { ask: () => (wakes += 1) };
-  const peers = { anyMemberHere: () => true };
-  const ending = new Shutdown({ clock, turns, peers } as unknown as NodeParts);
+  const scheduler = { schedule: () => (wakes += 1) };
+  const peers = { isAnyMemberConnected: () => true };
+  const ending = new Shutdown(stub<ShutdownDependencies>({ clock, scheduler, peers }));
   const heir = ending.handOver(core as unknown as Core);
   expect(await time.settled(heir)).toBe(2);
   expect(wakes).toBe(2);
@@ -51,18 +55,20 @@ describe("a fresh process that hears its id from another one", () => {
     const time = new VirtualTime();
     let founding: BootstrapRecord | null = null;
     const own = { id: 2, incarnation: "2a", uptimeMs: 10_000 };
-    const parts = {
+    const deps = stub<ShutdownDependencies>({
       options: { dataDir: "d2" },
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
       description: { hello: () => helloOf({ ...own, bootstrapRecord: founding }) },
       directory: { identity: { founding: null }, abandon: () => {} },
-      peers: { freeId: () => 4, membership: null },
+      peers: { freeId: () => 4 },
+      discovery: () => null,
+      log: () => undefined,
       endpoint: { connections: () => [], flush: () => {} },
       socket: { close: () => Promise.resolve() },
-      turns: { stop: () => {} },
+      scheduler: { stop: () => {} },
       emit: () => {},
-    };
-    const ending = new Shutdown(parts as unknown as NodeParts);
+    });
+    const ending = new Shutdown(deps);
     const theirs = helloOf({ ...own, bootId: "2.2", ...other });
     ending.claimed(theirs, { host: "10.0.0.9", port: 7_402 }, false);
     founding = signed;

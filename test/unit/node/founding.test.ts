@@ -4,13 +4,17 @@ import { expect, it } from "vitest";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
-import { Bootstrapper } from "../../../src/node/bootstrap/bootstrapper.ts";
-import { DEFAULT_TIMINGS, type NodeEdges } from "../../../src/node/types.ts";
+import {
+  Bootstrapper,
+  type BootstrapperDependencies,
+} from "../../../src/node/bootstrap/bootstrapper.ts";
+import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { stub } from "../../support/stub.ts";
 
 const KEY = unauthenticatedKey(CLUSTER);
 const FOUNDERS = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
@@ -28,12 +32,12 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   const who = { cluster: CLUSTER, id, incarnation, founders: [1, 2, 3] };
   const formation = new BootstrapState({ ...who, record: member ? RECORD : null, member });
   const identity = { founding: null, foundedMs: 0, member, children: [] };
-  const core = { configuration: own, reportRemoved: () => {} };
-  const parts = {
+  const core = { configuration: own ?? configuration(0, []), reportRemoved: () => {} };
+  const deps = stub<BootstrapperDependencies>({
     options: { key: KEY, timings: DEFAULT_TIMINGS },
     self: who,
     clock: { monotonicMs: () => 0, wallMs: () => 5_000 },
-    formation,
+    bootstrapState: formation,
     directory: {
       clusterId: "A",
       identity,
@@ -47,13 +51,13 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
     },
     peers: {
       memories: new Map(),
-      ownAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
+      localAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
       nameOf: (of: number) => ({ id: of, userHost: null }),
-      membership: member ? { core } : null,
     },
+    core: () => (member ? core : undefined),
     emit: ({ type }: { type: string }) => void done.push(type),
-  };
-  const founding = new Bootstrapper(parts as unknown as NodeEdges);
+  });
+  const founding = new Bootstrapper(deps);
   const show = (clusterId: string, shown: Configuration) => {
     const hello = helloOf({
       id: 1,

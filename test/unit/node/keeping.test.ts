@@ -3,9 +3,13 @@
 
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/base/types.ts";
-import type { MemberParts } from "../../../src/node/replica/replica.ts";
-import { firstKept, Keeping } from "../../../src/node/replica/retention.ts";
+import {
+  firstKept,
+  Keeping,
+  type KeepingDependencies,
+} from "../../../src/node/replica/retention.ts";
 import { encodeRetention, encodeTrim, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { stub } from "../../support/stub.ts";
 
 const ALL: RetentionPolicy = { bytes: null, ageMs: null };
 
@@ -61,10 +65,10 @@ function leader(log = logOf([4, 4, 4], 2)) {
   const written: { kind: number; payload: Uint8Array }[] = [];
   /** What most voters agree on, and for how long they have. */
   const time: { agreed: number | null; steady: number | null } = { agreed: 8, steady: null };
-  const machines = { agreedTimeMs: () => time.agreed, steadyTimeMs: () => time.steady };
+  const clusterClock = { agreedTimeMs: () => time.agreed, steadyTimeMs: () => time.steady };
   const append = (kind: number, payload: Uint8Array): number =>
     32 + written.push({ kind, payload });
-  const keeping = new Keeping({ core, log, machines, append } as unknown as MemberParts);
+  const keeping = new Keeping(stub<KeepingDependencies>({ core, log, clusterClock, append }));
   return { core, log, written, keeping, time };
 }
 

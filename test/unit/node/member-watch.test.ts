@@ -5,9 +5,8 @@ import { describe, expect, it } from "vitest";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { MemberWatch } from "../../../src/node/member-watch.ts";
-import type { NodeParts } from "../../../src/node/types.ts";
-import type { CoreStatus } from "../../../src/raft/status.ts";
 import type { CoreEvent } from "../../../src/raft/ready.ts";
+import type { CoreStatus } from "../../../src/raft/status.ts";
 import { leaderOfThree } from "../../support/node/fake-status.ts";
 
 type Progress = CoreStatus["peers"][number];
@@ -26,26 +25,28 @@ class Stage {
 
   constructor(self: number, status: Partial<CoreStatus> = {}) {
     this.status = { ...leaderOfThree, ...status };
-    const parts = {
-      options: { timings: { electionMaxMs: 600 } },
+    this.#watch = new MemberWatch({
+      timings: { electionMaxMs: 600 },
+      core: { status: () => this.status },
+      leaderCommitIndex: () => this.leaderCommitIndex,
       self: { id: self },
       clock: { monotonicMs: () => 0, wallMs: () => 50_000 },
-      facts: { told: this.told },
-      founding: { isOutside: false },
+      diagnostics: { reported: this.told },
+      bootstrapper: { isNonMember: false },
       peers: {
-        sightOf: (id: number) => {
+        statusOf: (id: number) => {
           const lastHeardMs = this.heardMs[id] ?? null;
-          return { lastHeardMs, stopped: id === this.stopped };
+          return {
+            connection: undefined,
+            memory: undefined,
+            lastHeardMs,
+            stopped: id === this.stopped,
+          };
         },
         nameOf: (id: number) => ({ id, userHost: null, address: null, dataDir: null }),
       },
       emit: (event: NodeEvent) => void this.#events.push(event),
-    };
-    this.#watch = new MemberWatch(
-      parts as unknown as NodeParts,
-      { status: () => this.status },
-      () => this.leaderCommitIndex,
-    );
+    });
   }
 
   /** What is said then. */

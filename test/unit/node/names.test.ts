@@ -3,8 +3,8 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
-import { Names } from "../../../src/node/replica/leases.ts";
-import type { MemberParts } from "../../../src/node/replica/replica.ts";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
+import { Names, type NamesDependencies } from "../../../src/node/replica/leases.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import {
   hasUnknownOutcome,
@@ -20,6 +20,7 @@ import {
 } from "../../../src/protocol/record.ts";
 import type { Response } from "../../../src/protocol/requests.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
+import { stub, type Stub } from "../../support/stub.ts";
 
 const T = 5_000;
 const HOUR_MS = 3_600_000;
@@ -43,16 +44,21 @@ class Leader {
   readonly timings = { electionMaxMs: 400 };
   /** Its wall clock may be set. */
   wallMs = 2 * HOUR_MS;
-  readonly identity = { founding: { parent: null as object | null }, foundedMs: 2 * HOUR_MS };
-  readonly names = new Names({
-    directory: { identity: this.identity },
-    options: { timings: this.timings },
-    core: this.core,
-    log: this.log,
-    reads: { offer: (_: null, answer: Respond) => void this.rounds.push(answer) },
-    clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
-    append: this.append.bind(this),
-  } as unknown as MemberParts);
+  readonly identity = {
+    founding: { parent: null as Stub<BootstrapRecord["parent"]> },
+    foundedMs: 2 * HOUR_MS,
+  };
+  readonly names = new Names(
+    stub<NamesDependencies>({
+      directory: { identity: this.identity },
+      timings: this.timings,
+      core: this.core,
+      log: this.log,
+      reads: { offer: (_, answer) => void this.rounds.push(answer) },
+      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
+      append: this.append.bind(this),
+    }),
+  );
 
   constructor() {
     this.names.leads(0);

@@ -4,17 +4,17 @@
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { AddressBook } from "../../../src/node/address-book.ts";
-import { peerReports } from "../../../src/node/peer-reports.ts";
-import { Peers } from "../../../src/node/peers.ts";
-import type { Replica } from "../../../src/node/replica/replica.ts";
-import type { NodeEdges } from "../../../src/node/types.ts";
-import type { Connection } from "../../../src/transport/types.ts";
-import { leaderOfThree } from "../../support/node/fake-status.ts";
+import { peerReports, type PeerReportDependencies } from "../../../src/node/peer-reports.ts";
+import { Peers, type PeersDependencies } from "../../../src/node/peers.ts";
+import type { Endpoint } from "../../../src/transport/endpoint.ts";
+import type { Connection, NodeConnection } from "../../../src/transport/types.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { leaderOfThree } from "../../support/node/fake-status.ts";
+import { stub, type Stub } from "../../support/stub.ts";
 
 const NOW_MS = 10_000;
 
-function met(id: number, host = `10.0.0.${id}`, parts = {}, lastHeardMs = 0): Connection {
+function met(id: number, host = `10.0.0.${id}`, parts = {}, lastHeardMs = 0): NodeConnection {
   const hello = helloOf({ id, ...parts });
   const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
   return {
@@ -22,22 +22,24 @@ function met(id: number, host = `10.0.0.${id}`, parts = {}, lastHeardMs = 0): Co
     rttMs: 0.2,
     lastContactMs: lastHeardMs,
     unansweredSinceMs: Infinity,
-  } as Connection;
+  } as NodeConnection;
 }
 
 /** What node 1 knows, on 10.0.0.1, at 10,000 ms. `members`: of its cluster; null: it has none. */
 function setUp(
-  connections: readonly Connection[] = [],
+  connections: readonly NodeConnection[] = [],
   members: readonly { readonly id: number; readonly incarnation: string }[] | null = null,
   rememberedHost: string | null = null,
-  auth = "open",
+  auth: "open" | "key" = "open",
 ) {
-  const nodeConnection = (id: number, fits: (identity: object) => boolean = () => true) =>
+  const nodeConnection: Endpoint["nodeConnection"] = (id, fits = () => true) =>
     connections.find(({ remote }) => {
-      return remote.kind === "node" && remote.identity.id === id && fits(remote.identity);
+      return (
+        remote.kind === "node" && remote.identity.id === id && fits(remote.identity, remote.hello)
+      );
     });
   const remembered = rememberedHost === null ? null : { host: rememberedHost, port: 7_402 };
-  const parts = {
+  const deps: Stub<PeersDependencies & PeerReportDependencies> = {
     options: { id: 1, founders: [1, 2, 3], key: { auth } },
     self: { id: 1 },
     clock: { monotonicMs: () => NOW_MS, wallMs: () => NOW_MS },
@@ -50,10 +52,9 @@ function setUp(
     },
     ownHosts: () => ["10.0.0.1", "127.0.0.1"],
   };
-  const peers = new Peers(parts as unknown as NodeEdges);
-  if (members !== null)
-    peers.membership = { core: { configuration: { members } } } as unknown as Replica;
-  return { peers, edges: { ...parts, peers } as unknown as NodeEdges };
+  const core = () => (members === null ? undefined : { configuration: { members } });
+  const peers = new Peers(stub<PeersDependencies>({ ...deps, core }));
+  return { peers, reportDeps: { ...stub<PeerReportDependencies>(deps), peers } };
 }
 
 it.each([
@@ -125,9 +126,9 @@ describe("a report", () => {
       met(2, "10.0.0.2", { incarnation: "2b" }, 9_500),
       met(3, "10.0.0.3", {}, 9_990),
     ];
-    const { peers, edges } = setUp(connections, members);
+    const { peers, reportDeps } = setUp(connections, members);
     peers.handleHello(helloOf({ id: 2 }), address, 1_000);
-    expect(peerReports(edges, leaderOfThree)).toMatchObject([
+    expect(peerReports(reportDeps, leaderOfThree)).toMatchObject([
       { id: 2, incarnation: "2a", member: true, lastContactMs: 9_000 },
       { id: 2, incarnation: "2b", member: false, lastContactMs: 500 },
       { id: 3, incarnation: "3a", member: true, lastContactMs: 10 },
@@ -137,9 +138,9 @@ describe("a report", () => {
   it("names a peer of the same machine by one address, however it was met", () => {
     const near = { host: "127.0.0.1", port: 7_402 };
     for (const met of [near, address]) {
-      const { peers, edges } = setUp([], members);
+      const { peers, reportDeps } = setUp([], members);
       peers.handleHello(helloOf({ id: 2, addresses: [address, near] }), met, 0);
-      expect(peerReports(edges, leaderOfThree)[0]).toMatchObject({ id: 2, address });
+      expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address });
     }
   });
 
@@ -147,8 +148,8 @@ describe("a report", () => {
     ["127.0.0.1", "10.0.0.1"],
     ["10.0.0.2", "10.0.0.2"],
   ])("of a peer that was met at %s before the start says %s", (remembered, host) => {
-    const { edges } = setUp([], members, remembered);
-    expect(peerReports(edges, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });
+    const { reportDeps } = setUp([], members, remembered);
+    expect(peerReports(reportDeps, leaderOfThree)[0]).toMatchObject({ id: 2, address: { host } });
   });
 });
 

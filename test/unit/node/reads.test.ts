@@ -10,7 +10,7 @@ function setUp(...sizes: readonly number[]) {
   const leader = new FakeLeader();
   for (const size of sizes) leader.push("a".repeat(32), 1, size);
   leader.commitIndex = leader.lastIndex;
-  const reads = new Reads(leader.parts);
+  const reads = new Reads(leader.deps);
   const answers: Response[] = [];
   const offer = (change: Partial<ReadRequest> = {}): void => {
     const from = { from: 1, bytesMax: 1 << 20, waitMs: 0 };

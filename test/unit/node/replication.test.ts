@@ -3,8 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { DivergenceCheck } from "../../../src/node/replica/divergence-check.ts";
 import { raftProblem } from "../../../src/node/replica/frame-validation.ts";
-import type { MemberParts } from "../../../src/node/replica/replica.ts";
-import { Replication } from "../../../src/node/replica/replication.ts";
+import {
+  Replication,
+  type ReplicationDependencies,
+} from "../../../src/node/replica/replication.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import {
   checksumSeed,
@@ -15,8 +17,8 @@ import {
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
 import type { AppendAction } from "../../../src/raft/types.ts";
-import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
@@ -30,6 +32,7 @@ import {
   snapshot as snapshotMessage,
 } from "../../support/raft/core-fixture.ts";
 import { begun } from "../../support/storage/log-fixture.ts";
+import { stub } from "../../support/stub.ts";
 
 const PEER = { id: 2, incarnation: "22".repeat(16), bootId: "bb".repeat(16) };
 const SEED = checksumSeed("ab".repeat(16));
@@ -106,7 +109,7 @@ function append(
 
 function take({ core, log }: ReturnType<typeof follower>, frame: ReturnType<typeof append>) {
   if (frame.message.type !== "append") throw new Error("an append");
-  const replication = new Replication({ core, log } as MemberParts);
+  const replication = new Replication(stub<ReplicationDependencies>({ core, log }));
   return replication.takeAppend(PEER, frame, frame.message, 0);
 }
 
@@ -191,8 +194,8 @@ describe("a node that remembers wrong terms", () => {
       const { core, log } = follower(held, terms, null);
       const leads = Object.assign(core, { role: "leader", term: 2, reportSent: () => {} });
       const order = { to: 2, term: 2, round: 7, fromIndex, maxBytes: 1_024, commitIndex: 1 };
-      const parts = { core: leads, log };
-      new Replication(parts as unknown as MemberParts).fulfilSendOrder(order, undefined, 5);
+      const deps = stub<ReplicationDependencies>({ core: leads, log });
+      new Replication(deps).fulfilSendOrder(order, undefined, 5);
     };
     expect(wrong([1, 1, 2], 3)).not.toThrow();
     expect(wrong([1, 1, 1], 3)).toThrow(WRONG);
@@ -211,7 +214,7 @@ describe("a leader's send order", () => {
   /** What follows from it: the frames, what the core is told, and what was read of the log. */
   function fulfil(change = {}, { term = 2, datagramBytes = 1_200, isMet = true } = {}) {
     const [told, frames, read]: [unknown[], unknown[], unknown[]] = [[], [], []];
-    const parts = {
+    const deps = stub<ReplicationDependencies>({
       core: {
         role: "leader",
         term,
@@ -227,13 +230,12 @@ describe("a leader's send order", () => {
         checksumAt: (index: number) => ({ checksum: 77, lastIndex: index }),
       },
       endpoint: {
-        send: (_: unknown, frame: Frame, isBackground: boolean) =>
-          frames.push({ ...frame, isBackground }),
+        send: (_, frame, isBackground) => frames.push({ ...frame, isBackground }),
       },
-      datagramBytesMax: () => datagramBytes,
-    };
+      maxDatagramBytes: () => datagramBytes,
+    });
     const connection = isMet ? ({ remote: {} } as Connection) : undefined;
-    const replication = new Replication(parts as unknown as MemberParts);
+    const replication = new Replication(deps);
     replication.fulfilSendOrder({ ...order, ...change }, connection, 5);
     return { told, frames, read };
   }

@@ -1,9 +1,12 @@
 /** How a node handles the request to stop waiting for a successor cluster. */
 
 import { describe, expect, it } from "vitest";
-import { Bootstrapper } from "../../../src/node/bootstrap/bootstrapper.ts";
+import {
+  Bootstrapper,
+  type BootstrapperDependencies,
+} from "../../../src/node/bootstrap/bootstrapper.ts";
 import type { Child } from "../../../src/node/bootstrap/successors.ts";
-import type { NodeEdges } from "../../../src/node/types.ts";
+import { stub } from "../../support/stub.ts";
 
 const NOW_MS = 100_000;
 const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
@@ -12,11 +15,13 @@ const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
 function waitingNode(ageMs: number) {
   const identity: { children: readonly Child[] } = { children: WAITING };
   const connection = { remote: { hello: { clusterId: "A" } }, lastContactMs: NOW_MS - ageMs };
-  const founding = new Bootstrapper({
-    clock: { monotonicMs: () => NOW_MS },
-    directory: { identity, writeChildren: (children: Child[]) => (identity.children = children) },
-    endpoint: { nodes: () => [connection], helloChanged: () => {} },
-  } as unknown as NodeEdges);
+  const founding = new Bootstrapper(
+    stub<BootstrapperDependencies>({
+      clock: { monotonicMs: () => NOW_MS },
+      directory: { identity, writeChildren: (children) => (identity.children = children) },
+      endpoint: { nodes: () => [connection], helloChanged: () => {} },
+    }),
+  );
   return { founding, identity };
 }
 

@@ -3,11 +3,12 @@
  *  node with the data that it always had. */
 
 import { describe, expect, it } from "vitest";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
+import type { Peers } from "../../../src/node/peers.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import { RequestRouter } from "../../../src/node/request-router.ts";
-import type { NodeParts } from "../../../src/node/types.ts";
-import type { Frame } from "../../../src/protocol/frames.ts";
+import { RequestRouter, type RequestRouterDependencies } from "../../../src/node/request-router.ts";
+import type { OutgoingFrame } from "../../../src/protocol/frames.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -17,73 +18,71 @@ import {
 } from "../../../src/protocol/requests.ts";
 import type { Endpoint } from "../../../src/transport/endpoint.ts";
 import type { Connection } from "../../../src/transport/types.ts";
+import { stub, type Stub } from "../../support/stub.ts";
 
 const incarnationOf = (id: number): string => String(id).repeat(32);
 const leader = { id: 3, term: 7, address: { host: "127.0.0.1", port: 7403 } };
 const TRANSFER = { type: "transfer", term: 7, to: null } as const;
 
 interface Asked {
-  readonly member?: object;
-  readonly peers?: object;
-  readonly outgoing?: object;
+  readonly member?: Stub<Replica>;
+  readonly peers?: Stub<Peers>;
+  readonly outgoing?: OutgoingRequests;
   readonly hops?: number;
   readonly hasNodeKey?: boolean;
-  readonly founding?: object;
+  readonly founding?: Stub<BootstrapRecord>;
 }
 
 /** What node 2 answers at once, if it does. It leads, unless `asked` says otherwise. */
 function answerTo(request: Request, asked: Asked): Response | string | null {
-  const answers: Frame[] = [];
-  const parts = {
+  const answers: OutgoingFrame[] = [];
+  const deps = stub<RequestRouterDependencies>({
     endpoint: {
-      send: (_: Connection, frame: Frame) => void answers.push(frame),
+      send: (_: Connection, frame: OutgoingFrame) => void answers.push(frame),
       helloChanged: () => {},
     },
-    peers: { mayOperate: () => true, leaderHint: () => null, ...asked.peers },
-    ending: { isLeaving: false },
+    peers: { isAdmin: () => true, leaderHint: () => null, ...asked.peers },
+    replica: () => ({ core: { role: "leader" }, ...asked.member }),
+    shutdown: { isLeaving: false },
     emit: () => {},
     clock: { monotonicMs: () => 0 },
-    outgoing: asked.outgoing,
+    outgoing: asked.outgoing ?? {},
     directory: { identity: { founding: asked.founding ?? null } },
     self: { id: 2, incarnation: incarnationOf(2) },
     userHost: "ana@lab-a",
-  };
+  });
   const from = {
     remote: { kind: "client", hasNodeKey: asked.hasNodeKey, address: leader.address },
   } as Connection;
-  const member = { core: { role: "leader" }, ...asked.member } as unknown as Replica;
   const frame = { requestId: 1, hops: asked.hops ?? 0, body: encodeRequest(request) };
-  new RequestRouter(parts as unknown as NodeParts).handleRequest(
-    from,
-    { type: "request", ...frame },
-    member,
-    0,
-  );
+  new RequestRouter(deps).handleRequest(from, { type: "request", ...frame }, 0);
   const [answer] = answers;
-  return answer?.type === "response" ? decodeResponse(answer.body) : null;
+  return answer?.type === "response" ? decodeResponse(answer.body as Uint8Array) : null;
 }
 
 it("a new leader is told to every client, and to no node, as an answer that nobody asked for", () => {
-  const told: { readonly to: Connection; readonly frame: Frame }[] = [];
-  const clients = [1, 2].map((connection) => ({ remote: { kind: "client", connection } }));
-  const connections = [{ remote: { kind: "node" } }, ...clients];
-  const parts = {
+  const told: { readonly to: Connection; readonly frame: OutgoingFrame }[] = [];
+  const clients = [1, 2].map((connection) => ({ remote: { kind: "client" as const, connection } }));
+  const connections = [{ remote: { kind: "node" as const } }, ...clients];
+  const deps = stub<RequestRouterDependencies>({
     endpoint: {
       connections: () => connections,
-      send: (to: Connection, frame: Frame) => void told.push({ to, frame }),
+      send: (to: Connection, frame: OutgoingFrame) => void told.push({ to, frame }),
     },
-    peers: {
-      membership: { core: { commitIndex: 9, configuration: { index: 1 } } },
-      leaderHint: () => leader,
-    },
+    replica: () => ({ core: { commitIndex: 9, configuration: { index: 1 } } }),
+    peers: { leaderHint: () => leader },
     self: { bootId: "b".repeat(32) },
-  };
-  new RequestRouter(parts as unknown as NodeParts).notifyClientsOfLeader();
+  });
+  new RequestRouter(deps).notifyClientsOfLeader();
   expect(told.map(({ to }) => to)).toEqual(clients);
   for (const { frame } of told) {
     if (frame.type !== "response") throw new Error(frame.type);
     expect(frame.requestId).toBe(0);
-    expect(decodeResponse(frame.body)).toMatchObject({ type: "leader", leader, commitIndex: 9 });
+    expect(decodeResponse(frame.body as Uint8Array)).toMatchObject({
+      type: "leader",
+      leader,
+      commitIndex: 9,
+    });
   }
 });
 
@@ -93,7 +92,7 @@ it.each([
 ])("a request for the leader that may go on %i hop is %s", (hops, what) => {
   const sent: unknown[] = [];
   const endpoint = {
-    send(_: Connection, frame: Frame) {
+    send(_: Connection, frame: OutgoingFrame) {
       if (frame.type === "request") sent.push([frame.hops, decodeRequest(frame.body)]);
     },
   };
@@ -131,7 +130,7 @@ it("whoever may send may use locks", () => {
     { type: "names", ask: { type: "get", ...lock } },
     { type: "lockedAppend", ...append, payloads, lock },
   ];
-  const peers = { mayOperate: () => false };
+  const peers = { isAdmin: () => false };
   for (const request of requests) expect(answerTo(request, { member, peers })).toBeNull();
   expect(asked).toEqual(["get", "lockedAppend"]);
 });
@@ -146,7 +145,7 @@ it.each([
     reason: "a leadership transfer to node 2 is already in progress",
     to: 2,
   };
-  const core = { role: "leader", term: 7, transferLeadership: () => underWay };
+  const core = { role: "leader" as const, term: 7, transferLeadership: () => underWay };
   expect(answerTo({ ...TRANSFER, to }, { member: { core } })).toMatchObject({ type });
 });
 
@@ -162,12 +161,12 @@ it.each([
     "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)",
   ],
 ])("an order %s", (_, hasNodeKey, text) => {
-  const answer = answerTo(TRANSFER, { hasNodeKey, peers: { mayOperate: () => false } });
+  const answer = answerTo(TRANSFER, { hasNodeKey, peers: { isAdmin: () => false } });
   expect(answer).toMatchObject({ code: "forbidden", text });
 });
 
 describe("members replace", () => {
-  const members = ["voter", "voter", "voter", "joining", "learner"].map((role, at) => {
+  const members = (["voter", "voter", "voter", "joining", "learner"] as const).map((role, at) => {
     return { id: at + 1, incarnation: incarnationOf(at + 1), role };
   });
 
@@ -177,17 +176,17 @@ describe("members replace", () => {
     type: "add" | "promote" | "replace",
     id: number,
     configurationIndex = 1,
-    { founders = [1, 2, 3], hasJustAnswered = true } = {},
+    { founders = [1, 2, 3], hasJustResponded = true } = {},
   ): Response | string | null {
     const asked = type === "promote" ? { type, id } : { type, id, incarnation: "" };
-    const livingIncarnation = (of: number): string | null => (of >= 3 ? incarnationOf(of) : null);
+    const liveIncarnation = (of: number): string | null => (of >= 3 ? incarnationOf(of) : null);
     return answerTo(
       { type: "members", configurationIndex, change: asked },
       {
         peers: {
-          livingIncarnation,
+          liveIncarnation,
           connectionTo: () => undefined,
-          hasJustAnswered: () => hasJustAnswered,
+          hasJustResponded: () => hasJustResponded,
         },
         founding: { founders: founders.map((of) => ({ id: of, incarnation: incarnationOf(of) })) },
         member: {
@@ -210,7 +209,7 @@ describe("members replace", () => {
   it("of a node that was replaced is done, unless that has crashed and another may be met", () => {
     const founders = [1, 2];
     expect(change("replace", 3, 1, { founders })).toMatchObject({ type: "done" });
-    const silent = { founders, hasJustAnswered: false };
+    const silent = { founders, hasJustResponded: false };
     expect(change("replace", 3, 1, silent)).toMatchObject({ code: "busy" });
   });
 

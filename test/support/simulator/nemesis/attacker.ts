@@ -5,7 +5,7 @@
 import { type Address, formatAddress, isSameAddress } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/beacon.ts";
-import type { RaftNode } from "../../../../src/node/event-loop.ts";
+import type { RaftNode } from "../../../../src/node/node.ts";
 import { randomId } from "../../../../src/os/clock.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";

@@ -1,0 +1,105 @@
+/** Runs the periodic work of a node: reconnecting, keep-alives, timeouts and diagnostics. */
+
+import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
+import type { Fact } from "../diagnostics/diagnostics.ts";
+import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
+import type { Core } from "../raft/core.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
+import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
+import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
+import type { Emit } from "./events.ts";
+import type { OutgoingRequests } from "./outgoing-requests.ts";
+import { KEEP_ALIVE_MS, type Peers } from "./peers.ts";
+import type { RequestRouter } from "./request-router.ts";
+
+/** How often a node checks its peers and its directory for problems while something is changing. */
+const CHECK_INTERVAL_MS = 100;
+/** How often it checks while the cluster is steady (see `#isSteady`). */
+const STEADY_CHECK_INTERVAL_MS = 1_000;
+
+/** The dependencies of `Maintenance`. */
+export interface MaintenanceDependencies {
+  readonly endpoint: Pick<Endpoint, "nodes" | "dial" | "helloChanged">;
+  readonly peers: Pick<Peers, "takeAddressesToDial" | "refresh">;
+  readonly directory: Pick<DataDirectory, "tick">;
+  readonly outgoing: Pick<OutgoingRequests, "hasPending" | "tick">;
+  readonly router: Pick<RequestRouter, "tick">;
+  readonly bootstrapper: Pick<Bootstrapper, "advance" | "broadcastMembership">;
+  readonly diagnostics: Pick<DiagnosticTracker, "update">;
+  /** Returns every problem that the node has at this moment. */
+  readonly diagnose: (nowMs: MonotonicMs) => readonly Fact[];
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () => Pick<Core, "leader"> | undefined;
+  /** Starts the replica, unless `record` is null or the replica is already running. */
+  readonly startReplica: (record: BootstrapRecord | null) => void;
+  readonly emit: Emit;
+}
+
+/** Runs a check ten times a second, or once a second while the cluster is steady. */
+export class Maintenance {
+  readonly #deps: MaintenanceDependencies;
+  #lastCheckMs: MonotonicMs = -Infinity;
+  /** Whether the last check found a leader and no problem, and the core has had no event since. */
+  #wasSteady = false;
+  #keepAliveAtMs: MonotonicMs = 0;
+
+  constructor(deps: MaintenanceDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Runs the check if it is due. Call in every iteration of the event loop. */
+  tick(nowMs: MonotonicMs): void {
+    if (nowMs >= this.#nextCheckMs(nowMs)) this.#lookAround(nowMs);
+  }
+
+  /** Returns the latest time at which the event loop must call `tick` again. */
+  nextDeadlineMs(nowMs: MonotonicMs): MonotonicMs {
+    return this.#nextCheckMs(nowMs) + (this.#wasSteady ? MAINTENANCE_SLACK_MS : 0);
+  }
+
+  /** Makes the next iteration of the event loop run the check. */
+  checkSoon(): void {
+    this.#lastCheckMs = -Infinity;
+  }
+
+  /** Returns to the short check interval, because the state of the Raft core has changed. */
+  handleCoreEvent(): void {
+    this.#wasSteady = false;
+  }
+
+  #nextCheckMs(nowMs: MonotonicMs): MonotonicMs {
+    const intervalMs = this.#isSteady(nowMs) ? STEADY_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
+    return this.#lastCheckMs + intervalMs;
+  }
+
+  /** Reports whether a check is unlikely to find anything. Cheap enough for every iteration. */
+  #isSteady(nowMs: MonotonicMs): boolean {
+    const { outgoing, endpoint } = this.#deps;
+    if (!this.#wasSteady || outgoing.hasPending) return false;
+    for (const { unansweredSinceMs: unansweredMs } of endpoint.nodes())
+      if (nowMs - unansweredMs >= UNRESPONSIVE_TIMEOUT_MS) return false;
+    return true;
+  }
+
+  /** Dials unconnected peers, expires forwarded requests and reports problems. */
+  #lookAround(nowMs: MonotonicMs): void {
+    const { peers, endpoint, directory, bootstrapper, diagnostics, emit } = this.#deps;
+    this.#lastCheckMs = nowMs;
+    this.#deps.outgoing.tick(nowMs);
+    this.#deps.router.tick();
+    for (const address of peers.takeAddressesToDial(nowMs)) endpoint.dial(address, nowMs);
+    peers.refresh();
+    directory.tick(nowMs);
+    if (nowMs >= this.#keepAliveAtMs) {
+      this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS;
+      endpoint.helloChanged(nowMs);
+      bootstrapper.broadcastMembership();
+    }
+    this.#deps.startReplica(bootstrapper.advance());
+    const found = this.#deps.diagnose(nowMs);
+    for (const event of diagnostics.update(found, nowMs)) emit(event);
+    this.#wasSteady = found.length === 0 && (this.#deps.core()?.leader ?? null) !== null;
+  }
+}

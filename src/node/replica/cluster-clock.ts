@@ -1,0 +1,109 @@
+/**
+ * Chooses the timestamps of new records from the wall clocks of the voters. Members exchange their
+ * wall clock time when they connect and once a second after that.
+ *
+ * The leader stamps records with its own wall clock. If that clock is more than an hour from the
+ * median of the voters' clocks, it uses the median instead. With an even number of clocks it takes
+ * the earlier of the middle two, because a single timestamp far in the future would stop age-based
+ * retention from deleting any later entry. The exception is when the earlier clock is more than an
+ * hour behind the newest record, because new entries would then expire too soon.
+ */
+
+import type { Incarnation, MonotonicMs, WallMs, NodeIdentity } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
+import type { Core } from "../../raft/core.ts";
+import { majorityOf, votersOf } from "../../raft/membership.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+
+/** Further apart than this a clock is set wrongly: one that is ahead would make all entries old. */
+const CLOCKS_APART_MS = 3_600_000;
+/** One that was set just now, as after a start, may be set right soon. */
+const STEADY_MS = 3_600_000;
+
+/** The dependencies of `ClusterClock`. */
+export interface ClusterClockDependencies {
+  readonly self: Pick<NodeIdentity, "incarnation">;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly core: Pick<Core, "configuration">;
+  readonly log: Pick<LogStore, "summary">;
+}
+
+/** Compares the wall clocks of the members and derives the time of the log from them. */
+export class ClusterClock {
+  readonly #deps: ClusterClockDependencies;
+  /** The offset of each other member's wall clock from this process's monotonic clock. */
+  readonly #peerAheadMs = new Map<Incarnation, number>();
+  /** How far the log's time is ahead of the monotonic one. */
+  #aheadMs: number;
+  /** When this node started, or the log's time last jumped by more than `CLOCKS_APART_MS`. */
+  #steadyMs: MonotonicMs;
+
+  constructor(deps: ClusterClockDependencies) {
+    this.#deps = deps;
+    const { clock } = deps;
+    this.#steadyMs = clock.monotonicMs();
+    this.#aheadMs = clock.wallMs() - this.#steadyMs;
+  }
+
+  /** The log's time, for a record that is written now. */
+  timeMs(): WallMs {
+    return Math.floor(this.#deps.clock.monotonicMs() + this.#aheadMs);
+  }
+
+  /** Records the time that a peer has reported. Ignores the report if the peer is not a member. */
+  handleReport(incarnation: Incarnation, wallMs: WallMs, nowMs: MonotonicMs): void {
+    const { members } = this.#deps.core.configuration;
+    if (!members.some((member) => member.incarnation === incarnation)) return;
+    this.#peerAheadMs.set(incarnation, wallMs - nowMs);
+    this.update(nowMs);
+  }
+
+  /** Compares the clocks of the voters and adjusts the time of the log. Call once a second. */
+  update(nowMs: MonotonicMs): void {
+    const aheadMs = this.#commonAheadMs(nowMs);
+    if (Math.abs(aheadMs - this.#aheadMs) > CLOCKS_APART_MS) this.#steadyMs = nowMs;
+    this.#aheadMs = aheadMs;
+  }
+
+  /** The log's time if a majority of the voters has about the same, else null. */
+  agreedTimeMs(): WallMs | null {
+    const voters = votersOf(this.#deps.core.configuration);
+    const alike = voters.filter(({ incarnation }) => {
+      return Math.abs(this.#aheadOf(incarnation) - this.#aheadMs) <= CLOCKS_APART_MS;
+    });
+    return alike.length >= majorityOf(voters.length) ? this.timeMs() : null;
+  }
+
+  /**
+   * Returns the agreed time if it is safe to delete entries by it, and null otherwise.
+   *
+   * It is not safe for an hour after the time has jumped or this node has started. Agreement does
+   * not prove the time right, because the voters may share a machine, a hypervisor or a time
+   * server. If `ageMs` is shorter than an hour, the wait ends after `ageMs`, because all earlier
+   * entries have expired by then on any clock.
+   */
+  steadyTimeMs(nowMs: MonotonicMs, ageMs: number): WallMs | null {
+    return nowMs - this.#steadyMs < Math.min(STEADY_MS, ageMs) ? null : this.agreedTimeMs();
+  }
+
+  #commonAheadMs(nowMs: MonotonicMs): number {
+    const { core, log, self } = this.#deps;
+    const ownMs = this.#aheadOf(self.incarnation);
+    const all = votersOf(core.configuration)
+      .map((voter) => this.#aheadOf(voter.incarnation))
+      .filter(Number.isFinite)
+      .toSorted((a, b) => a - b);
+    // One that is in the middle, or two.
+    const [lowMs = ownMs, highMs = ownMs] = [all[(all.length - 1) >> 1], all[all.length >> 1]];
+    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.summary.newestTimeMs;
+    const middleMs = isBehind ? highMs : lowMs;
+    return Math.abs(middleMs - ownMs) > CLOCKS_APART_MS ? middleMs : ownMs;
+  }
+
+  /** Infinity: it has not told its time. */
+  #aheadOf(incarnation: Incarnation): number {
+    const { clock, self } = this.#deps;
+    if (incarnation === self.incarnation) return clock.wallMs() - clock.monotonicMs();
+    return this.#peerAheadMs.get(incarnation) ?? Infinity;
+  }
+}

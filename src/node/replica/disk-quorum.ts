@@ -1,0 +1,89 @@
+/**
+ * Tracks whether a quorum of the voters has disk space for more entries.
+ *
+ * Each member reports the cumulative log size at which its free space would fall to the reserve
+ * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free bytes,
+ * this limit remains valid as the log grows, and it accounts for entries that a lagging member has
+ * yet to receive. The leader rejects client appends when fewer than a quorum of voters are below
+ * their limits.
+ */
+
+import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
+import type { Core } from "../../raft/core.ts";
+import { majorityValue, votersOf } from "../../raft/membership.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { DataDirectory } from "../data-directory.ts";
+
+/** A member that has sent no report for this long is considered unresponsive. */
+export const REPORT_TIMEOUT_MS = 3_000;
+/** Stands in for the limit of an unresponsive member. It is lower than every real limit. */
+const UNKNOWN_LIMIT = -1;
+
+/** The dependencies of `DiskQuorum`. */
+export interface DiskQuorumDependencies {
+  readonly self: Pick<NodeIdentity, "id" | "incarnation">;
+  readonly core: Pick<Core, "configuration">;
+  readonly log: Pick<LogStore, "grownBytes">;
+  readonly directory: Pick<DataDirectory, "roomBytes">;
+}
+
+/** Collects the disk limits of the members. Members exchange them because each may lead next. */
+export class DiskQuorum {
+  readonly #deps: DiskQuorumDependencies;
+  /** The latest report of each other member. */
+  readonly #reports = new Map<
+    Incarnation,
+    { readonly receivedMs: MonotonicMs; readonly limitBytes: number }
+  >();
+  /** The cumulative log size at which fewer than a quorum of the voters have free space. */
+  #quorumLimitBytes = Infinity;
+
+  constructor(deps: DiskQuorumDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns the cumulative log size, in bytes, at which this node runs out of free space. */
+  localLimitBytes(): number {
+    const { log, directory } = this.#deps;
+    return Math.min(Math.floor(log.grownBytes + directory.roomBytes), Number.MAX_SAFE_INTEGER);
+  }
+
+  /** Records the limit that a peer has reported. Ignores the report if the peer is not a member. */
+  handleReport(incarnation: Incarnation, limitBytes: number, nowMs: MonotonicMs): void {
+    const { members } = this.#deps.core.configuration;
+    if (!members.some((member) => member.incarnation === incarnation)) return;
+    this.#reports.set(incarnation, { receivedMs: nowMs, limitBytes });
+    this.update(nowMs);
+  }
+
+  /** Recomputes the log size up to which a quorum has free space. Call once a second. */
+  update(nowMs: MonotonicMs): void {
+    const limitBytes = majorityValue(this.#deps.core.configuration, ({ incarnation }) => {
+      return this.#limitOf(incarnation, nowMs) ?? UNKNOWN_LIMIT;
+    });
+    // If fewer than a quorum of the voters respond, disk space is not what prevents commits.
+    this.#quorumLimitBytes = limitBytes === UNKNOWN_LIMIT ? Infinity : limitBytes;
+  }
+
+  /** Reports whether fewer than a quorum of the voters have free space for another entry. */
+  isFull(): boolean {
+    return this.#deps.log.grownBytes >= this.#quorumLimitBytes;
+  }
+
+  /** Returns the IDs of the other voters that respond and have free space. */
+  votersWithSpace(nowMs: MonotonicMs): readonly NodeId[] {
+    const { core, log, self } = this.#deps;
+    const others = votersOf(core.configuration).filter(({ id }) => id !== self.id);
+    return others
+      .filter(({ incarnation }) => (this.#limitOf(incarnation, nowMs) ?? 0) > log.grownBytes)
+      .map(({ id }) => id);
+  }
+
+  /** Returns the log size at which a member's disk is full, or null if it is unresponsive. */
+  #limitOf(incarnation: Incarnation, nowMs: MonotonicMs): number | null {
+    if (incarnation === this.#deps.self.incarnation) return this.localLimitBytes();
+    const report = this.#reports.get(incarnation);
+    if (report === undefined || nowMs - report.receivedMs > REPORT_TIMEOUT_MS) return null;
+    return report.limitBytes;
+  }
+}
