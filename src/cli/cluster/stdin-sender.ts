@@ -10,7 +10,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { placelessReceipt, receiptText, summaryLine } from "../output/receipts.ts";
-import type { ClientSession } from "../with-client.ts";
+import type { ClientSession } from "./with-client.ts";
 
 /** Batches of one session that were sent and not yet acknowledged: they enter the log in order
  *  whatever overtakes what. */

@@ -14,7 +14,7 @@ import {
   type NodeHere,
   signalNode,
 } from "../host/local-nodes.ts";
-import type { ClientSession } from "../with-client.ts";
+import type { ClientSession } from "./with-client.ts";
 
 interface StopNodeOptions {
   readonly session: ClientSession;

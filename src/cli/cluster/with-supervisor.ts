@@ -18,8 +18,8 @@ import {
   lookupFailure,
   reportOutcome,
 } from "../output/supervisor-messages.ts";
-import { type ClientSession, withClient } from "../with-client.ts";
 import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
+import { type ClientSession, withClient } from "./with-client.ts";
 
 /** The user's program, and the name of the lock, run-once job or consumer under which it runs. */
 export interface SupervisedProgram extends Program {

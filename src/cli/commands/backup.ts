@@ -22,12 +22,12 @@ import {
   PREDECESSOR_REASON,
 } from "../../storage/offline/backup.ts";
 import { FLAGS } from "../args/options.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
 import { formatRange } from "../output/retained-log.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 const ANOTHER = "Leave the existing directory as it is, and back up to a new, empty directory.";
 

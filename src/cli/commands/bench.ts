@@ -11,11 +11,11 @@ import { systemEntropy } from "../../os/clock.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { type Column, renderTable, right } from "../output/table.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 export const benchCommand: RaftCommand = {
   name: "bench",

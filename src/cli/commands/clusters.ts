@@ -7,6 +7,8 @@ import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
+import { stateText } from "../cluster/unreachable-message.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
@@ -15,7 +17,6 @@ import {
   summarizeClusters,
 } from "../output/name-conflict.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
-import { CLIENT_FLAGS, type ClientSession, stateText, withClient } from "../with-client.ts";
 
 export const clustersCommand: RaftCommand = {
   name: "clusters",

@@ -14,12 +14,12 @@ import {
 import { localHosts } from "../../os/host.ts";
 import { CLIENT_TIMEOUT_MS, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
 import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
 import { connectToParent } from "../up/gateway-process.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 export const httpCommand: RaftCommand = {
   name: "http",

@@ -7,9 +7,9 @@ import { leaderJson } from "../../client/json.ts";
 import type { LeaderInfo } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 /** After so long another cluster may be meant. */
 const TRY_MS_MAX = 4 * CLIENT_TIMEOUT_MS;

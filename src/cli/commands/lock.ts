@@ -21,12 +21,12 @@ import { runOnce } from "../../supervisor/once.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
+import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
 import { unknownConsumerError } from "../output/supervisor-messages.ts";
 import { type Column, left, renderTable, right } from "../output/table.ts";
-import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
 const JSON_FIELDS: JsonHelp = {
   shape:

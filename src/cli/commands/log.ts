@@ -7,12 +7,12 @@ import type { LogEntry, LogPage } from "../../client/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
 import { silenceTeller } from "../output/availability.ts";
 import { entryLine } from "../output/receipts.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 /** Lines are gathered into writes of about this size. */
 const WRITE_BYTES = 64 * 1_024;

@@ -12,9 +12,9 @@ import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { statusText } from "../output/status-report.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 const ACTIONS = ["add", "promote", "remove", "replace"] as const;
 type Action = (typeof ACTIONS)[number];

@@ -28,6 +28,7 @@ import { recover } from "../../storage/offline/backup.ts";
 import { type Inspection, verifyDirectory } from "../../storage/offline/inspect.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -45,7 +46,6 @@ import {
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { absolutePath } from "../host/paths.ts";
 import { factLines } from "../output/status-table.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 const RETURN =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
@@ -143,7 +143,7 @@ export async function recoverHere(
   context.signal.throwIfAborted();
   if (!ignoresNetwork) checkNetwork(holders, status, context);
   refuseToLose(best, status, session);
-  const around = { session, status: status, localNodes: [node], context };
+  const around = { session, status, localNodes: [node], context };
   if (node.lock !== null) await stopNode(node.id, false, around);
   const lock = lockDataDirectory(node.directory, clock);
   try {

@@ -31,6 +31,7 @@ import { type FileReport, verifyDirectory } from "../../storage/offline/inspect.
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseNodeId } from "../args/values.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { successorNotes } from "../help/successor-notes.ts";
@@ -43,7 +44,6 @@ import {
 } from "../host/local-nodes.ts";
 import { openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
 import { absolutePath, isUserDataDirectory } from "../host/paths.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 export const restoreCommand: RaftCommand = {
   name: "restore",

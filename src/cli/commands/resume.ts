@@ -11,11 +11,11 @@ import { connectedInterfaces } from "../../os/host.ts";
 import type { Response } from "../../protocol/requests.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { FLAGS } from "../args/options.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 /** How often a node is asked while it reports recent contact with the successor. It does so for 10
  *  seconds after the successor was killed. */

@@ -7,6 +7,7 @@ import { ageText, labeled, sizeText } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
+import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import {
   formatRetained,
@@ -15,7 +16,6 @@ import {
   RETAINED_JSON_HELP,
   TRIMMED_ENTRIES_NOTE,
 } from "../output/retained-log.ts";
-import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
 const ALL: RetentionPolicy = { bytes: null, ageMs: null };
 const SIZES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };

@@ -11,13 +11,13 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { inheritedLock } from "../cluster/inherited-cluster.ts";
 import { type SenderSession, StdinSender } from "../cluster/stdin-sender.ts";
+import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
 import { readUserFile } from "../host/key-file.ts";
 import { absolutePath, type HostEnvironment } from "../host/paths.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { receiptText } from "../output/receipts.ts";
-import { CLIENT_FLAGS, type ClientSession, withClient } from "../with-client.ts";
 
 /** What a shell's bytes become when they are not UTF-8. */
 const REPLACEMENT = "\uFFFD";

@@ -5,12 +5,12 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
 import { statusText } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 const WATCH_EVERY_MS = 1_000;
 /** Cursor home, and erase what is below: the old picture goes without a flicker. */

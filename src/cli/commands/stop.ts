@@ -13,11 +13,11 @@ import { majorityOf } from "../../raft/membership.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
+import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { findLocalNodes, filterRunningNodes, type NodeHere } from "../host/local-nodes.ts";
 import { factLines, votersThere } from "../output/status-table.ts";
-import { CLIENT_FLAGS, withClient, type ClientSession } from "../with-client.ts";
 
 /** Nodes of this machine answer within this time, or not at all. */
 const NEAR_MS = 2_000;

@@ -3,13 +3,13 @@
 import { FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
+import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import {
   TRIMMED_ENTRIES_NOTE,
   RETAINED_JSON_HELP,
   formatRetainedJson,
 } from "../output/retained-log.ts";
-import { CLIENT_FLAGS, withClient } from "../with-client.ts";
 
 /** The declaration of `raft trim`. */
 export const trimCommand: RaftCommand = {

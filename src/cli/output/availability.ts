@@ -3,8 +3,8 @@
 import type { RaftError } from "../../client/errors.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { formatTimeOfDay } from "../../os/clock.ts";
+import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
-import type { ClientSession } from "../with-client.ts";
 import { sayByDay } from "./terminal.ts";
 
 /** Whoever follows the log is told once that nothing new can come, and once that it can again. */

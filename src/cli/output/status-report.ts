@@ -7,6 +7,7 @@ import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { brokenAtWords, labeled } from "../../diagnostics/format.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
+import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {
   readLocalIdentity,
@@ -14,7 +15,6 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import type { ClientSession } from "../with-client.ts";
 import { renderStatus } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 

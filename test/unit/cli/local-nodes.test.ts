@@ -2,12 +2,12 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
+import { localNodes } from "../../../src/cli/cluster/client-failure.ts";
 import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
-import { localNodes } from "../../../src/cli/with-client.ts";
 import { wipeDirectory } from "../../../src/storage/directory/identity.ts";
-import { temporaryFolder } from "../../support/temporary-directory.ts";
-import { FOUNDING } from "../../support/storage/log-fixture.ts";
 import { hints, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
+import { FOUNDING } from "../../support/storage/log-fixture.ts";
+import { temporaryFolder } from "../../support/temporary-directory.ts";
 
 const folder = temporaryFolder("near", afterAll);
 

@@ -2,9 +2,9 @@
 
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import type { ClientSession } from "../../../src/cli/cluster/with-client.ts";
 import { recoverHere } from "../../../src/cli/commands/recover.ts";
 import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
-import type { ClientSession } from "../../../src/cli/with-client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { openRealDisk } from "../../../src/os/file-system.ts";

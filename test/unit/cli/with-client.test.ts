@@ -2,8 +2,8 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { nobodyAnswersText } from "../../../src/cli/cluster/unreachable-message.ts";
 import { statusCommand } from "../../../src/cli/commands/status.ts";
-import { nobodyAnswersText } from "../../../src/cli/with-client.ts";
 import { unreachableJson } from "../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../src/client/types.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
