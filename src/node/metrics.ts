@@ -46,9 +46,10 @@ export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMet
     dropped: { ...endpoint.counters.dropped },
     queueDrops: socket.queueDrops?.() ?? 0,
     corruption: replica?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
-    lastClientIndex: replica?.log.lastUserIndexAt(replica.core.commitIndex) ?? 0,
-    consumers: [...(replica?.log.names.active ?? [])].flatMap(({ kind, name, offset: position }) =>
-      kind === "consumer" ? { name, offset: position ?? 0 } : [],
+    lastClientIndex: replica?.log.state.summaryAt(replica.core.commitIndex).lastClientIndex ?? 0,
+    consumers: [...(replica?.log.state.leases.active ?? [])].flatMap(
+      ({ kind, name, offset: position }) =>
+        kind === "consumer" ? { name, offset: position ?? 0 } : [],
     ),
   };
 }

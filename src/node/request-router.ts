@@ -112,7 +112,7 @@ export class RequestRouter {
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
-    const policy = request.type === "keep" ? replica?.log.summary.retention : undefined;
+    const policy = request.type === "keep" ? replica?.log.state.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
     const isPrevious = request.type === "keep" && policy?.index === request.after;
     const previousRule = isPrevious ? policy.rule : undefined;

@@ -110,7 +110,7 @@ export class SelfDescription {
     const status = replica?.core.status() ?? null;
     const sinceMs = peers.leaderSinceMs;
     const parent = directory.identity.founding?.parent ?? null;
-    const before = replica?.log.configurations.findLast(
+    const before = replica?.log.state.configurations.findLast(
       ({ index }) => index <= (parent?.index ?? -1),
     );
     const waits = bootstrapState.standing === "outside" ? "outside" : "waiting";
@@ -150,7 +150,7 @@ export class SelfDescription {
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: replica?.log.summary.retention ?? NO_RETENTION_POLICY,
+      keep: replica?.log.state.summary.retention ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
       mute: status?.votingDisabledReason ?? null,
       lostData: status?.hasLostData ?? false,
@@ -171,7 +171,7 @@ export class SelfDescription {
     const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
-    const { rule } = log?.summary.retention ?? NO_RETENTION_POLICY;
+    const { rule } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,

@@ -1,5 +1,10 @@
-/** What the log's prefix says: terms, configurations, sessions, and a summary. Advanced when a
- *  record is appended, rolled back when one is truncated; never anything else. */
+/**
+ * The state that every node computes from its log: terms, configurations, client sessions, leases
+ * and the retention policy.
+ *
+ * Unlike the state machine of the paper (§5.3), this state is updated when an entry is appended,
+ * not when it commits, and it is rolled back if the entry is truncated. README.md explains why.
+ */
 
 import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
@@ -8,81 +13,110 @@ import type { LogIndex } from "../base/types.ts";
 import {
   type ControlCommand,
   readControlCommand,
-  recordHeadersOf,
   RECORD_KIND,
   type RecordHeader,
+  recordHeadersOf,
 } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
-import { MAX_SESSIONS, type ClientSession, SessionTable } from "./session-table.ts";
-import { type LogSummary, copySummary, type AppliedRecord, summarizeRecord } from "./summary.ts";
+import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
+import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";
 
-/** Undos that are kept though nothing needs them: to drop each at once costs more. */
+/** The number of settled records to accumulate before they are dropped. Dropping each is slower. */
 const MAX_SETTLED_RECORDS = 1_024;
 
-/** All of it. */
+/** The replicated state at one point in the log, as stored in a segment header (§7). */
 export interface StateSnapshot {
   readonly summary: LogSummary;
+  /** The terms that started since the previous snapshot, oldest first. */
   readonly termRuns: readonly TermRun[];
-  /** Never empty: the one in force first, then those that began in the segment before, and in those
-   *  in front of it if heads between are not derived. */
+  /**
+   * The configuration that was active at the previous snapshot, followed by the configurations that
+   * were appended since then. Never empty.
+   */
   readonly configurations: readonly Configuration[];
-  /** Rows of SESSION_ROW_BYTES. */
+  /** The encoded session table, with `SESSION_ROW_BYTES` per client. */
   readonly sessions: Uint8Array;
   readonly leases: LeaseSnapshot;
 }
 
+/**
+ * The replicated state after the last entry of a log, including uncommitted entries.
+ *
+ * An entry is "settled" once it is both committed and durable on this node. For every later entry,
+ * this class retains the information needed to undo it.
+ */
 export class ReplicatedState {
-  /** Sorted; terms rise. Only of the retained log. */
+  /** The index at which each term starts, oldest first. Covers only the entries that are stored. */
   readonly termRuns: TermRun[] = [];
-  /** The one in force before the retained log, then every one in it. Never empty. */
+  /**
+   * The configuration that was active before the first stored entry, followed by every later
+   * configuration. Never empty. The last configuration applies even if it is uncommitted (§6).
+   */
   readonly configurations: Configuration[] = [];
+  /** The fixed-size part of the state, such as the retention policy and the size of the log. */
   summary: LogSummary;
+  /** The locks, run-once jobs and consumers. */
   readonly leases: LeaseTable;
+  /** The last append of each client, for duplicate detection. */
   readonly sessions: SessionTable;
-  /** Oldest first, from `firstUnsettled` on; below lies what can no longer be rolled back. */
+  /** The recently applied records, oldest first. */
   private applied: AppliedRecord[] = [];
+  /** The position in `applied` of the first record that can still be rolled back. */
   private firstUnsettled = 0;
-  /** In front of the oldest undo. */
+  /** The summary before the first record in `applied`. */
   private baseSummary: LogSummary;
-  /** Records below were never in memory here: they came with the head. */
+  /** The first index that was applied to this object. Earlier entries came with the snapshot. */
   private firstAppliedIndex: LogIndex = Number.MAX_SAFE_INTEGER;
 
-  constructor(head: StateSnapshot, maxSessions = MAX_SESSIONS) {
+  constructor(snapshot: StateSnapshot, maxSessions = MAX_SESSIONS) {
     this.sessions = new SessionTable(maxSessions);
-    this.sessions.load(head.sessions);
-    this.leases = new LeaseTable(head.leases);
-    this.summary = head.summary;
-    this.baseSummary = head.summary;
-    this.termRuns.push(...head.termRuns);
-    this.configurations.push(...head.configurations);
+    this.sessions.load(snapshot.sessions);
+    this.leases = new LeaseTable(snapshot.leases);
+    this.summary = snapshot.summary;
+    this.baseSummary = snapshot.summary;
+    this.termRuns.push(...snapshot.termRuns);
+    this.configurations.push(...snapshot.configurations);
   }
 
-  /** Takes in one record that follows, and what it decides. */
-  apply(head: RecordHeader, decision: ControlCommand): void {
-    this.firstAppliedIndex = Math.min(this.firstAppliedIndex, head.firstIndex);
-    if (this.termRuns.at(-1)?.term !== head.term) {
-      this.termRuns.push({ firstIndex: head.firstIndex, term: head.term });
+  /**
+   * Updates the state for a record that has just been appended to the log.
+   *
+   * @param command - The decoded payload of an internal entry, or `NO_COMMAND` for other records.
+   */
+  apply(header: RecordHeader, command: ControlCommand): void {
+    this.firstAppliedIndex = Math.min(this.firstAppliedIndex, header.firstIndex);
+    if (this.termRuns.at(-1)?.term !== header.term) {
+      this.termRuns.push({ firstIndex: header.firstIndex, term: header.term });
     }
-    const { members, change } = decision;
-    if (members !== undefined) this.configurations.push({ index: head.firstIndex, members });
-    if (change !== undefined) this.leases.apply(change, head.firstIndex, head.timeMs);
-    const lastSequence = head.firstSequence + head.count - 1;
-    const session =
-      head.kind === RECORD_KIND.user
-        ? this.sessions.recordAppend(head.clientId, lastSequence, head.lastIndex)
+    const { members, change } = command;
+    if (members !== undefined) this.configurations.push({ index: header.firstIndex, members });
+    if (change !== undefined) this.leases.apply(change, header.firstIndex, header.timeMs);
+    const lastSequence = header.firstSequence + header.count - 1;
+    const sessionUndo =
+      header.kind === RECORD_KIND.user
+        ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
         : null;
-    const undo = summarizeRecord(this.summary, head, decision, session);
-    this.applied.push(undo);
-    this.summary = undo;
+    const applied = summarizeRecord(this.summary, header, command, sessionUndo);
+    this.applied.push(applied);
+    this.summary = applied;
   }
 
-  /** False when records from `index` on came with the head and cannot be taken back one by one. */
+  /** Calls `apply` for each of the encoded `records`, which the caller must have verified. */
+  applyRecords(records: Uint8Array): void {
+    let offset = 0;
+    for (const header of recordHeadersOf(records)) {
+      this.apply(header, decodeCommand(records, offset, header));
+      offset += header.bytes;
+    }
+  }
+
+  /** Reports whether `rollback(index)` is possible. Entries within the snapshot cannot be undone. */
   canRollback(index: LogIndex): boolean {
     return index >= this.firstAppliedIndex;
   }
 
-  /** Takes back every record from `index` on. */
+  /** Undoes every record from `index` on, because the log was truncated. None may be settled. */
   rollback(index: LogIndex): void {
     this.leases.rollback(index);
     while ((this.applied.at(-1)?.firstIndex ?? 0) >= index) {
@@ -91,7 +125,7 @@ export class ReplicatedState {
         this.applied.length >= this.firstUnsettled,
         `cannot roll back the record at index ${last.firstIndex}`,
       );
-      if (last.session !== null) this.sessions.undo(last.session);
+      if (last.sessionUndo !== null) this.sessions.undo(last.sessionUndo);
       this.summary = this.applied.at(-1) ?? this.baseSummary;
     }
     while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= index) this.termRuns.pop();
@@ -100,16 +134,23 @@ export class ReplicatedState {
     }
   }
 
-  /** Entries up to `baseIndex` are gone: what is in force there is all that they leave. */
+  /**
+   * Drops the terms and configurations that ended at or before `baseIndex`, because the entries up
+   * to that index have been deleted.
+   */
   trim(baseIndex: LogIndex): void {
-    const { termRuns: runs, configurations } = this;
-    while ((runs[1]?.firstIndex ?? Infinity) <= baseIndex + 1) runs.shift();
-    if (runs[0] !== undefined && runs[0].firstIndex <= baseIndex)
-      runs[0] = { ...runs[0], firstIndex: baseIndex + 1 };
+    const { termRuns, configurations } = this;
+    while ((termRuns[1]?.firstIndex ?? Infinity) <= baseIndex + 1) termRuns.shift();
+    if (termRuns[0] !== undefined && termRuns[0].firstIndex <= baseIndex)
+      termRuns[0] = { ...termRuns[0], firstIndex: baseIndex + 1 };
     while ((configurations[1]?.index ?? Infinity) <= baseIndex) configurations.shift();
   }
 
-  /** Nothing at or below `index` will be rolled back. Gives the summary of the log up to there. */
+  /**
+   * Releases the undo information of the entries up to `index`, which must be committed and durable.
+   *
+   * @returns The summary of the settled part of the log.
+   */
   settle(index: LogIndex): LogSummary {
     this.leases.settle(index);
     while (
@@ -118,9 +159,9 @@ export class ReplicatedState {
     ) {
       this.firstUnsettled += 1;
     }
-    const isLarge =
+    const isMostlySettled =
       this.firstUnsettled > MAX_SETTLED_RECORDS && this.firstUnsettled * 2 > this.applied.length;
-    if (isLarge || buggify("early trim")) {
+    if (isMostlySettled || buggify("early trim")) {
       this.baseSummary = copySummary(this.applied[this.firstUnsettled - 1] ?? this.baseSummary);
       this.applied = this.applied.slice(this.firstUnsettled);
       this.firstUnsettled = 0;
@@ -128,64 +169,70 @@ export class ReplicatedState {
     return this.applied[this.firstUnsettled - 1] ?? this.baseSummary;
   }
 
-  /** Of the log up to `index`, which is not below what was settled. */
+  /** Returns the summary of the log up to `index`, which must not precede the settled index. */
   summaryAt(index: LogIndex): LogSummary {
     return this.applied[this.positionOfIndex(index + 1) - 1] ?? this.baseSummary;
   }
 
-  /** What a segment beginning at `firstIndex` has in its head; `historyFrom`: where its terms and
-   *  configurations begin. */
+  /**
+   * The index of the latest entry that starts a term, changes the configuration, sets the retention
+   * policy or trims the log. Such entries may use the reserved disk space, because an operator may
+   * need them to deal with a full disk.
+   */
+  get lastInternalIndex(): LogIndex {
+    const { retention, trim } = this.summary;
+    const termStart = this.termRuns.at(-1)?.firstIndex ?? 0;
+    const configurationIndex = this.configurations.at(-1)?.index ?? 0;
+    return Math.max(termStart, configurationIndex, retention.index, trim.index);
+  }
+
+  /**
+   * Returns the state before `firstIndex`, for the header of a segment that starts at that index.
+   *
+   * @param historyFrom - The first index for which the snapshot lists terms and configurations.
+   */
   snapshotBefore(firstIndex: LogIndex, historyFrom: LogIndex): StateSnapshot {
-    const at = this.positionOfIndex(firstIndex);
-    const changes = new Map<string, ClientSession | null>();
-    for (let undo = this.applied.length - 1; undo >= at; undo -= 1) {
-      const session = this.applied[undo]?.session ?? null;
-      if (session === null) continue;
-      changes.set(session.clientId, session.previous);
-      if (session.evicted !== null) changes.set(session.evicted.clientId, session.evicted.row);
+    const start = this.positionOfIndex(firstIndex);
+    // Go backward through the later records to find the sessions as they were before `firstIndex`.
+    const earlierSessions = new Map<string, ClientSession | null>();
+    for (let i = this.applied.length - 1; i >= start; i -= 1) {
+      const undo = this.applied[i]?.sessionUndo ?? null;
+      if (undo === null) continue;
+      earlierSessions.set(undo.clientId, undo.previous);
+      if (undo.evicted !== null) earlierSessions.set(undo.evicted.clientId, undo.evicted.session);
     }
     return {
       summary: copySummary(this.summaryAt(firstIndex - 1)),
       termRuns: this.termRuns.filter(
         (run) => run.firstIndex >= historyFrom && run.firstIndex < firstIndex,
       ),
-      configurations: this.configurationsIn(historyFrom, firstIndex),
-      sessions: this.sessions.encode(changes),
+      configurations: this.configurationsBetween(historyFrom, firstIndex),
+      sessions: this.sessions.encode(earlierSessions),
       leases: this.leases.snapshotAt(firstIndex - 1),
     };
   }
 
-  private configurationsIn(historyFrom: LogIndex, to: LogIndex): readonly Configuration[] {
-    const before = this.configurations.filter((entry) => entry.index < historyFrom).at(-1);
-    const within = this.configurations.filter(
-      (entry) => entry.index >= historyFrom && entry.index < to,
-    );
+  /** Returns the configuration that was active before `from`, and those appended before `to`. */
+  private configurationsBetween(from: LogIndex, to: LogIndex): readonly Configuration[] {
+    const before = this.configurations.filter((entry) => entry.index < from).at(-1);
+    const within = this.configurations.filter((entry) => entry.index >= from && entry.index < to);
     return before === undefined ? within : [before, ...within];
   }
 
-  /** The place of the first undo whose record begins at or after `index`. */
+  /** Returns the position in `applied` of the first unsettled record that starts at or after `index`. */
   private positionOfIndex(index: LogIndex): number {
-    const at = partitionPoint(this.applied, (undo) => undo.firstIndex < index);
-    return Math.max(this.firstUnsettled, at);
+    const position = partitionPoint(this.applied, (applied) => applied.firstIndex < index);
+    return Math.max(this.firstUnsettled, position);
   }
 }
 
-/** Takes in whole records that follow, which were verified. */
-export function advance(state: ReplicatedState, records: Uint8Array): void {
-  let offset = 0;
-  for (const head of recordHeadersOf(records)) {
-    state.apply(head, decodeCommand(records, offset, head));
-    offset += head.bytes;
-  }
-}
-
-/** Of a record that was looked through before it came here. */
+/** Decodes the command of the record at `offset`, which the caller must already have validated. */
 export function decodeCommand(
   records: Uint8Array,
   offset: number,
-  head: RecordHeader,
+  header: RecordHeader,
 ): ControlCommand {
-  const decision = readControlCommand(head.kind, records, offset);
-  assert(typeof decision !== "string", () => `cannot decode internal entry ${head.firstIndex}`);
-  return decision;
+  const command = readControlCommand(header.kind, records, offset);
+  assert(typeof command !== "string", () => `cannot decode internal entry ${header.firstIndex}`);
+  return command;
 }

@@ -37,7 +37,7 @@ export interface SessionUndo {
   readonly previous: ClientSession | null;
   /** The slot behind which that row was linked. */
   readonly older: number;
-  readonly evicted: { readonly clientId: string; readonly row: ClientSession } | null;
+  readonly evicted: { readonly clientId: string; readonly session: ClientSession } | null;
 }
 
 export class SessionTable {
@@ -90,13 +90,13 @@ export class SessionTable {
       this.freeSlots.push(slot);
     } else this.put(slot, undo.previous.lastSequence, undo.previous.lastIndex, undo.older);
     if (undo.evicted === null) return;
-    const { clientId, row } = undo.evicted;
+    const { clientId, session: row } = undo.evicted;
     this.put(this.allocateSlot(clientId), row.lastSequence, row.lastIndex, NO_SLOT);
   }
 
   /** All rows, in any order, with `overrides` put in place of what the table holds: null leaves a
    *  client out. */
-  encode(overrides: ReadonlyMap<string, ClientSession | null>): Uint8Array {
+  encode(overrides: ReadonlyMap<string, ClientSession | null> = new Map()): Uint8Array {
     let end = this.clientIds.length * SESSION_ROW_BYTES;
     const bytes = new Uint8Array(end + overrides.size * SESSION_ROW_BYTES);
     bytes.set(this.rows.subarray(0, end));
@@ -137,14 +137,14 @@ export class SessionTable {
     return { lastSequence: readU64(this.rows, at + 16), lastIndex: readU64(this.rows, at + 24) };
   }
 
-  private evictOldest(): { readonly clientId: string; readonly row: ClientSession } {
+  private evictOldest(): { readonly clientId: string; readonly session: ClientSession } {
     const slot = this.oldest;
     const clientId = this.clientIds[slot] ?? "";
     const row = this.rowAt(slot);
     this.unlink(slot);
     this.slots.delete(clientId);
     this.freeSlots.push(slot);
-    return { clientId, row };
+    return { clientId, session: row };
   }
 
   private allocateSlot(clientId: string): number {

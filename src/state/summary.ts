@@ -32,7 +32,7 @@ export interface AppliedRecord extends LogSummary {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   /** Null: no client's. */
-  readonly session: SessionUndo | null;
+  readonly sessionUndo: SessionUndo | null;
 }
 
 /** Nothing else of an undo, which would stay in memory with it. */
@@ -61,16 +61,16 @@ export function summarizeRecord(
   before: LogSummary,
   header: RecordHeader,
   { firstEntry, keep, format }: ControlCommand,
-  session: SessionUndo | null,
+  sessionUndo: SessionUndo | null,
 ): AppliedRecord {
   const index = header.firstIndex;
-  const evictedUpTo = session?.evicted?.row.lastIndex ?? 0;
+  const evictedUpTo = sessionUndo?.evicted?.session.lastIndex ?? 0;
   const inherited = startsSuccessorCluster(header) ? INITIAL_RETENTION : before;
   return {
     firstIndex: index,
     lastIndex: header.lastIndex,
-    session,
-    lastClientIndex: session === null ? before.lastClientIndex : header.lastIndex,
+    sessionUndo,
+    lastClientIndex: sessionUndo === null ? before.lastClientIndex : header.lastIndex,
     evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
     trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
     retention: keep === undefined ? inherited.retention : { index, rule: keep },

@@ -44,11 +44,11 @@ describe("a lock", () => {
     const { log } = stage.member(old.id);
     const ask = { type: "acquire", name: "vip", kind: "lock", ...rest } as const;
     stage.member(old.id).offerName(ask, answer, stage.cluster.nowMs);
-    expect(log.names.get("vip")?.holder).toEqual(holder);
+    expect(log.state.leases.get("vip")?.holder).toEqual(holder);
     await stage.until("another leads", () => stage.leader() !== old && stage.leader() !== null);
     expect((await claim(ben, BEN)).acquired).toBe(true);
     stage.cluster.network.mendAll();
-    const holderHere = (): string | undefined => log.names.get("vip")?.holder?.userHost;
+    const holderHere = (): string | undefined => log.state.leases.get("vip")?.holder?.userHost;
     await stage.until("the claim is lost", () => holderHere() === "ben@lab-08");
     expect(told).toMatchObject([{ code: "unknown" }]);
   });
@@ -57,7 +57,7 @@ describe("a lock", () => {
     stage = await Stage.founded();
     const host = "10.0.1.201";
     const ana = await stage.client(host);
-    const { names } = stage.member(stage.leader()!.id).log;
+    const names = stage.member(stage.leader()!.id).log.state.leases;
     const claimed = ana.acquire("vip", "lock", { ...ANA, timeoutMs: 300 });
     await stage.until("it is in the log", () => names.get("vip") !== undefined);
     stage.cluster.part([{ host }], [...stage.cluster.machines.values()]);

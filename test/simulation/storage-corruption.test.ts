@@ -51,17 +51,17 @@ class RottingModel extends Model {
    *  now and then one that was never committed and follows what is in front of the gap as well.
    *  Or it has let them go, and sends the head that its log begins with. */
   heal(): void {
-    const from = this.log.corruptRanges[0]?.from ?? 0;
+    const from = this.log.repair.corruptRanges[0]?.from ?? 0;
     const at = this.kept.findIndex(({ head }) => head.firstIndex <= from && from <= head.lastIndex);
     const right = this.kept[at];
     if (right === undefined) return;
     const gone = this.kept[at + this.pick(8)]?.head;
     if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
-      return this.log.repairFrom(this.headBehind(gone), () => {});
+      return this.log.repair.handleData(this.headBehind(gone), () => {});
     const before = this.kept[at - 1]?.head.chain ?? checksumSeed(CLUSTER_ID);
     const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
     const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
-    this.log.repairFrom(this.pick(5) === 0 ? other : records, () => {});
+    this.log.repair.handleData(this.pick(5) === 0 ? other : records, () => {});
   }
 
   /** From the disk, as whoever looks for rot does. */
@@ -73,7 +73,8 @@ class RottingModel extends Model {
 
   /** Whatever may come while damage is looked for and heals. */
   rottenStep(): void {
-    const { runs, baseIndex, isStateKnown: derivedKnown, lastIndex } = this.log;
+    const runs = this.log.state.termRuns;
+    const { baseIndex, isStateKnown: derivedKnown, lastIndex } = this.log;
     if (derivedKnown && lastIndex > baseIndex) expect(runs[0]?.firstIndex).toBe(baseIndex + 1);
     if (this.random() < 0.15) this.commit();
     if (this.random() < 0.3) this.tick();
@@ -108,7 +109,7 @@ class RottingModel extends Model {
     expect(origin).toBeDefined();
     this.kept = (origin ?? []).filter(({ head }) => head.lastIndex <= lastIndex);
     // No repair makes damage. Of a gap that the log begins in, what rotted may be gone.
-    for (const { from, to } of this.log.corruptRanges.filter(
+    for (const { from, to } of this.log.repair.corruptRanges.filter(
       (gap) => gap.from > this.log.baseIndex + 1,
     )) {
       const lost = this.kept.filter(({ head }) => head.lastIndex >= from && head.firstIndex <= to);
@@ -129,7 +130,7 @@ class RottingModel extends Model {
     setBuggify(null);
     for (let pass = 0; pass < 4; pass += 1) {
       for (let index = 1; index <= this.log.lastIndex; index += 1) this.log.read(index, 1);
-      for (let tries = 1; tries < 400 && this.log.corruptRanges.length > 0; tries += 1) {
+      for (let tries = 1; tries < 400 && this.log.repair.corruptRanges.length > 0; tries += 1) {
         this.heal();
         // What was truncated is on the disk, damaged or not, until the log has gone on.
         if (tries % 20 === 0) this.append();
@@ -140,7 +141,7 @@ class RottingModel extends Model {
       for (let turn = 0; turn < 20; turn += 1) this.tick();
       this.settle();
     }
-    expect([this.log.corruptRanges, this.log.isStateKnown]).toEqual([[], true]);
+    expect([this.log.repair.corruptRanges, this.log.isStateKnown]).toEqual([[], true]);
     this.check();
   }
 }

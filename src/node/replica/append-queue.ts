@@ -93,10 +93,7 @@ export interface AppendQueueDependencies {
     | "lastIndex"
     | "unflushedBytes"
     | "acceptsEntries"
-    | "summary"
-    | "names"
-    | "session"
-    | "lastUserIndexAt"
+    | "state"
     | "appendNew"
     | "read"
     | "isReadPending"
@@ -248,8 +245,8 @@ export class AppendQueue {
    *  refuses it. `readIndex`: see Held. `isOver`: it has waited for long enough. */
   #decide(request: AppendRequest, readIndex: LogIndex | null, isOver = false): Decision {
     const { core, log, diskQuorum } = this.#deps;
-    const row = log.session(request.clientId);
-    const sequence = checkSequence(request, row, log.summary.evictedUpTo);
+    const row = log.state.sessions.get(request.clientId);
+    const sequence = checkSequence(request, row, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
     if (sequence === "overlap")
       return rejection(
@@ -258,7 +255,7 @@ export class AppendQueue {
       );
     if (sequence === "expired") {
       // Nobody can be born later than what this leader knows to be committed.
-      if (core.commitIndex < log.summary.evictedUpTo) return rejection("busy");
+      if (core.commitIndex < log.state.summary.evictedUpTo) return rejection("busy");
       return rejection(
         "forgotten",
         "the client session has expired; check the log before you retry",
@@ -280,10 +277,10 @@ export class AppendQueue {
    *  its leader, and then a late copy of the entry would enter after all. */
   #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#deps;
-    if (log.names.isHeld(lock)) return "append";
+    if (log.state.leases.isHeld(lock)) return "append";
     const isKnown = readIndex !== null && readIndex <= core.commitIndex;
-    if (!isKnown || log.names.isHeld(lock, core.commitIndex)) return "hold";
-    const row = log.names.get(lock.name, core.commitIndex);
+    if (!isKnown || log.state.leases.isHeld(lock, core.commitIndex)) return "hold";
+    const row = log.state.leases.get(lock.name, core.commitIndex);
     return rejection("lock lost", formatHolder(lock.name, row), row?.sinceMs);
   }
 
@@ -291,10 +288,10 @@ export class AppendQueue {
    *  after a round: a leader that was deposed unawares does not know of what came since. */
   #decideIfLast(ifLast: LogIndex, readIndex: LogIndex | null): Decision {
     const { core, log } = this.#deps;
-    const last = log.summary.lastClientIndex;
+    const last = log.state.summary.lastClientIndex;
     if (last === ifLast) return "append";
     if (readIndex === null || readIndex > core.commitIndex) return "hold";
-    const committed = log.lastUserIndexAt(core.commitIndex);
+    const committed = log.state.summaryAt(core.commitIndex).lastClientIndex;
     // After a restart the log tells of entries that nobody has said to be committed.
     const isKnown = committed <= core.commitIndex;
     if (!isKnown || (committed <= ifLast && committed !== last)) return "hold";
@@ -337,7 +334,7 @@ export class AppendQueue {
     const head = this.#find(request);
     const offset = request.firstSequence - (head?.firstSequence ?? 0);
     const isHeld = head !== undefined && this.#isIn(head, offset, request);
-    const { lastIndex = 0, lastSequence = 0 } = log.session(request.clientId) ?? {};
+    const { lastIndex = 0, lastSequence = 0 } = log.state.sessions.get(request.clientId) ?? {};
     if (!isHeld && log.isReadPending(lastIndex))
       return answer(
         rejection(
@@ -370,7 +367,7 @@ export class AppendQueue {
    *  passed over, for a record that is no longer in memory is slow to read. */
   #find(request: AppendRequest): RecordHeader | undefined {
     const lastWanted = request.firstSequence + request.count - 1;
-    const row = this.#deps.log.session(request.clientId);
+    const row = this.#deps.log.state.sessions.get(request.clientId);
     let index = row === undefined ? 0 : row.lastIndex - (row.lastSequence - lastWanted);
     let piece: readonly RecordHeader[] = [];
     for (let pieces = 0, records = 0; index > 0;) {
@@ -445,7 +442,7 @@ export class AppendQueue {
   }
 
   #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
-    const expected = (this.#deps.log.session(request.clientId)?.lastSequence ?? 0) + 1;
+    const expected = (this.#deps.log.state.sessions.get(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
     answer(isGap ? rejection("expected", "", expected) : rejection("busy", UNDECIDED));
   }

@@ -25,7 +25,7 @@ export interface ClusterClockDependencies {
   readonly self: Pick<NodeIdentity, "incarnation">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "summary">;
+  readonly log: Pick<LogStore, "state">;
 }
 
 /** Compares the wall clocks of the members and derives the time of the log from them. */
@@ -95,7 +95,7 @@ export class ClusterClock {
       .toSorted((a, b) => a - b);
     // One that is in the middle, or two.
     const [lowMs = ownMs, highMs = ownMs] = [all[(all.length - 1) >> 1], all[all.length >> 1]];
-    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.summary.newestTimeMs;
+    const isBehind = nowMs + lowMs + CLOCKS_APART_MS < log.state.summary.newestTimeMs;
     const middleMs = isBehind ? highMs : lowMs;
     return Math.abs(middleMs - ownMs) > CLOCKS_APART_MS ? middleMs : ownMs;
   }

@@ -23,7 +23,7 @@ const UNKNOWN_LIMIT = -1;
 export interface DiskQuorumDependencies {
   readonly self: Pick<NodeIdentity, "id" | "incarnation">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "grownBytes">;
+  readonly log: Pick<LogStore, "state">;
   readonly directory: Pick<DataDirectory, "roomBytes">;
 }
 
@@ -45,7 +45,10 @@ export class DiskQuorum {
   /** Returns the cumulative log size, in bytes, at which this node runs out of free space. */
   localLimitBytes(): number {
     const { log, directory } = this.#deps;
-    return Math.min(Math.floor(log.grownBytes + directory.roomBytes), Number.MAX_SAFE_INTEGER);
+    return Math.min(
+      Math.floor(log.state.summary.recordBytes + directory.roomBytes),
+      Number.MAX_SAFE_INTEGER,
+    );
   }
 
   /** Records the limit that a peer has reported. Ignores the report if the peer is not a member. */
@@ -67,7 +70,7 @@ export class DiskQuorum {
 
   /** Reports whether fewer than a quorum of the voters have free space for another entry. */
   isFull(): boolean {
-    return this.#deps.log.grownBytes >= this.#quorumLimitBytes;
+    return this.#deps.log.state.summary.recordBytes >= this.#quorumLimitBytes;
   }
 
   /** Returns the IDs of the other voters that respond and have free space. */
@@ -75,7 +78,10 @@ export class DiskQuorum {
     const { core, log, self } = this.#deps;
     const others = votersOf(core.configuration).filter(({ id }) => id !== self.id);
     return others
-      .filter(({ incarnation }) => (this.#limitOf(incarnation, nowMs) ?? 0) > log.grownBytes)
+      .filter(
+        ({ incarnation }) =>
+          (this.#limitOf(incarnation, nowMs) ?? 0) > log.state.summary.recordBytes,
+      )
       .map(({ id }) => id);
   }
 

@@ -59,7 +59,7 @@ interface Waiting {
 export interface NamesDependencies {
   readonly timings: Pick<RaftTimings, "electionMaxMs">;
   readonly core: Pick<Core, "commitIndex">;
-  readonly log: Pick<LogStore, "lastIndex" | "acceptsEntries" | "names">;
+  readonly log: Pick<LogStore, "lastIndex" | "acceptsEntries" | "state">;
   readonly reads: Pick<Reads, "offer">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
@@ -106,7 +106,7 @@ export class Names {
     const pending = ask.type === "get" ? null : this.#change(ask, nowMs);
     if (pending !== null) return pending;
     const token = "token" in ask ? ask.token : 0;
-    if (ask.name !== null && this.#deps.log.names.isHeld({ name: ask.name, token }))
+    if (ask.name !== null && this.#deps.log.state.leases.isHeld({ name: ask.name, token }))
       this.#heardMs.set(token, nowMs);
     this.#deps.reads.offer(
       null,
@@ -127,7 +127,7 @@ export class Names {
   look(nowMs: MonotonicMs): void {
     const heardMs = new Map<LogIndex, MonotonicMs>();
     this.#lookAtMs = Infinity;
-    for (const { name, kind, holder, ttlMs, token } of [...this.#deps.log.names.active]) {
+    for (const { name, kind, holder, ttlMs, token } of [...this.#deps.log.state.leases.active]) {
       if (holder === null) continue;
       const lastMs = this.#heardAtMs(token);
       heardMs.set(token, lastMs);
@@ -163,26 +163,27 @@ export class Names {
 
   #committed(name: string): Lease | undefined {
     const { core, log } = this.#deps;
-    return log.names.get(name, core.commitIndex);
+    return log.state.leases.get(name, core.commitIndex);
   }
 
   /** Null: it would change nothing, such as a copy of what was done. */
   #change(asked: LeaseChange, nowMs: MonotonicMs): Pending | null {
     const { timings, log, clock, append } = this.#deps;
     const change = outlasting(asked, timings.electionMaxMs);
-    const row = log.names.get(change.name);
+    const row = log.state.leases.get(change.name);
     if (change.type === "offset" && change.offset > log.lastIndex) {
       const text = `the consumer cannot continue at index ${change.offset + 1}, because the log ends at index ${log.lastIndex}; choose an index of at most ${log.lastIndex + 1}`;
       return refusal("bad request", text);
     }
     const isNewJob = change.type === "acquire" && change.kind === "once" && row === undefined;
-    if (isNewJob && log.names.isFull("once")) {
+    if (isNewJob && log.state.leases.isFull("once")) {
       this.#endLongestSilentJob(nowMs);
-      if (log.names.isFull("once")) return refusal(log.acceptsEntries ? "busy" : "disk full");
+      if (log.state.leases.isFull("once"))
+        return refusal(log.acceptsEntries ? "busy" : "disk full");
     }
-    if (log.names.preview(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
+    if (log.state.leases.preview(change, log.lastIndex + 1, clock.wallMs()) === undefined) {
       const isNew = change.type === "acquire" && row === undefined;
-      const isFull = isNew && log.names.isFull(change.kind);
+      const isFull = isNew && log.state.leases.isFull(change.kind);
       return isFull ? refusal("bad request", TOO_MANY_NAMES) : null;
     }
     if (change.type === "acquire" && this.#mayBeHeldInPredecessor(change))
@@ -195,7 +196,7 @@ export class Names {
       this.#heardMs.set(index, nowMs);
       this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + change.ttlMs);
     }
-    return { index, response: this.#told([log.names.get(change.name)]) };
+    return { index, response: this.#told([log.state.leases.get(change.name)]) };
   }
 
   /**
@@ -203,7 +204,7 @@ export class Names {
    * long as theirs. If its command is still running, only its exit code is lost.
    */
   #endLongestSilentJob(nowMs: MonotonicMs): void {
-    const jobs = [...this.#deps.log.names.active].filter(({ kind }) => kind === "once");
+    const jobs = [...this.#deps.log.state.leases.active].filter(({ kind }) => kind === "once");
     const { name, token } = jobs.reduce((a, b) => {
       const order = this.#heardAtMs(a.token) - this.#heardAtMs(b.token) || a.token - b.token;
       return order < 0 ? a : b;
@@ -231,10 +232,10 @@ export class Names {
     const { core, log } = this.#deps;
     if (name === null) {
       const waiting = groupBy(this.#waiting, (one) => one.token);
-      return this.#told(log.names.snapshotAt(core.commitIndex).rows, waiting);
+      return this.#told(log.state.leases.snapshotAt(core.commitIndex).rows, waiting);
     }
     const row = this.#committed(name);
-    const isOpen = isHeldBy(row, token) && !log.names.isHeld({ name, token });
+    const isOpen = isHeldBy(row, token) && !log.state.leases.isHeld({ name, token });
     return isOpen ? null : this.#told([row]);
   }
 

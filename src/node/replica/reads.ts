@@ -52,7 +52,7 @@ interface Waiting {
 /** The dependencies of `Reads`. */
 export interface ReadsDependencies {
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
-  readonly log: Pick<LogStore, "firstEntry" | "read" | "isReadPending" | "encodeSessions">;
+  readonly log: Pick<LogStore, "firstEntry" | "read" | "isReadPending" | "state">;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
@@ -116,7 +116,7 @@ export class Reads {
     const respond: Respond = (response) =>
       answer(
         response.type === "records"
-          ? { type: "sessions", rows: this.#deps.log.encodeSessions() }
+          ? { type: "sessions", rows: this.#deps.log.state.sessions.encode() }
           : response,
       );
     const from = Number.MAX_SAFE_INTEGER;

@@ -28,7 +28,7 @@ export class Repair {
     peers: readonly Connection[],
     nowMs: MonotonicMs,
   ): { readonly connection: Connection; readonly frame: Frame } | null {
-    const range = this.#log.corruptRanges[0];
+    const range = this.#log.repair.corruptRanges[0];
     if (range === undefined || nowMs < this.#nextAskMs || peers.length === 0) return null;
     this.#nextAskMs = nowMs + ASK_AGAIN_MS;
     const connection = peers[this.#turn++ % peers.length];
@@ -54,17 +54,17 @@ export class Repair {
     frame: Extract<Frame, { type: "repairResponse" }>,
     repaired: (from: LogIndex, to: LogIndex) => void,
   ): void {
-    const [range] = this.#log.corruptRanges;
+    const [range] = this.#log.repair.corruptRanges;
     if (range === undefined) return;
-    this.#log.repairFrom(new Uint8Array(frame.bytes), () => {
+    this.#log.repair.handleData(new Uint8Array(frame.bytes), () => {
       this.#nextAskMs = 0;
       repaired(range.from, range.to);
     });
     // Records that brought nothing are nowhere yet, or wait for the disk: no hurry to ask again.
-    if ((this.#log.corruptRanges[0]?.from ?? 0) > range.from) this.#nextAskMs = 0;
+    if ((this.#log.repair.corruptRanges[0]?.from ?? 0) > range.from) this.#nextAskMs = 0;
   }
 
   nextDeadlineMs(): MonotonicMs {
-    return this.#log.corruptRanges.length === 0 ? Infinity : this.#nextAskMs;
+    return this.#log.repair.corruptRanges.length === 0 ? Infinity : this.#nextAskMs;
   }
 }

@@ -153,9 +153,9 @@ export class Replica {
       hardState: store.hardState,
       baseIndex: log.baseIndex,
       baseTerm: log.baseTerm,
-      termRuns: [...log.runs],
+      termRuns: [...log.state.termRuns],
       lastIndex: log.lastIndex,
-      configurations: [...log.configurations],
+      configurations: [...log.state.configurations],
       commitIndex: log.baseIndex,
       minCommitIndexToVote: store.voteFromCommitIndex,
       isMembershipKnown: log.isStateKnown,
@@ -387,9 +387,9 @@ export class Replica {
   /** Trims the log if the retention policy requires it, and reports the trim once it is
    *  committed. */
   #applyRetention(nowMs: MonotonicMs): void {
-    const before = this.log.summary.trim.index;
+    const before = this.log.state.summary.trim.index;
     this.#keeping.look(nowMs);
-    const { index, firstEntry } = this.log.summary.trim;
+    const { index, firstEntry } = this.log.state.summary.trim;
     if (index === before) return;
     this.#answerWhenTrue({ index, response: { type: "kept", firstEntry } }, ({ type }) => {
       if (type === "kept") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
@@ -399,7 +399,7 @@ export class Replica {
   /** What this release has brought is written once all members are here and know it. Until then
    *  each can go back to the release before. */
   #maybeRaiseFormat(nowMs: MonotonicMs): void {
-    if (this.log.summary.format >= CURRENT_FORMAT) return;
+    if (this.log.state.summary.format >= CURRENT_FORMAT) return;
     const { self, peers } = this.#deps;
     const isReady = this.core.configuration.members.every(({ id, incarnation }) => {
       const met = peers.connectionTo(id, incarnation);
@@ -421,13 +421,13 @@ export class Replica {
   get facts(): readonly Fact[] {
     const facts: Fact[] = this.core.role === "leader" ? [...this.#keeping.facts] : [];
     const repaired = this.#repairedEntries;
-    const left = this.log.corruptRanges.reduce(
+    const left = this.log.repair.corruptRanges.reduce(
       (sum, { from, to }) => sum + this.#countEntries(from, to),
       0,
     );
     const isAlone = left > 0 && votersOf(this.core.configuration).length === 1;
     // Only a leader can trim the log.
-    const keepFrom = isAlone && this.core.role === "leader" ? this.log.intactFrom : null;
+    const keepFrom = isAlone && this.core.role === "leader" ? this.log.repair.intactFrom : null;
     if (repaired + left > 0) facts.push({ type: "rot", repaired, left, keepFrom });
     const headers = this.log.headerScrubber.repaired;
     if (headers > 0) facts.push({ type: "headers repaired", count: headers });
@@ -436,7 +436,8 @@ export class Replica {
 
   /** The corruption that this member has found and repaired since it started. */
   get corruption(): NodeMetrics["corruption"] {
-    const { corruptRanges: damage, headerScrubber: headers } = this.log;
+    const damage = this.log.repair.corruptRanges;
+    const headers = this.log.headerScrubber;
     return {
       entries: {
         found: this.#repairedRanges + this.#corruptRangeEnds.size,
@@ -459,9 +460,9 @@ export class Replica {
       writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
       diverged: core.isDiverged,
       superseded: heirOf(this.#deps.directory.identity.children) !== undefined,
-      corrupt: log.corruptRanges.length > 0,
+      corrupt: log.repair.corruptRanges.length > 0,
       corruptHeader: log.headerScrubber.corrupt.length > 0,
-      intactFrom: log.intactFrom,
+      intactFrom: log.repair.intactFrom,
       stalledPeers: this.#stallWatch.stalled(nowMs),
     };
   }
@@ -517,7 +518,7 @@ export class Replica {
       round,
       lastIncludedIndex: lastIndex,
       lastIncludedTerm: lastTerm,
-      configuration: this.log.configurations[0] ?? this.core.configuration,
+      configuration: this.log.state.configurations[0] ?? this.core.configuration,
     };
     this.#send(connection, { type: "raft", message, bytes });
   }
@@ -600,7 +601,7 @@ export class Replica {
   }
 
   #lookAtDamage(nowMs: MonotonicMs): void {
-    for (const { to } of this.log.corruptRanges) this.#corruptRangeEnds.add(to);
+    for (const { to } of this.log.repair.corruptRanges) this.#corruptRangeEnds.add(to);
     if (!this.log.isStateKnown && this.#damage !== "unknown members") {
       this.#damage = "unknown members";
       this.#damageTerm = this.core.term;
@@ -609,7 +610,8 @@ export class Replica {
     // Nobody else may have what this leader cannot send, and its heartbeats keep others from
     // leading. Not at once: after a start it knows of no commit, until its no-op is on a majority.
     const { role, commitIndex } = this.core;
-    const isHeldUp = role === "leader" && (this.log.corruptRanges.at(-1)?.to ?? 0) > commitIndex;
+    const isHeldUp =
+      role === "leader" && (this.log.repair.corruptRanges.at(-1)?.to ?? 0) > commitIndex;
     this.#heldUpSinceMs = isHeldUp ? Math.min(this.#heldUpSinceMs, nowMs) : Infinity;
     if (nowMs - this.#heldUpSinceMs >= STUCK_TIMEOUTS * this.#deps.timings.electionMaxMs) {
       this.#damage = "known members";
@@ -630,12 +632,11 @@ export class Replica {
   /** Whole again: nothing is missing, and nothing that was acknowledged was truncated meanwhile. */
   #noteRepaired(): void {
     const {
-      corruptRanges: damage,
+      repair: { corruptRanges: damage },
       isStateKnown: derivedKnown,
       lastIndex,
       lostUpTo: damagedTo,
-      runs,
-      configurations,
+      state: { termRuns: runs, configurations },
     } = this.log;
     const isWhole = damage.length === 0 && lastIndex >= damagedTo;
     if (!derivedKnown || (this.#damage === "known members" && !isWhole)) return;
@@ -656,7 +657,7 @@ export class Replica {
     if (term <= this.#damageTerm || log.isInstalling) return;
     log.clearLostEntries();
     this.#damage = "none";
-    core.reportLogRepaired(log.runs, log.configurations, true);
+    core.reportLogRepaired(log.state.termRuns, log.state.configurations, true);
   }
 
   /** A member is its (id, incarnation): another process of that id gets nothing that was meant for

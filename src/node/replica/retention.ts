@@ -53,7 +53,7 @@ export class Keeping {
     if (firstEntry === null)
       return refusal("busy", "the leader is still searching the log for expired entries");
     const response = { type: "kept", firstEntry } as const;
-    const before = log.summary.retention;
+    const before = log.state.summary.retention;
     if (after === null) return { index: 0, response };
     const isRepeated = isSame(before.rule, rule);
     if (!isRepeated && before.index !== after)
@@ -73,7 +73,7 @@ export class Keeping {
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
-    const { index, rule } = log.summary.retention;
+    const { index, rule } = log.state.summary.retention;
     this.#isDelayed = false;
     if (!this.#isSettled() || index > core.commitIndex) return;
     const steadyMs = clusterClock.steadyTimeMs(nowMs, rule.ageMs ?? 0);
@@ -98,14 +98,14 @@ export class Keeping {
   /** The reasons why this leader does not delete entries by age. */
   get facts(): readonly Fact[] {
     if (this.isTimeless) return [{ type: "clocks apart" }];
-    const { rule } = this.#deps.log.summary.retention;
+    const { rule } = this.#deps.log.state.summary.retention;
     return this.#isDelayed ? [{ type: "retention delayed", rule }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
   get isTimeless(): boolean {
     const { log, clusterClock } = this.#deps;
-    return log.summary.retention.rule.ageMs !== null && clusterClock.agreedTimeMs() === null;
+    return log.state.summary.retention.rule.ageMs !== null && clusterClock.agreedTimeMs() === null;
   }
 
   /** Returns the first index that a policy retains, or null while that is being determined. If
@@ -134,7 +134,8 @@ export class Keeping {
   /** Lowers a segment boundary to the offset of any consumer that has processed every user entry
    *  before it. That consumer would otherwise fail at its next start, having missed nothing. */
   #retainForConsumers(firstEntry: LogIndex): LogIndex {
-    const { closedSegments, names } = this.#deps.log;
+    const { closedSegments } = this.#deps.log;
+    const names = this.#deps.log.state.leases;
     const last = closedSegments.find(({ lastIndex }) => lastIndex === firstEntry - 1);
     if (last === undefined) return firstEntry;
     const offsetMin = Math.max(last.lastClientIndex, firstEntry - CONSUMER_RETAINED_RECORDS_MAX);
@@ -157,7 +158,7 @@ export class Keeping {
 
   #letGo(firstEntry: LogIndex): Pending {
     const { log } = this.#deps;
-    const { trim } = log.summary;
+    const { trim } = log.state.summary;
     // A restored log may begin later than any of its trim records says.
     const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
     const response = { type: "kept", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
@@ -194,9 +195,9 @@ export function firstKept(
   {
     closedSegments,
     recordBytes,
-    summary,
+    state: { summary },
   }: Pick<LogStore, "closedSegments" | "recordBytes"> & {
-    readonly summary: Pick<LogStore["summary"], "trim">;
+    readonly state: { readonly summary: Pick<LogStore["state"]["summary"], "trim"> };
   },
   { commitIndex }: Pick<Core, "commitIndex">,
   wallMs: WallMs | null,

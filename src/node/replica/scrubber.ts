@@ -67,7 +67,9 @@ export class Scrubber {
     const read = this.#log.readFromDisk(index, STEP_BYTES);
     if (read !== null) return read.lastIndex + 1;
     if (this.#log.isReadPending(index)) return index;
-    const damaged = this.#log.corruptRanges.find(({ from, to }) => from <= index && index <= to);
+    const damaged = this.#log.repair.corruptRanges.find(
+      ({ from, to }) => from <= index && index <= to,
+    );
     return (damaged?.to ?? index) + 1;
   }
 }

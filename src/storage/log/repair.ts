@@ -1,15 +1,22 @@
-/** Damage, repaired with what other members have. The chain on both sides of a gap says exactly
- *  which bytes fit: whoever sends them, only what was there once closes it. Then the segment is
- *  written anew beside the old one, whose name it takes once it is durable.
+/**
+ * Repairs corrupt ranges of the log with records from other members. The requests to those members
+ * are sent by node/replica/repair.ts.
  *
- *  What others have let go nobody can give back. They send the head that their log begins with
- *  instead, and then this log begins there, too. */
+ * The chained checksums before and after a corrupt range are known. Only the original records lead
+ * from the first checksum to the second, so any member can supply them. When all records have
+ * arrived, the whole segment is rewritten into a temporary file, which then replaces the original.
+ *
+ * A member that has trimmed the missing records sends its snapshot instead. The local log then
+ * starts where the log of that member starts.
+ */
 
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, isDiskFull, toDiskError } from "../../os/disk.ts";
 import { readRecordHeader, verifyRecords } from "../../protocol/record.ts";
-import type { CorruptRange, LogRead } from "../types.ts";
+import { replaceFile } from "../directory/hard-state.ts";
+import type { CorruptRange } from "../types.ts";
 import { encodeBatchHeader } from "./batch-header.ts";
+import type { DiskReader } from "./disk-reader.ts";
 import type { HeaderScrubber } from "./header-scrubber.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import {
@@ -20,200 +27,226 @@ import {
 } from "./segment-header.ts";
 import type { SegmentList } from "./segment-list.ts";
 import type { SegmentCorruption } from "./segment-scan.ts";
-import { STEP_BYTES, type Steps } from "./steps.ts";
+import { type BackgroundTask, STEP_BYTES, type Steps } from "./steps.ts";
 import type { LogWriter } from "./writer.ts";
 
-/** What others have sent for a gap. */
+/** The data that other members have sent so far for one corrupt range. */
 interface RepairProgress {
   readonly range: SegmentCorruption;
-  /** What another log begins with, in the gap or behind it; null: nobody said that anything is
-   *  gone. */
+  /** The snapshot of a member that has trimmed part or all of the range. Null if none has arrived. */
   readonly snapshotHeader: SegmentHeader | null;
-  /** Whole records that follow each other, by their first index. */
+  /** Consecutive chunks of complete records, keyed by the first index of each chunk. */
   readonly chunks: Map<LogIndex, Uint8Array>;
-  /** What is missing next. */
+  /** The first index that is still missing. */
   readonly firstIndex: LogIndex;
+  /** The checksum of the record before `firstIndex`. */
   readonly checksumBefore: number;
-  /** Without the last piece: what never was committed may follow in front of the gap, too. */
+  /**
+   * The progress before the latest chunk arrived. A repair may have to go back to it, because a
+   * chunk with valid checksums can still consist of entries that were never committed.
+   */
   readonly previous: RepairProgress | null;
 }
 
-/** What a repair needs from the log that it repairs. */
-interface RepairedLog {
-  readonly clusterId: ClusterId;
-  readonly commitIndex: LogIndex;
-  readonly headerScrubber: HeaderScrubber;
-  readFromDisk(index: LogIndex, bytesMax: number): LogRead | null;
-  isReadPending(index: LogIndex): boolean;
+/** The parts of `LogStore` that a repair works with. */
+interface RepairDependencies {
+  readonly log: {
+    readonly clusterId: ClusterId;
+    readonly commitIndex: LogIndex;
+    readonly headerScrubber: HeaderScrubber;
+    isReadPending(index: LogIndex): boolean;
+  };
+  readonly disk: Disk;
+  readonly segments: SegmentList;
+  readonly writer: LogWriter;
+  readonly reader: DiskReader;
+  /** The task that runs the rewrite of a segment. The log also uses it to rebuild its state. */
+  readonly task: BackgroundTask;
+  /** Called when a rewritten segment is durable and has been verified. */
+  readonly onSegmentRepaired: () => void;
 }
 
+const NO_CORRUPTION: readonly CorruptRange[] = [];
+
+/** Lists the corrupt ranges of a log and repairs them one at a time, oldest first. */
 export class SegmentRepair {
-  private readonly disk: Disk;
-  private readonly log: RepairedLog;
-  private readonly writer: LogWriter;
-  private readonly segments: SegmentList;
+  private readonly deps: RepairDependencies;
   private progress: RepairProgress | null = null;
   private isWriting = false;
 
-  constructor(disk: Disk, log: RepairedLog, writer: LogWriter, segments: SegmentList) {
-    this.disk = disk;
-    this.log = log;
-    this.writer = writer;
-    this.segments = segments;
+  constructor(deps: RepairDependencies) {
+    this.deps = deps;
   }
 
-  /** A segment's gaps as people and other members see them: what is here already is not asked for
-   *  again. */
-  damageOf({ corruptRanges: gaps }: SegmentFile): readonly CorruptRange[] {
-    return gaps.map((range) => {
-      const from =
-        this.progress?.range === range ? Math.min(this.progress.firstIndex, range.to) : range.from;
-      return { from, to: range.to };
-    });
+  /**
+   * The known corrupt ranges, oldest first. Entries that another member has already sent are left
+   * out, so that they are not requested again.
+   */
+  get corruptRanges(): readonly CorruptRange[] {
+    const { reader, segments } = this.deps;
+    // The node calls this getter in every loop iteration, so the usual case must be cheap.
+    if (!reader.mayHaveCorruption) return NO_CORRUPTION;
+    const { progress } = this;
+    const ranges = segments.all
+      .flatMap((segment) => segment.corruptRanges)
+      .map((range) => ({
+        from: progress?.range === range ? Math.min(progress.firstIndex, range.to) : range.from,
+        to: range.to,
+      }));
+    reader.mayHaveCorruption = ranges.length > 0;
+    return ranges;
   }
 
-  /** Takes records for the first gap, or a head. Gives the steps by which its segment is written
-   *  anew, once nothing is missing; `renewed` hears when that is durable. */
-  take(
-    bytes: Uint8Array,
-    renewed: (segment: SegmentFile, range: SegmentCorruption) => void,
-  ): Steps<void> | null {
-    const gap = this.segments.all.find(({ corruptRanges: gaps }) => gaps.length > 0)
-      ?.corruptRanges[0];
-    if (gap === undefined || this.isWriting) return null;
-    if (this.progress?.range !== gap) {
-      const { from: firstIndex, checksumBefore: checksumBefore } = gap;
-      this.progress = {
-        range: gap,
-        snapshotHeader: null,
-        chunks: new Map(),
-        firstIndex,
-        checksumBefore: checksumBefore,
-        previous: null,
-      };
-    }
-    if (this.progress.firstIndex <= gap.to) this.progress = this.withReceived(bytes, this.progress);
-    const { firstIndex, checksumBefore: checksumBefore } = this.progress;
-    if (firstIndex <= gap.to) return null;
-    if (firstIndex > gap.to + 1 || checksumBefore === gap.checksumAfter)
-      return this.rewriteSegment(this.progress, renewed);
-    // What was sent was never committed. Where another gap follows, no record would show that.
+  /**
+   * The first index after the last corrupt segment. Trimming the log to this index removes all
+   * corruption. Null if no segment is corrupt, or if the active segment is corrupt.
+   */
+  get intactFrom(): LogIndex | null {
+    const { all, active } = this.deps.segments;
+    const last = all.findLast(({ corruptRanges }) => corruptRanges.length > 0);
+    return last === undefined || last === active ? null : last.untilIndex;
+  }
+
+  /**
+   * Handles data that another member has sent for the first corrupt range. Ignores data that does
+   * not fit, and any data that arrives while a segment or the replicated state is being rebuilt.
+   *
+   * @param bytes - Consecutive records, or the snapshot with which the sender's log starts.
+   * @param onRepaired - Called when the rewritten segment is durable and has been verified.
+   */
+  handleData(bytes: Uint8Array, onRepaired: () => void): void {
+    const { segments, task, writer } = this.deps;
+    if (task.isRunning || writer.isStopped || this.isWriting) return;
+    const range = segments.all.flatMap((segment) => segment.corruptRanges)[0];
+    if (range === undefined) return;
+    if (this.progress?.range !== range) this.progress = startProgress(range, null);
+    if (this.progress.firstIndex <= range.to) this.progress = this.withData(bytes, this.progress);
+    const { firstIndex, checksumBefore } = this.progress;
+    if (firstIndex <= range.to) return;
+    if (firstIndex > range.to + 1 || checksumBefore === range.checksumAfter)
+      return task.start(this.rewriteSegment(this.progress, onRepaired));
+    // The received records end with the wrong checksum, so they were never committed. Discard them
+    // now, because if another corrupt range follows, no later record would reveal the mismatch.
     this.progress = null;
-    return null;
   }
 
-  private withReceived(bytes: Uint8Array, progress: RepairProgress): RepairProgress {
-    const { range: gap, chunks: pieces, firstIndex, checksumBefore: checksumBefore } = progress;
-    const head = decodeSegmentHeader(bytes);
-    if (typeof head !== "string") {
-      const isWhole = head.snapshot !== null && head.clusterId === this.log.clusterId;
-      // Its first entry too: a truncation there would take the segment that has this head. One
-      // that had to wait would keep out the records of those who have them still.
-      const isKnown = head.firstIndex <= this.log.commitIndex;
-      if (!isWhole || !isKnown || head.firstIndex <= firstIndex) return progress;
-      const { firstIndex: begin, checksumBefore: chain } = head;
-      return {
-        range: gap,
-        snapshotHeader: head,
-        chunks: new Map(),
-        firstIndex: begin,
-        checksumBefore: chain,
-        previous: null,
-      };
+  /** Returns the progress after `bytes`, which are either records or a snapshot. */
+  private withData(bytes: Uint8Array, progress: RepairProgress): RepairProgress {
+    const { log } = this.deps;
+    const { range, chunks, firstIndex, checksumBefore } = progress;
+    const header = decodeSegmentHeader(bytes);
+    if (typeof header !== "string") {
+      const isUsable = header.snapshot !== null && header.clusterId === log.clusterId;
+      // The first entry after the snapshot must be committed too, because a truncation at that
+      // entry would delete the segment that holds the snapshot. Do not save the snapshot for later,
+      // because it would then block the records of members that still have them.
+      const isCommitted = header.firstIndex <= log.commitIndex;
+      if (!isUsable || !isCommitted || header.firstIndex <= firstIndex) return progress;
+      return startProgress(range, header);
     }
     const verified = verifyRecords(bytes, checksumBefore, firstIndex);
     if ("reason" in verified) {
       const first = readRecordHeader(bytes, 0);
-      // A late answer to an earlier question says nothing of what is here.
+      // If the next records do not match, the previous chunk may be wrong, so go back one chunk. A
+      // late response to an earlier request is no evidence against that chunk.
       const isNext = typeof first !== "string" && first.lastIndex >= firstIndex;
       return (isNext ? progress.previous : null) ?? progress;
     }
-    const heads = verified.heads.filter(({ lastIndex }) => lastIndex <= gap.to);
-    const last = heads.at(-1);
+    const headers = verified.heads.filter(({ lastIndex }) => lastIndex <= range.to);
+    const last = headers.at(-1);
     if (last === undefined) return progress;
-    const size = heads.reduce((sum, { bytes: length }) => sum + length, 0);
-    pieces.set(firstIndex, bytes.slice(0, size));
+    const size = headers.reduce((sum, { bytes: length }) => sum + length, 0);
+    chunks.set(firstIndex, bytes.slice(0, size));
     const next = { firstIndex: last.lastIndex + 1, checksumBefore: last.chain };
     return { ...progress, ...next, previous: progress };
   }
 
-  /** From its beginning, or from where the log of others begins, with all that is whole. */
+  /**
+   * Assembles a new segment from the received chunks and the intact local records, and replaces the
+   * corrupt segment with it. If a snapshot was received, the new segment starts after the snapshot.
+   */
   private *rewriteSegment(
-    { range: gap, snapshotHeader: head, chunks: pieces }: RepairProgress,
-    renewed: (segment: SegmentFile, range: SegmentCorruption) => void,
+    { range, snapshotHeader, chunks }: RepairProgress,
+    onRepaired: () => void,
   ): Steps<void> {
-    const segment = this.segments.containing(head?.firstIndex ?? gap.from);
+    const { log, reader, segments, writer } = this.deps;
+    const segment = segments.containing(snapshotHeader?.firstIndex ?? range.from);
     if (segment === undefined) return;
-    // What was sent is kept until there is.
-    if (!this.writer.hasSpaceToRepair(segment) || !this.writer.ensureClosed(segment)) return;
+    // If the rewrite cannot start yet, the received data is retained for the next attempt.
+    if (!writer.hasSpaceToRepair(segment) || !writer.ensureClosed(segment)) return;
     this.progress = null;
-    const { segmentNumber: segmentNumber, firstBatch, segmentBytes } = segment.header;
-    let { firstIndex, checksumBefore: checksumBefore } = head ?? segment.header;
-    const begin = { logStart: firstIndex, firstEntry: firstIndex, previousSegment: 0 };
-    const parts = [
-      head === null
-        ? (this.log.headerScrubber.read(segment) ?? segment.readHeaderBytes())
-        : encodeSegmentHeader({
-            ...head,
-            ...begin,
-            segmentNumber: segmentNumber,
-            firstBatch,
-            segmentBytes,
-          }),
-    ];
+    const { firstBatch } = segment.header;
+    let { firstIndex, checksumBefore } = snapshotHeader ?? segment.header;
+    const parts = [this.headerForRewrite(segment, snapshotHeader)];
     for (let number = firstBatch; firstIndex < segment.untilIndex;) {
-      const records =
-        pieces.get(firstIndex) ?? this.log.readFromDisk(firstIndex, STEP_BYTES)?.bytes;
-      const other = segment.corruptRangeAt(firstIndex);
+      const records = chunks.get(firstIndex) ?? reader.read(firstIndex, STEP_BYTES)?.bytes;
+      const otherRange = segment.corruptRangeAt(firstIndex);
       if (records !== undefined) {
         const verified = verifyRecords(records, checksumBefore, firstIndex);
         if ("reason" in verified) return;
-        const { length } = records;
-        const batch = {
-          isFirst: number === firstBatch,
-          length,
-          number,
-          firstIndex,
-          checksumBefore,
-        };
+        const isFirst = number === firstBatch;
+        const batch = { isFirst, length: records.length, number, firstIndex, checksumBefore };
         parts.push(encodeBatchHeader(batch, segment.seed), new Uint8Array(records));
         firstIndex = verified.heads.at(-1)!.lastIndex + 1;
         checksumBefore = verified.lastChain;
         number += 1;
-      } else if (other !== undefined) {
-        // It stays one: a number is left out.
-        firstIndex = other.to + 1;
-        checksumBefore = other.checksumAfter;
+      } else if (otherRange !== undefined) {
+        // Skip one batch number, so that a scan of the new file finds this corrupt range again.
+        firstIndex = otherRange.to + 1;
+        checksumBefore = otherRange.checksumAfter;
         number += 1;
-      } else if (!this.log.isReadPending(firstIndex)) return;
+      } else if (!log.isReadPending(firstIndex)) return;
       yield;
     }
-    // A truncation may have come meanwhile, and is not on the disk yet.
-    if (checksumBefore !== segment.untilChecksum || !this.writer.ensureClosed(segment)) return;
-    this.replace(segment, Buffer.concat(parts), (made) => {
-      this.log.headerScrubber.handleDurable(made);
-      if (head !== null) {
-        // The next head says where the log begins now.
-        this.writer.trim(head.firstIndex);
-        this.writer.persistLogStart();
+    // Give up if the log was truncated during the rewrite, because that may not be durable yet.
+    if (checksumBefore !== segment.untilChecksum || !writer.ensureClosed(segment)) return;
+    this.replaceFile(segment, Buffer.concat(parts), (rewritten) => {
+      log.headerScrubber.handleDurable(rewritten);
+      if (snapshotHeader !== null) {
+        // Start a new active segment, whose header records that the log now starts at the snapshot.
+        writer.trim(snapshotHeader.firstIndex);
+        writer.persistLogStart();
       }
-      renewed(made, gap);
+      // The range counts as repaired only after the new file has been read back and verified.
+      reader.rescan(rewritten, () => {
+        if (rewritten.isCorruptAt(range.from)) return;
+        this.deps.onSegmentRepaired();
+        onRepaired();
+      });
     });
   }
 
-  /** Whole or not at all. On a full disk the damage waits. */
-  private replace(
+  /** Returns the segment's existing header, or a received snapshot adapted to the segment's file. */
+  private headerForRewrite(segment: SegmentFile, snapshotHeader: SegmentHeader | null): Uint8Array {
+    if (snapshotHeader === null)
+      return this.deps.log.headerScrubber.read(segment) ?? segment.readHeaderBytes();
+    const { segmentNumber, firstBatch, segmentBytes } = segment.header;
+    const { firstIndex } = snapshotHeader;
+    return encodeSegmentHeader({
+      ...snapshotHeader,
+      logStart: firstIndex,
+      firstEntry: firstIndex,
+      previousSegment: 0,
+      segmentNumber,
+      firstBatch,
+      segmentBytes,
+    });
+  }
+
+  /** Replaces a segment's file atomically. If the disk is full, the segment stays corrupt. */
+  private replaceFile(
     segment: SegmentFile,
     bytes: Uint8Array,
-    done: (renewed: SegmentFile) => void,
+    onDurable: (rewritten: SegmentFile) => void,
   ): void {
-    const head = decodeBriefHeader(bytes);
-    // Its own has rotted meanwhile.
-    if (typeof head === "string") return;
+    const { disk, segments, writer } = this.deps;
+    const header = decodeBriefHeader(bytes);
+    // Give up if the header of the segment has become corrupt since the log was opened.
+    if (typeof header === "string") return;
     const path = `${segment.name}.healing`;
     let file: DiskFile;
     try {
-      file = this.disk.open(path, true);
+      file = disk.open(path, true);
     } catch (thrown) {
       if (isDiskFull(toDiskError(thrown, path))) return;
       throw thrown;
@@ -222,18 +255,28 @@ export class SegmentRepair {
     file.writeDurablyAsync(0, bytes, (error) => {
       this.isWriting = false;
       file.close();
-      if (this.writer.isStopped) return;
-      if (error !== null || !this.segments.all.includes(segment)) {
-        this.disk.remove(path);
-        if (error !== null && !isDiskFull(error)) this.writer.fail(error);
+      if (writer.isStopped) return;
+      if (error !== null || !segments.all.includes(segment)) {
+        disk.remove(path);
+        if (error !== null && !isDiskFull(error)) writer.fail(error);
         return;
       }
-      const renewed = this.segments.replaceRewritten(segment, head, bytes.length);
-      this.disk.rename(path, segment.name);
-      this.disk.syncDirectoryAsync((failed) => {
-        if (failed === null) done(renewed);
-        else this.writer.fail(failed);
+      const rewritten = segments.replaceRewritten(segment, header, bytes.length);
+      disk.rename(path, segment.name);
+      disk.syncDirectoryAsync((syncError) => {
+        if (syncError === null) onDurable(rewritten);
+        else writer.fail(syncError);
       });
     });
   }
+}
+
+/** Returns the progress of a repair that has received no records yet. */
+function startProgress(
+  range: SegmentCorruption,
+  snapshotHeader: SegmentHeader | null,
+): RepairProgress {
+  const firstIndex = snapshotHeader?.firstIndex ?? range.from;
+  const { checksumBefore } = snapshotHeader ?? range;
+  return { range, snapshotHeader, chunks: new Map(), firstIndex, checksumBefore, previous: null };
 }

@@ -1,19 +1,60 @@
-/** Steps. */
-
-/** Work that grows with the data, cut into steps.
+/**
+ * Splits long-running work into short steps, so that it does not block the event loop.
  *
- *  Followers wait a quarter of a second for their leader, and to read and check a segment of 32 MiB
- *  takes a node longer than that. So whatever goes through a segment is a generator that rests
- *  behind each step: a running node takes one a turn, and a start takes all of them at once. */
+ * Followers start an election after about 250 ms without a heartbeat, and reading and verifying a
+ * segment of 32 MiB takes longer than that. Code that passes over a whole segment is therefore
+ * written as a generator that yields after each step. A running node executes one step per event
+ * loop iteration. Startup and the offline tools execute all steps without a pause.
+ */
+
+/** A computation that yields after each step and finally returns a `T`. */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Of the log, in one step: a few milliseconds at most. */
+/** The number of log bytes that one step processes. This takes a few milliseconds at most. */
 export const STEP_BYTES = 65_536;
 
-/** All steps at once: for a start, and whoever looks at files that no node writes to. */
+/** Executes all steps without a pause and returns the result. A running node must not call this. */
 export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
+  }
+}
+
+/** Runs at most one computation in the background, one step per call of `step`. */
+export class BackgroundTask {
+  readonly #onError: (thrown: unknown) => void;
+  #steps: Steps<void> | null = null;
+
+  /** @param onError - Receives any exception that a step throws. */
+  constructor(onError: (thrown: unknown) => void) {
+    this.#onError = onError;
+  }
+
+  /** Whether a computation has been started and has not finished. */
+  get isRunning(): boolean {
+    return this.#steps !== null;
+  }
+
+  /** Abandons the current computation, if any, and executes the first step of `steps`. */
+  start(steps: Steps<void>): void {
+    this.#steps = steps;
+    this.step();
+  }
+
+  /** Abandons the current computation, if any. */
+  cancel(): void {
+    this.#steps = null;
+  }
+
+  /** Executes the next step of the current computation, if any. */
+  step(): void {
+    const steps = this.#steps;
+    try {
+      // The step itself may have started another computation, which must not be discarded.
+      if (steps?.next().done === true && this.#steps === steps) this.#steps = null;
+    } catch (thrown) {
+      this.#onError(thrown);
+    }
   }
 }

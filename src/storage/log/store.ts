@@ -1,5 +1,10 @@
-/** The replicated log of one node on its disk. Appending is at once, in memory; `flush` makes it
- *  durable, one batch and one sync at a time while the next batch collects. */
+/**
+ * `LogStore`, the Raft log of one node.
+ *
+ * An append changes only memory: the record goes into the cache and updates the replicated state.
+ * `flush` then makes the appended records durable. One batch is written and synced at a time, and
+ * the next batch accumulates in the meantime.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
@@ -7,42 +12,27 @@ import type { Histogram } from "../../base/histogram.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
 import {
-  recordHeadersOf,
   NO_COMMAND,
   readRecordHeader,
   type RecordFields,
+  recordHeadersOf,
 } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { LeaseTable } from "../../state/lease-table.ts";
-import {
-  advance,
-  decodeCommand,
-  ReplicatedState,
-  type StateSnapshot,
-} from "../../state/replicated-state.ts";
-import type { ClientSession } from "../../state/session-table.ts";
-import type { LogSummary } from "../../state/summary.ts";
+import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { termAtIndex } from "../../state/terms.ts";
-import type { ClosedSegment, CorruptRange, LogLimits, LogRead } from "../types.ts";
+import type { ClosedSegment, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
+import { DiskReader } from "./disk-reader.ts";
 import { HeaderScrubber } from "./header-scrubber.ts";
-import { ReadBufferPool } from "./read-buffers.ts";
 import { SegmentRepair } from "./repair.ts";
 import type { SegmentFile } from "./segment-file.ts";
-import { decodeSegmentHeader } from "./segment-header.ts";
+import { decodeSegmentHeader, type SegmentHeader } from "./segment-header.ts";
 import { SegmentList } from "./segment-list.ts";
-import { STEP_BYTES, type Steps } from "./steps.ts";
+import { BackgroundTask, STEP_BYTES, type Steps } from "./steps.ts";
 import { LogWriter, type WriterStart } from "./writer.ts";
 
-const NO_DAMAGE: readonly CorruptRange[] = [];
-/** Between two steps of what takes several turns. */
+/** The pause between two steps of background work, such as a seek or a repair. */
 const STEP_PAUSE_MS = 1;
-
-interface Search {
-  readonly segment: SegmentFile;
-  readonly steps: Steps<unknown>;
-  readonly done: () => void;
-}
 
 /** The durable marker that this node may have lost entries that it acknowledged. */
 interface LostEntries {
@@ -52,56 +42,81 @@ interface LostEntries {
   clear(): void;
 }
 
-/** What recovery (or a fresh log) hands over. */
+/** The values from which a `LogStore` continues an existing log. Recovery produces most of them. */
 export interface LogStart extends WriterStart {
-  /** Oldest first, the last one in use; never empty. */
+  /** The segments of the log, oldest first. The last is the active segment. Never empty. */
   readonly segments: readonly SegmentFile[];
   readonly state: ReplicatedState;
-  /** False while damage lies between the last head with derived values and the end. */
+  /** See `LogStore.isStateKnown`. */
   readonly isStateKnown: boolean;
-  /** Where the entries end of the cluster on whose log this one was founded; 0: there is none. */
+  /** The last index inherited from the cluster that this one was restored or recovered from, or 0. */
   readonly predecessorIndex: LogIndex;
   readonly lostEntries: LostEntries;
 }
 
+/**
+ * The log of one node. Obtain an instance from `openStore`.
+ *
+ * Only this class may assign to the public fields. The indexes are related as follows:
+ *
+ *     baseIndex < firstEntry <= lastIndex + 1
+ *     baseIndex <= commitIndex <= lastIndex
+ *     baseIndex <= durableIndex <= lastIndex
+ */
 export class LogStore {
+  /** The ID of the cluster that started this log. A restored or recovered cluster inherits it. */
   readonly clusterId: ClusterId;
-  /** Entries below are gone, for every reader; 1: none is. It rises when that is durable, and never
-   *  falls, not at a restart either. Some of these entries are still here, for other members. */
+  /**
+   * The first index that clients can read, which is 1 if nothing has been trimmed. It increases
+   * when a trim becomes durable and never decreases, even across a restart. The first segment can
+   * still contain earlier entries, which are sent only to other members.
+   */
   firstEntry: LogIndex;
-  /** The entry before the first retained one. */
+  /** The index before the first stored entry. The paper calls it "last included index" (§7). */
   baseIndex: LogIndex;
+  /** The term of the entry at `baseIndex`. */
   baseTerm: Term;
+  /** The index of the last entry, which may be neither durable nor committed. */
   lastIndex: LogIndex;
+  /** The chained checksum of the last record. */
   lastChecksum: number;
-  cache: LogCache;
-  /** The scrubber of the segment headers. Its owner calls `tick`. */
+  /** The highest index that this log knows to be committed. */
+  commitIndex: LogIndex;
+  /** The highest index that is synced to this node's disk. */
+  durableIndex: LogIndex;
+  /**
+   * The replicated state after the last entry, including uncommitted entries. Callers must only
+   * read it, and must not hold on to it, because a snapshot or a repair replaces the object.
+   */
+  state: ReplicatedState;
+  /**
+   * Whether `state` reflects every entry. It is false if corruption hides entries that no later
+   * snapshot covers, and while the state is being rebuilt. The sessions, terms and configurations
+   * are then unreliable.
+   */
+  isStateKnown: boolean;
+  /** The corrupt ranges of this log, and their repair with data from other members. */
+  readonly repair: SegmentRepair;
+  /** The scrubber of the segment headers. The owner of the log must call its `tick` method. */
   readonly headerScrubber: HeaderScrubber;
   private readonly limits: LogLimits;
-  private readonly writer: LogWriter;
-  private readonly repair: SegmentRepair;
   private readonly segments: SegmentList;
-  private readonly readMemory = new ReadBufferPool();
-  /** Looks for an old record, or around damage, a step a turn. */
-  private search: Search | null = null;
-  /** Reads again what is derived, a step a turn, while that is not known. */
-  private replay: Steps<void> | null = null;
-  /** False: no segment has gaps. New ones are found by a search. */
-  private mayHaveGaps = true;
-  private nextStepMs: MonotonicMs = 0;
-  /** What was acknowledged of this log when a truncation made it unknown what is derived. */
-  private heldTo: LogIndex = 0;
-  private state: ReplicatedState;
-  /** False while damage hides entries that no later head tells of: sessions, terms and
-   *  configurations are then a guess. */
-  isStateKnown: boolean;
-  private baseChain: number;
-  private syncedIndex: LogIndex;
-  /** What is known to be committed, the base at least. */
-  commitIndex: LogIndex;
-  private appendedBytes = 0;
+  private readonly writer: LogWriter;
+  private readonly reader: DiskReader;
+  /** Either rebuilds the replicated state or rewrites a corrupt segment. */
+  private readonly task: BackgroundTask;
   private readonly predecessorIndex: LogIndex;
   private readonly lostEntries: LostEntries;
+  private cache: LogCache;
+  private baseChecksum: number;
+  /** The record bytes that the writer has written since the log was opened, or has yet to write. */
+  private appendedBytes = 0;
+  private nextStepMs: MonotonicMs = 0;
+  /**
+   * The last index that remained after a truncation that forced a rebuild of the state, or 0. If
+   * the rebuild runs into corruption, the entries up to this index are marked as possibly lost.
+   */
+  private acknowledgedUpTo: LogIndex = 0;
 
   constructor(start: LogStart) {
     this.limits = start.limits;
@@ -113,258 +128,237 @@ export class LogStore {
     this.lostEntries = start.lostEntries;
     this.lastIndex = start.lastIndex;
     this.lastChecksum = start.lastChecksum;
-    this.syncedIndex = start.lastIndex;
+    this.durableIndex = start.lastIndex;
     this.cache = new LogCache(start.lastIndex, start.lastChecksum, start.limits);
     const base = this.segments.first.header;
     this.firstEntry = Math.max(this.segments.active.header.firstEntry, base.firstIndex);
     this.baseIndex = base.firstIndex - 1;
     this.baseTerm = base.termBefore;
-    this.baseChain = base.checksumBefore;
+    this.baseChecksum = base.checksumBefore;
     this.commitIndex = this.baseIndex;
-    this.writer = new LogWriter(start, this.segments, {
+    const { segments } = this;
+    const writer = new LogWriter(start, segments, {
       cache: () => this.cache,
       baseIndex: () => this.baseIndex,
-      lastInternalIndex: () => this.lastOwnIndex,
-      stateBefore: (firstIndex, from) => this.headAt(firstIndex, from),
-      onSegmentDurable: () => this.begun(),
-      onSynced: (index) => this.synced(index),
+      lastInternalIndex: () => this.state.lastInternalIndex,
+      stateBefore: (firstIndex, historyFrom) => this.stateBefore(firstIndex, historyFrom),
+      onSegmentDurable: () => this.handleSegmentDurable(),
+      onSynced: (index) => this.handleSynced(index),
     });
-    this.headerScrubber = new HeaderScrubber(start, this.segments, this.writer);
-    this.repair = new SegmentRepair(start.disk, this, this.writer, this.segments);
+    this.writer = writer;
+    this.reader = new DiskReader(segments, start.limits.maxCacheBytes, (error) =>
+      writer.fail(error),
+    );
+    this.task = new BackgroundTask((thrown) => writer.fail(toDiskError(thrown, "log")));
+    this.headerScrubber = new HeaderScrubber(start, segments, writer);
+    this.repair = new SegmentRepair({
+      log: this,
+      disk: start.disk,
+      segments,
+      writer,
+      reader: this.reader,
+      task: this.task,
+      onSegmentRepaired: () => this.handleSegmentRepaired(),
+    });
   }
 
-  // -------------------------------------------------------------------------------------------
-  // Appending and rolling back, in memory.
-
-  /** Appends one or more whole records that follow lastIndex; the chain has been verified by the
-   *  caller against lastChecksum. The bytes are copied: their memory may be written to again on
-   *  return. `heads`: theirs, where the caller has read them already. */
-  append(records: Uint8Array, heads = recordHeadersOf(records)): void {
+  /**
+   * Appends complete records in memory. The first record must start at `lastIndex + 1`.
+   *
+   * @param records - The encoded records. The caller must have verified their checksums against
+   *   `lastChecksum`. The bytes are copied, so the caller can reuse the buffer.
+   * @param headers - The headers of the records, if the caller has already decoded them.
+   */
+  append(records: Uint8Array, headers = recordHeadersOf(records)): void {
     let offset = 0;
-    for (const head of heads) {
+    for (const header of headers) {
       assert(
-        head.firstIndex === this.lastIndex + 1,
-        () => `cannot append index ${head.firstIndex} after index ${this.lastIndex}`,
+        header.firstIndex === this.lastIndex + 1,
+        () => `cannot append index ${header.firstIndex} after index ${this.lastIndex}`,
       );
-      this.state.apply(head, decodeCommand(records, offset, head));
-      this.lastIndex = head.lastIndex;
-      this.lastChecksum = head.chain;
-      offset += head.bytes;
+      this.state.apply(header, decodeCommand(records, offset, header));
+      this.lastIndex = header.lastIndex;
+      this.lastChecksum = header.chain;
+      offset += header.bytes;
     }
     assert(offset === records.length, "cannot append a partial record");
-    this.cache.append(records, heads);
+    this.cache.append(records, headers);
     this.appendedBytes += records.length;
   }
 
-  /** Makes and appends the record of a user's entries that follows lastIndex; `payloads` as
-   *  encodePayloads gave them, checked, and copied here. */
+  /**
+   * Encodes a record of client entries directly into the cache. The leader uses this method
+   * instead of `append`, because it saves one copy of the payloads.
+   *
+   * @param payloads - The validated output of `encodePayloads`. The bytes are copied.
+   */
   appendNew(fields: RecordFields, payloads: Uint8Array): void {
     const { firstIndex } = fields;
     assert(
       firstIndex === this.lastIndex + 1,
       () => `cannot append index ${firstIndex} after index ${this.lastIndex}`,
     );
-    const head = this.cache.appendNew(fields, payloads);
-    this.state.apply(head, NO_COMMAND);
-    this.lastIndex = head.lastIndex;
-    this.lastChecksum = head.chain;
-    this.appendedBytes += head.bytes;
+    const header = this.cache.appendNew(fields, payloads);
+    this.state.apply(header, NO_COMMAND);
+    this.lastIndex = header.lastIndex;
+    this.lastChecksum = header.chain;
+    this.appendedBytes += header.bytes;
   }
 
-  /** Drops everything from `index` on (a record's first index). Begins a new segment before
-   *  anything later depends on it. `checksumBefore`: the chain at `index` - 1 as the leader has it,
-   *  used where damage hides this log's own. */
-  truncate(index: LogIndex, checksumBefore?: number): void {
+  /**
+   * Removes the entries from `index` on and rolls back the replicated state (§5.3). If any of them
+   * has been written, the next flush starts a new segment that replaces them on disk.
+   *
+   * @param index - The first index of a record. It must be greater than `commitIndex`.
+   * @param leaderChecksum - The leader's checksum at `index - 1`. It is used only if the local
+   *   record is corrupt.
+   */
+  truncate(index: LogIndex, leaderChecksum?: number): void {
     if (index > this.lastIndex) return;
     assert(
       index > this.commitIndex,
       `cannot truncate at index ${index}, which is not above the commit index ${this.commitIndex}`,
     );
     const before = this.checksumAt(index - 1);
-    // In a gap nothing here says where a record begins: the leader's chain does, and closes it.
-    const chain = before?.checksum ?? checksumBefore;
+    // Inside a corrupt range the record boundaries are unknown. The leader's checksum then marks
+    // the boundary and becomes the checksum at the end of the corrupt range.
+    const checksum = before?.checksum ?? leaderChecksum;
     assert(
-      chain !== undefined && (before?.lastIndex ?? index - 1) === index - 1,
+      checksum !== undefined && (before?.lastIndex ?? index - 1) === index - 1,
       `cannot truncate at index ${index}, because no record starts there`,
     );
     if (this.state.canRollback(index)) this.state.rollback(index);
     else {
-      // Below the last head of a process before: no undo is in memory.
-      if (this.isStateKnown) this.heldTo = index - 1;
-      this.state = this.derivedBefore(index)?.derived ?? this.state;
+      // The state was loaded from a snapshot that already includes the truncated entries, so they
+      // cannot be undone. Rebuild the state from an earlier snapshot.
+      if (this.isStateKnown) this.acknowledgedUpTo = index - 1;
+      this.state = this.loadSnapshotBefore(index)?.state ?? this.state;
       this.isStateKnown = false;
     }
-    this.search = null;
+    this.reader.cancelSeek();
     this.lastIndex = index - 1;
-    this.lastChecksum = chain;
-    this.cache.truncate(index, chain);
-    this.syncedIndex = Math.min(this.syncedIndex, index - 1);
-    this.writer.truncate(index, chain);
-    this.appendedBytes = this.writer.writtenBytes + this.pendingBytes();
-    if (!this.isStateKnown) this.beginReplay();
+    this.lastChecksum = checksum;
+    this.cache.truncate(index, checksum);
+    this.durableIndex = Math.min(this.durableIndex, index - 1);
+    this.writer.truncate(index, checksum);
+    this.appendedBytes = this.writer.writtenBytes + this.countUnwrittenBytes();
+    if (!this.isStateKnown) this.task.start(this.rebuildState());
   }
 
-  /** Replaces everything by a snapshot head (bytes as given by `readSnapshot` elsewhere). */
+  /**
+   * Replaces the whole log with a snapshot (§7). The next flush makes the change durable.
+   *
+   * @param bytes - A segment header, as returned by `readSnapshot` on the leader.
+   */
   installSnapshot(bytes: Uint8Array): void {
-    const head = decodeSegmentHeader(bytes);
-    assert(typeof head !== "string", "cannot install a malformed snapshot");
-    assert(head.snapshot !== null, "cannot install a snapshot that has no state");
-    assert(head.clusterId === this.clusterId, "cannot install a snapshot of another cluster");
+    const header = decodeSegmentHeader(bytes);
+    assert(typeof header !== "string", "cannot install a malformed snapshot");
+    assert(header.snapshot !== null, "cannot install a snapshot that has no state");
+    assert(header.clusterId === this.clusterId, "cannot install a snapshot of another cluster");
     assert(
-      head.firstIndex > this.commitIndex,
-      `the snapshot before index ${head.firstIndex} must be newer than the log`,
+      header.firstIndex > this.commitIndex,
+      `the snapshot before index ${header.firstIndex} must be newer than the log`,
     );
-    const before = head.snapshot.configurations.at(-1);
-    const configurations = before === undefined ? [] : [before];
+    const latest = header.snapshot.configurations.at(-1);
+    const configurations = latest === undefined ? [] : [latest];
     this.state = new ReplicatedState(
-      { ...head.snapshot, termRuns: [], configurations },
+      { ...header.snapshot, termRuns: [], configurations },
       this.limits.maxSessions,
     );
     this.isStateKnown = true;
-    this.replay = null;
-    this.baseIndex = head.firstIndex - 1;
-    this.baseTerm = head.termBefore;
-    this.baseChain = head.checksumBefore;
+    this.task.cancel();
+    this.baseIndex = header.firstIndex - 1;
+    this.baseTerm = header.termBefore;
+    this.baseChecksum = header.checksumBefore;
     this.lastIndex = this.baseIndex;
-    this.lastChecksum = this.baseChain;
+    this.lastChecksum = this.baseChecksum;
     this.commitIndex = this.baseIndex;
-    this.syncedIndex = this.baseIndex;
+    this.durableIndex = this.baseIndex;
     this.cache = new LogCache(this.lastIndex, this.lastChecksum, this.limits);
-    this.writer.install(this.baseIndex, this.baseChain);
+    this.writer.install(this.baseIndex, this.baseChecksum);
     this.appendedBytes = this.writer.writtenBytes;
   }
 
-  /** Tells how far rollback is impossible: undo information below is dropped. */
+  /** Records that the entries up to `index` are committed. A committed trim entry takes effect. */
   markCommitted(index: LogIndex): void {
     this.commitIndex = Math.max(this.commitIndex, Math.min(index, this.lastIndex));
     this.settle();
   }
 
-  /** Lets entries before `firstEntry` go that were committed everywhere, before this log has the
-   *  record that says so. */
+  /**
+   * Trims the entries before `firstEntry` although this log does not have the trim entry yet. The
+   * caller must know that the trim entry is committed. Only committed, durable entries are trimmed.
+   */
   trimBefore(firstEntry: LogIndex): void {
-    this.writer.trim(Math.min(firstEntry, this.commitIndex, this.syncedIndex));
+    this.writer.trim(Math.min(firstEntry, this.commitIndex, this.durableIndex));
   }
 
-  /** Only what is committed and durable can no longer be rolled back, nor be missing from a
-   *  head. */
-  private settle(): void {
-    const settled = Math.min(this.commitIndex, this.syncedIndex);
-    const { trim } = this.state.settle(settled);
-    // After a start the last head may tell of a newer one. What a parent let go may be here.
-    if (trim.index <= settled && trim.index > this.predecessorIndex)
-      this.writer.trim(trim.firstEntry);
-    if (this.lostUpTo > 0) this.maybeForgetDamage();
+  /**
+   * Starts to write and sync all entries that have been appended so far.
+   *
+   * @param onStart - Called synchronously, before the write, to obtain an ID for this flush.
+   * @param onDurable - Called with that ID when the entries are durable.
+   * @returns False if there is nothing to write or another flush is in progress. In the second
+   *   case, call this method again from `onDurable`.
+   */
+  flush(onStart: () => WriteId, onDurable: (id: WriteId) => void): boolean {
+    return this.writer.flush(this.lastIndex, onStart, onDurable);
   }
 
-  /** Whatever this node ever acknowledged is durable here again, and whole or known committed.
-   *  Known committed is not enough: this node's lost copy may be one of those that were counted. */
-  private maybeForgetDamage(): void {
-    if (this.writer.isInstalling || this.syncedIndex < this.lostUpTo) return;
-    const isWhole = this.isStateKnown && this.corruptRanges.length === 0;
-    if (isWhole || this.commitIndex >= this.lostUpTo) this.lostEntries.clear();
+  /**
+   * Reads complete records, starting with the record that contains `index`. The returned bytes are
+   * valid only until the end of the current event loop iteration.
+   *
+   * @param maxBytes - The size limit of the result. The first record is returned even if it is larger.
+   * @returns Null if the entry is not in the log, is corrupt, or has not been located on disk yet.
+   *   `isReadPending` identifies the last case.
+   */
+  read(index: LogIndex, maxBytes: number): LogRead | null {
+    if (index <= this.baseIndex || index > this.lastIndex) return null;
+    return this.cache.read(index, maxBytes) ?? this.readFromDisk(index, maxBytes);
   }
 
-  /** Removes the note of how far the corrupt log reached. The caller must know that this log now
-   *  holds, durably, every lost entry that was or may still be committed. */
-  clearLostEntries(): void {
-    this.heldTo = 0;
-    this.lostEntries.clear();
+  /** Reads like `read`, but bypasses the cache, so that corruption on disk is detected. */
+  readFromDisk(index: LogIndex, maxBytes: number): LogRead | null {
+    return this.reader.read(index, maxBytes);
   }
 
-  private pendingBytes(): number {
-    const { writtenIndex } = this.writer;
-    if (writtenIndex >= this.lastIndex) return 0;
-    return (
-      this.cache.collect(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER)?.bytes ?? 0
-    );
+  /**
+   * Reports whether a failed `read` or `checksumAt` is inconclusive and should be retried later.
+   * That is the case during a seek, while the deletion of the entry is not durable yet, and after a
+   * disk failure, which does not prove that the entry is corrupt.
+   */
+  isReadPending(index: LogIndex): boolean {
+    if (this.writer.isStopped) return true;
+    if (index <= this.baseIndex) return index >= this.firstEntry;
+    return this.reader.isSeeking && this.segments.containing(index)?.isCorruptAt(index) === false;
   }
 
-  // -------------------------------------------------------------------------------------------
-  // Reading.
-
-  /** What the whole log says, committed or not. */
-  get summary(): LogSummary {
-    return this.state.summary;
+  /** Invalidates the bytes of all earlier reads. Call this at the end of each loop iteration. */
+  releaseReadBuffers(): void {
+    this.reader.releaseBuffers();
   }
 
-  /** The last record by which the cluster looks after itself, such as one that cures a full
-   *  disk. */
-  get lastOwnIndex(): LogIndex {
-    const { runs, configurations } = this;
-    const { retention: keep, trim } = this.summary;
-    const members = configurations.at(-1)?.index ?? 0;
-    return Math.max(runs.at(-1)?.firstIndex ?? 0, members, keep.index, trim.index);
+  /**
+   * Returns the checksum and the last index of the record that contains `index`, or undefined if
+   * that record cannot be read now.
+   */
+  checksumAt(
+    index: LogIndex,
+  ): { readonly checksum: number; readonly lastIndex: LogIndex } | undefined {
+    if (index === this.lastIndex) return { checksum: this.lastChecksum, lastIndex: index };
+    if (index === this.baseIndex) return { checksum: this.baseChecksum, lastIndex: index };
+    if (index < this.baseIndex || index > this.lastIndex) return undefined;
+    const cached = this.cache.checksumAt(index);
+    if (cached !== undefined) return cached;
+    const stored = this.read(index, 1);
+    if (stored === null) return undefined;
+    const header = readRecordHeader(stored.bytes, 0);
+    if (typeof header === "string") return undefined;
+    return { checksum: header.chain, lastIndex: header.lastIndex };
   }
 
-  /** Of all records that ever were: the same at every node with the same log. */
-  get grownBytes(): number {
-    return this.state.summary.recordBytes;
-  }
-
-  /** Of those that are still here. */
-  get recordBytes(): number {
-    return this.grownBytes - (this.segments.first.header.snapshot?.summary.recordBytes ?? 0);
-  }
-
-  /** Oldest first, for whoever decides what to let go. */
-  get closedSegments(): readonly ClosedSegment[] {
-    const places = this.segments.all.flatMap(({ header: { firstIndex, snapshot: derived } }) => {
-      return derived === null ? [] : [{ firstIndex, ...derived.summary }];
-    });
-    return places.slice(1).map((next, at) => ({
-      firstIndex: places[at]!.firstIndex,
-      lastIndex: next.firstIndex - 1,
-      lastClientIndex: next.lastClientIndex,
-      recordBytes: next.recordBytes - places[at]!.recordBytes,
-      newestTimeMs: next.newestTimeMs,
-    }));
-  }
-
-  /** The term of the last entry. */
-  get lastTerm(): Term {
-    return this.state.termRuns.at(-1)?.term ?? this.baseTerm;
-  }
-
-  get runs(): ReplicatedState["termRuns"] {
-    return this.state.termRuns;
-  }
-
-  get configurations(): ReplicatedState["configurations"] {
-    return this.state.configurations;
-  }
-
-  /** The last entry of a user at or below `index`, which is not below what was given to
-   *  `markCommitted`. */
-  lastUserIndexAt(index: LogIndex): LogIndex {
-    return this.state.summaryAt(index).lastClientIndex;
-  }
-
-  session(clientId: string): ClientSession | undefined {
-    return this.state.sessions.get(clientId);
-  }
-
-  /** Returns a copy of the session table, encoded as in a segment header; at most 2 MiB. */
-  encodeSessions(): Uint8Array {
-    return this.state.sessions.encode(new Map());
-  }
-
-  /** Who holds what, by this log. */
-  get names(): LeaseTable {
-    return this.state.leases;
-  }
-
-  /** Records held in memory, bytes, and clients remembered. */
-  get sizes(): { readonly cacheBytes: number; readonly sessions: number } {
-    return { cacheBytes: this.cache.bytes, sessions: this.state.sessions.size };
-  }
-
-  /** An installed snapshot is not on the disk yet, and is not handed on before. */
-  get isInstalling(): boolean {
-    return this.writer.isInstalling;
-  }
-
-  /** Returns the first segment's header, which is the snapshot, or null if it is corrupt. */
+  /** Returns the first segment's header, which is the snapshot (§7), or null if it is corrupt. */
   readSnapshot(): Uint8Array | null {
     assert(!this.isInstalling, "cannot send a snapshot that is still being installed");
     return this.headerScrubber.read(this.segments.first);
@@ -375,294 +369,245 @@ export class LogStore {
     return this.headerScrubber.corrupt.includes(this.segments.first);
   }
 
-  /** The last index that is durable here. */
-  get durableIndex(): LogIndex {
-    return this.syncedIndex;
+  /** Whether an installed snapshot has yet to be written. `readSnapshot` must not be called then. */
+  get isInstalling(): boolean {
+    return this.writer.isInstalling;
   }
 
-  /** Whole records starting with the one that contains `index`, at least one, at most `bytesMax`
-   *  beyond the first. Null: beyond lastIndex, before the base, damaged, or still sought. The bytes
-   *  do not change in this turn; who needs them longer copies them. */
-  read(index: LogIndex, bytesMax: number): LogRead | null {
-    if (index <= this.baseIndex || index > this.lastIndex) return null;
-    return this.cache.read(index, bytesMax) ?? this.readFromDisk(index, bytesMax);
+  /** The term of the last entry. */
+  get lastTerm(): Term {
+    return this.state.termRuns.at(-1)?.term ?? this.baseTerm;
   }
 
-  /** The same from the disk, which may have rotted, though memory holds it. */
-  readFromDisk(index: LogIndex, bytesMax: number): LogRead | null {
-    const segment = this.segments.containing(index);
-    if (segment === undefined) return null;
-    const most = Math.min(bytesMax, this.limits.maxCacheBytes);
-    const read = (): LogRead | null => segment.read(index, most, this.readMemory);
-    const found = this.guarded(segment, read);
-    if (found !== null || segment.isCorruptAt(index)) return found;
-    const isOther = this.search !== null;
-    this.search ??= { segment, steps: segment.seek(index, this.readMemory), done: () => {} };
-    this.searchOn();
-    if (this.search !== null) return null;
-    // The search for another record has just ended, so this one's can begin.
-    return isOther ? this.readFromDisk(index, bytesMax) : this.guarded(segment, read);
+  /** The total size of the records in the segments that have not been deleted. */
+  get recordBytes(): number {
+    const deletedBytes = this.segments.first.header.snapshot?.summary.recordBytes ?? 0;
+    return this.state.summary.recordBytes - deletedBytes;
   }
 
-  /** What `read` or `checksumAt` did not give just now may be there in a later turn: to look for an
-   *  old record takes several. Or it is gone, and that is not durable yet. Nor does a disk that has
-   *  failed prove any damage. */
-  isReadPending(index: LogIndex): boolean {
-    if (this.writer.isStopped) return true;
-    if (index <= this.baseIndex) return index >= this.firstEntry;
-    return this.search !== null && this.segments.containing(index)?.isCorruptAt(index) === false;
+  /** The segments that a retention policy can delete, oldest first. */
+  get closedSegments(): readonly ClosedSegment[] {
+    // The log can start only at a header with a snapshot, so other segments count as part of the
+    // segment before them.
+    const starts = this.segments.all.flatMap(({ header: { firstIndex, snapshot } }) => {
+      return snapshot === null ? [] : [{ firstIndex, ...snapshot.summary }];
+    });
+    return starts.slice(1).map((next, i) => ({
+      firstIndex: starts[i]!.firstIndex,
+      lastIndex: next.firstIndex - 1,
+      lastClientIndex: next.lastClientIndex,
+      recordBytes: next.recordBytes - starts[i]!.recordBytes,
+      newestTimeMs: next.newestTimeMs,
+    }));
   }
 
-  private searchOn(): void {
-    const { search } = this;
-    if (search === null) return;
-    // One that was replaced meanwhile has no file any more.
-    const isHere = this.segments.all.includes(search.segment);
-    const step = isHere ? this.guarded(search.segment, () => search.steps.next()) : null;
-    if (step?.done === false) return;
-    this.search = null;
-    this.mayHaveGaps = true;
-    if (step !== null) search.done();
+  /** The bytes of the cached records and the number of client sessions, for memory statistics. */
+  get sizes(): { readonly cacheBytes: number; readonly sessions: number } {
+    return { cacheBytes: this.cache.bytes, sessions: this.state.sessions.size };
   }
 
-  /** Null when the disk refuses, which ends this log. */
-  private guarded<T>(segment: SegmentFile, look: () => T): T | null {
-    try {
-      return look();
-    } catch (thrown) {
-      this.writer.fail(toDiskError(thrown, segment.name));
-      return null;
-    } finally {
-      this.segments.markRead(segment);
-    }
-  }
-
-  /** All that was read has been sent or copied: its memory may be used again. */
-  releaseReadBuffers(): void {
-    this.readMemory.releaseAll();
-  }
-
-  /** The chain of the record that contains `index` and the last index of that record; undefined
-   *  when unknown. */
-  checksumAt(
-    index: LogIndex,
-  ): { readonly checksum: number; readonly lastIndex: LogIndex } | undefined {
-    if (index === this.lastIndex) return { checksum: this.lastChecksum, lastIndex: index };
-    if (index === this.baseIndex) return { checksum: this.baseChain, lastIndex: index };
-    if (index < this.baseIndex || index > this.lastIndex) return undefined;
-    const recent = this.cache.checksumAt(index);
-    if (recent !== undefined) return recent;
-    const old = this.read(index, 1);
-    if (old === null) return undefined;
-    const head = readRecordHeader(old.bytes, 0);
-    return typeof head === "string"
-      ? undefined
-      : { checksum: head.chain, lastIndex: head.lastIndex };
-  }
-
-  // -------------------------------------------------------------------------------------------
-  // Making durable (writer.ts).
-
+  /** Whether a flush is in progress. */
   get isFlushing(): boolean {
     return this.writer.isFlushing;
   }
 
-  /** The name of the segment that is written to. */
+  /** The file name of the segment that receives new records. */
   get activeSegmentName(): string {
     return this.segments.active.name;
   }
 
+  /** The size of the records that have been appended but not yet written to a segment file. */
   get unflushedBytes(): number {
     return this.appendedBytes - this.writer.writtenBytes;
   }
 
-  /** False while the disk is full: refuse new entries, stay readable. */
+  /** Whether the log can take new client entries. False if the disk is full or has failed. */
   get acceptsEntries(): boolean {
     return this.writer.acceptsEntries;
   }
 
-  /** How long its disk took for each sync, ms. */
+  /** The durations of the syncs of this log, in milliseconds. */
   get syncLatency(): Histogram {
     return this.writer.syncLatency;
   }
 
-  /** Writes the batch that has collected, if none is in flight: calls `started` synchronously to
-   *  get a write id, then `done(id)` when durable. False: there is nothing to write, or a write is
-   *  in flight; flush again from `done`. */
-  flush(started: () => WriteId, done: (id: WriteId) => void): boolean {
-    return this.writer.flush(this.lastIndex, started, done);
-  }
-
-  /** One step of a search or a replay, the next segment's zeros, and the seal (an empty batch 100
-   *  ms after the last one). Call at `nextDeadlineMs`. */
-  tick(nowMs: MonotonicMs): void {
-    this.searchOn();
-    this.replayOn();
-    this.nextStepMs = nowMs + STEP_PAUSE_MS;
-    this.writer.tick(nowMs);
-  }
-
-  nextDeadlineMs(): MonotonicMs {
-    const isIdle = this.search === null && this.replay === null;
-    const stepMs = isIdle ? Number.POSITIVE_INFINITY : this.nextStepMs;
-    return Math.min(stepMs, this.writer.nextDeadlineMs());
-  }
-
-  close(): void {
-    this.writer.close();
-  }
-
-  /** What a segment beginning at `firstIndex` has in its head; `from`: see `historyStart`. */
-  headAt(
-    firstIndex: LogIndex,
-    from: LogIndex,
-  ): { readonly snapshot: StateSnapshot | null; readonly termBefore: Term } {
-    const derived = this.isStateKnown ? this.state.snapshotBefore(firstIndex, from) : null;
-    return {
-      snapshot: derived,
-      termBefore: termAtIndex(this.state.termRuns, firstIndex - 1, this.baseTerm),
-    };
-  }
-
-  /** The head of the segment in use is durable, and so is what it says to be gone. */
-  begun(): void {
-    this.headerScrubber.handleDurable(this.segments.active);
-    this.firstEntry = Math.max(this.firstEntry, this.segments.active.header.firstEntry);
-    const { firstIndex, termBefore, checksumBefore: checksumBefore } = this.segments.first.header;
-    if (this.writer.isInstalling || firstIndex - 1 <= this.baseIndex) return;
-    this.baseIndex = firstIndex - 1;
-    this.baseTerm = termBefore;
-    this.baseChain = checksumBefore;
-    this.state.trim(this.baseIndex);
-    // What hid something may be gone.
-    if (!this.isStateKnown) this.beginReplay();
-  }
-
-  /** Everything up to `index` is durable. */
-  synced(index: LogIndex): void {
-    this.syncedIndex = Math.max(this.syncedIndex, index);
-    this.settle();
-    this.cache.evict(this.syncedIndex);
-  }
-
-  // -------------------------------------------------------------------------------------------
-  // Damage.
-
-  /** Damage that is not repaired yet, oldest first. */
-  get corruptRanges(): readonly CorruptRange[] {
-    // Asked in every turn, and there is hardly ever any.
-    if (!this.mayHaveGaps) return NO_DAMAGE;
-    const corruptRanges = this.segments.all.flatMap((segment) => this.repair.damageOf(segment));
-    this.mayHaveGaps = corruptRanges.length > 0;
-    return corruptRanges;
-  }
-
-  /** Where the log has to begin to be rid of all damage, for only whole segments go. Null: there is
-   *  none, or some in the segment that is written to. */
-  get intactFrom(): LogIndex | null {
-    const last = this.segments.all.findLast(({ corruptRanges: gaps }) => gaps.length > 0);
-    return last === undefined || last === this.segments.active ? null : last.untilIndex;
-  }
-
-  /** How far the log reached in which damage was found, until all of that is durable here again;
-   *  0: nothing of that kind. Kept on the disk. */
+  /**
+   * The last index that the log had when corruption was found, or 0 if this node is not missing any
+   * entry that it may have acknowledged. The value survives a restart.
+   */
   get lostUpTo(): LogIndex {
     return this.lostEntries.index;
   }
 
-  /** Takes what another member sends for the first gap: records, or the head that its log begins
-   *  with. Calls `repaired` when the chain closed on both sides, and all is durable and was read
-   *  again. */
-  repairFrom(bytes: Uint8Array, repaired: () => void): void {
-    if (this.replay !== null || this.writer.isStopped) return;
-    this.replay = this.repair.take(bytes, (segment, gap) => {
-      const done = (): void => {
-        if (segment.isCorruptAt(gap.from)) return;
-        if (!this.isStateKnown) this.beginReplay();
-        this.settle();
-        repaired();
-      };
-      // It counts as repaired when all of it was read again.
-      this.search = { segment, steps: segment.scanInSteps(), done };
-      this.searchOn();
-    });
-    this.replayOn();
+  /**
+   * Resets `lostUpTo` to 0. The caller must know that this log now durably holds every lost entry
+   * that was committed or may still be committed.
+   */
+  clearLostEntries(): void {
+    this.acknowledgedUpTo = 0;
+    this.lostEntries.clear();
   }
 
-  /** After the last gap is filled, or after a truncation behind the last head. */
-  private beginReplay(): void {
-    this.replay = this.rederive();
-    this.replayOn();
+  /**
+   * Advances the background work: seeks, repairs, the rebuild of the state, the preallocation of
+   * the next segment and the sync marker. Call this method at `nextDeadlineMs`.
+   */
+  tick(nowMs: MonotonicMs): void {
+    this.reader.step();
+    this.task.step();
+    this.nextStepMs = nowMs + STEP_PAUSE_MS;
+    this.writer.tick(nowMs);
   }
 
-  private replayOn(): void {
-    const { replay } = this;
-    try {
-      if (replay?.next().done === true && this.replay === replay) this.replay = null;
-    } catch (thrown) {
-      this.writer.fail(toDiskError(thrown, "log"));
-    }
+  /** Returns the time at which `tick` must be called next, or Infinity if nothing is scheduled. */
+  nextDeadlineMs(): MonotonicMs {
+    const isBusy = this.reader.isSeeking || this.task.isRunning;
+    const stepMs = isBusy ? this.nextStepMs : Number.POSITIVE_INFINITY;
+    return Math.min(stepMs, this.writer.nextDeadlineMs());
   }
 
-  /** Reads what the log says from the last head that tells it. Where a gap is in between nothing
-   *  changes. */
-  private *rederive(): Steps<void> {
-    const before = this.derivedBefore(this.lastIndex + 1);
-    if (before === null) return;
-    const { derived } = before;
+  /** Closes all files. Entries that have not been flushed are not written. */
+  close(): void {
+    this.writer.close();
+  }
+
+  /**
+   * Discards the undo information of the entries that are both committed and durable, and executes
+   * the latest trim entry among them. Committed entries that are not durable need their undo
+   * information, because the header of a new segment may have to record the state before them.
+   */
+  private settle(): void {
+    const settledIndex = Math.min(this.commitIndex, this.durableIndex);
+    const { trim } = this.state.settle(settledIndex);
+    // After a restart, the loaded snapshot can contain a trim entry that is not known to be
+    // committed. Trim entries inherited from a predecessor cluster are ignored, because a restored
+    // log can contain the entries that the predecessor had trimmed.
+    if (trim.index <= settledIndex && trim.index > this.predecessorIndex)
+      this.writer.trim(trim.firstEntry);
+    if (this.lostUpTo > 0) this.maybeClearLostEntries();
+  }
+
+  /**
+   * Resets `lostUpTo` if the log is durable up to that index again, and is either intact or
+   * committed up to there. Being committed is not enough without being durable, because this
+   * node's lost copy may have counted toward the quorum.
+   */
+  private maybeClearLostEntries(): void {
+    if (this.writer.isInstalling || this.durableIndex < this.lostUpTo) return;
+    const isIntact = this.isStateKnown && this.repair.corruptRanges.length === 0;
+    if (isIntact || this.commitIndex >= this.lostUpTo) this.lostEntries.clear();
+  }
+
+  private countUnwrittenBytes(): number {
+    const { writtenIndex } = this.writer;
+    if (writtenIndex >= this.lastIndex) return 0;
+    const unwritten = this.cache.collect(writtenIndex + 1, this.lastIndex, Number.MAX_SAFE_INTEGER);
+    return unwritten?.bytes ?? 0;
+  }
+
+  /** Returns the snapshot and the preceding term for a new segment that starts at `firstIndex`. */
+  private stateBefore(
+    firstIndex: LogIndex,
+    historyFrom: LogIndex,
+  ): Pick<SegmentHeader, "snapshot" | "termBefore"> {
+    return {
+      snapshot: this.isStateKnown ? this.state.snapshotBefore(firstIndex, historyFrom) : null,
+      termBefore: termAtIndex(this.state.termRuns, firstIndex - 1, this.baseTerm),
+    };
+  }
+
+  /** Advances the start of the log after the header of a new active segment has become durable. */
+  private handleSegmentDurable(): void {
+    this.headerScrubber.handleDurable(this.segments.active);
+    this.firstEntry = Math.max(this.firstEntry, this.segments.active.header.firstEntry);
+    const { firstIndex, termBefore, checksumBefore } = this.segments.first.header;
+    if (this.writer.isInstalling || firstIndex - 1 <= this.baseIndex) return;
+    this.baseIndex = firstIndex - 1;
+    this.baseTerm = termBefore;
+    this.baseChecksum = checksumBefore;
+    this.state.trim(this.baseIndex);
+    // The corrupt range that made the state unknown may have been in a deleted segment.
+    if (!this.isStateKnown) this.task.start(this.rebuildState());
+  }
+
+  private handleSynced(index: LogIndex): void {
+    this.durableIndex = Math.max(this.durableIndex, index);
+    this.settle();
+    this.cache.evict(this.durableIndex);
+  }
+
+  private handleSegmentRepaired(): void {
+    if (!this.isStateKnown) this.task.start(this.rebuildState());
+    this.settle();
+  }
+
+  /**
+   * Rebuilds the replicated state from the latest snapshot and the records after it. If one of
+   * those records is corrupt, the state remains unknown.
+   */
+  private *rebuildState(): Steps<void> {
+    const loaded = this.loadSnapshotBefore(this.lastIndex + 1);
+    if (loaded === null) return;
+    const { state } = loaded;
     let stepBytes = 0;
-    let restedAt = this.appendedBytes;
-    for (let index = before.firstIndex; index <= this.lastIndex;) {
-      const found = this.read(index, STEP_BYTES);
-      if (found === null && this.segments.containing(index)?.isCorruptAt(index) === true) {
-        this.lostEntries.raise(this.heldTo);
-        this.heldTo = 0;
+    let appendedAtYield = this.appendedBytes;
+    for (let index = loaded.firstIndex; index <= this.lastIndex;) {
+      const records = this.read(index, STEP_BYTES);
+      if (records === null && this.segments.containing(index)?.isCorruptAt(index) === true) {
+        this.lostEntries.raise(this.acknowledgedUpTo);
+        this.acknowledgedUpTo = 0;
         return;
       }
-      stepBytes += found?.bytes.length ?? STEP_BYTES;
-      if (found !== null) {
-        advance(derived, found.bytes);
-        index = found.lastIndex + 1;
+      stepBytes += records?.bytes.length ?? STEP_BYTES;
+      if (records !== null) {
+        state.applyRecords(records.bytes);
+        index = records.lastIndex + 1;
       }
-      // A busy leader's entries come faster than steps of one length would get through them.
-      const cameBytes = this.appendedBytes - restedAt;
-      if (stepBytes < STEP_BYTES + cameBytes && !buggify("short step")) continue;
+      // Each step also covers the bytes that were appended since the previous step. With steps of
+      // a fixed size, the rebuild would never catch up with a busy leader.
+      const newBytes = this.appendedBytes - appendedAtYield;
+      if (stepBytes < STEP_BYTES + newBytes && !buggify("short step")) continue;
       stepBytes = 0;
-      restedAt = this.appendedBytes;
+      appendedAtYield = this.appendedBytes;
       yield;
     }
-    derived.trim(this.baseIndex);
-    // Another member's head tells no terms in front of it: `begun` comes when those entries are
-    // gone.
-    if ((derived.termRuns[0]?.firstIndex ?? this.lastIndex + 1) > this.baseIndex + 1) return;
-    this.state = derived;
+    state.trim(this.baseIndex);
+    // A snapshot that a repair received from another member lacks the terms of earlier entries.
+    // `handleSegmentDurable` restarts the rebuild when those entries have been deleted.
+    if ((state.termRuns[0]?.firstIndex ?? this.lastIndex + 1) > this.baseIndex + 1) return;
+    this.state = state;
     this.isStateKnown = true;
     this.settle();
   }
 
-  /** What the last head in front of `index` tells that has derived values, and where it stands;
-   *  null when it cannot be read. */
-  private derivedBefore(
+  /**
+   * Loads the latest snapshot that contains no entry from `index` on.
+   *
+   * @returns The state and the first index that it does not include, or null if the disk failed.
+   */
+  private loadSnapshotBefore(
     index: LogIndex,
-  ): { firstIndex: LogIndex; derived: ReplicatedState } | null {
-    // Segments behind a truncation are there until the next write, and tell of what is gone.
-    const headMax = Math.min(index, this.writer.writtenIndex + 1);
-    const from = this.segments.all.findLast((segment) => {
-      return segment.header.snapshot !== null && segment.firstIndex <= headMax;
+  ): { firstIndex: LogIndex; state: ReplicatedState } | null {
+    // Segments that a truncation has made obsolete stay in the list until the next write. Skip
+    // them, because their snapshots include truncated entries.
+    const maxFirstIndex = Math.min(index, this.writer.writtenIndex + 1);
+    const segment = this.segments.all.findLast(({ header }) => {
+      return header.snapshot !== null && header.firstIndex <= maxFirstIndex;
     });
-    assert(from !== undefined, "the header of the first log segment has no snapshot");
-    // Repairs the header if it is corrupt.
-    this.headerScrubber.read(from);
-    const head = this.guarded(from, () => from.readFullHeader().snapshot);
-    if (head === null) return null;
-    const { firstIndex } = from;
-    // Where the log begins nothing counts that was held to be in front.
-    const isBefore = (index: LogIndex): boolean =>
-      from.header.previousSegment > 0 && index < firstIndex;
-    const runs = this.state.termRuns.filter((run) => isBefore(run.firstIndex));
-    const held = this.state.configurations.filter((entry) => isBefore(entry.index));
-    const configurations = held.length > 0 ? held : head.configurations;
-    const told = { ...head, termRuns: runs, configurations };
-    return { firstIndex, derived: new ReplicatedState(told, this.limits.maxSessions) };
+    assert(segment !== undefined, "the header of the first log segment has no snapshot");
+    // Reading the header through the scrubber repairs it if it is corrupt.
+    this.headerScrubber.read(segment);
+    const snapshot = this.reader.readStateSnapshot(segment);
+    if (snapshot === null) return null;
+    // A snapshot lists only recent terms and configurations, so take the earlier ones from the
+    // current state. If the log starts with this segment, there are no earlier ones.
+    const { firstIndex, previousSegment } = segment.header;
+    const isEarlier = (entryIndex: LogIndex): boolean =>
+      previousSegment > 0 && entryIndex < firstIndex;
+    const termRuns = this.state.termRuns.filter((run) => isEarlier(run.firstIndex));
+    const earlier = this.state.configurations.filter((entry) => isEarlier(entry.index));
+    const configurations = earlier.length > 0 ? earlier : snapshot.configurations;
+    const merged = { ...snapshot, termRuns, configurations };
+    return { firstIndex, state: new ReplicatedState(merged, this.limits.maxSessions) };
   }
 }

@@ -27,7 +27,7 @@ import {
   startsSuccessorCluster,
   verifyRecords,
 } from "../../protocol/record.ts";
-import { ReplicatedState, type StateSnapshot, advance } from "../../state/replicated-state.ts";
+import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { CLUSTER_NAME_FILE } from "../backup-name.ts";
 import {
@@ -196,7 +196,7 @@ export class OfflineLog {
     const { firstIndex } = this.read(this.firstIndex, 0);
     for (let next = first.firstIndex; next < firstIndex;) {
       const { bytes, lastIndex } = this.read(next, STEP_BYTES);
-      advance(derived, bytes);
+      derived.applyRecords(bytes);
       next = lastIndex + 1;
     }
     const { leases: names, ...head } = derived.snapshotBefore(firstIndex, firstIndex);
@@ -399,7 +399,7 @@ export class BackupWriter {
     }
     const segment = this.#begun;
     this.#put(segment, bytes);
-    advance(held.derived, bytes);
+    held.derived.applyRecords(bytes);
     held.derived.settle(last.lastIndex);
     held.lastIndex = last.lastIndex;
     held.lastChain = last.chain;

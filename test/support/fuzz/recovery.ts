@@ -80,7 +80,7 @@ export async function recover(directories: number, seed?: number): Promise<void>
       expect(hardState.term).toBe(TERM);
       const isLost = ([index, chain]: readonly [number, number]): boolean =>
         log.checksumAt(index)?.checksum !== chain &&
-        !log.corruptRanges.some(({ from, to }) => from <= index && index <= to);
+        !log.repair.corruptRanges.some(({ from, to }) => from <= index && index <= to);
       // Without the last seal the end looks torn: then it is cut, and that is said.
       const isSealed = contentsOf(disk, original.inUse).includes(original.seal);
       if (isSealed || notes.length === 0) expect([...original.chains].filter(isLost)).toEqual([]);
@@ -90,7 +90,7 @@ export async function recover(directories: number, seed?: number): Promise<void>
       hardStates.close();
       const again = tryOpen(disk);
       if (again.ok) expect(again.log.lastIndex).toBe(log.lastIndex);
-      else expect(log.corruptRanges).not.toEqual([]);
+      else expect(log.repair.corruptRanges).not.toEqual([]);
     },
   );
   await fc.assert(recovered, { numRuns: directories, ...(seed === undefined ? {} : { seed }) });

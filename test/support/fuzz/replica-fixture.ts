@@ -100,7 +100,7 @@ export class MemberWorld {
   append(payload = this.rolls.bytes(this.rolls.below(80)), clientId = "c1".repeat(16)): void {
     const member = this.leader?.member;
     if (member === undefined) return;
-    const firstSequence = (member.log.session(clientId)?.lastSequence ?? 0) + 1;
+    const firstSequence = (member.log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
     const rest = { count: 1, bornAt: 0, ifLast: null, payloads: encodePayloads([payload]) };
     const request = { type: "append", clientId, firstSequence, ...rest } as const;
     member.appends.offer(request, () => {}, this.nowMs);

@@ -68,9 +68,12 @@ export class FakeLeader {
   get lastIndex(): number {
     return this.heads.at(-1)?.lastIndex ?? 0;
   }
-  get summary(): this {
-    return this;
-  }
+  readonly state = {
+    summary: this,
+    leases: this.names,
+    sessions: { get: (clientId: string) => this.session(clientId) },
+    summaryAt: (index: number) => ({ lastClientIndex: this.lastUserIndexAt(index) }),
+  };
 
   get lastClientIndex(): number {
     return this.lastUserIndexAt(Infinity);

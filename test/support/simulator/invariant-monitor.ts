@@ -126,7 +126,7 @@ export interface Invariant {
  *  hides something of its log, so that nothing can be compared; else that is a broken promise. */
 export function hiddenText(
   { id }: Machine,
-  { corruptRanges: damage, baseIndex }: Replica["log"],
+  { repair: { corruptRanges: damage }, baseIndex }: Replica["log"],
   index: LogIndex,
 ): string | null {
   if (damage.length > 0 || index <= baseIndex) return null;

@@ -117,7 +117,7 @@ export function nextRecord(
 ): Uint8Array {
   const kind = parts.kind ?? RECORD_KIND.user;
   const clientId = parts.clientId ?? (kind === RECORD_KIND.user ? CLIENT : NO_CLIENT);
-  const firstSequence = parts.sequence ?? (log.session(clientId)?.lastSequence ?? 0) + 1;
+  const firstSequence = parts.sequence ?? (log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
   const head = {
     firstIndex: log.lastIndex + 1,
     term,
@@ -197,7 +197,7 @@ export function found(log: LogStore, index: number, bytesMax = 1): LogRead | nul
 /** Offers what another member sends; true when that healed a gap. */
 export async function heal(log: LogStore, records: Uint8Array): Promise<boolean> {
   const healed: boolean[] = [];
-  log.repairFrom(records, () => healed.push(true));
+  log.repair.handleData(records, () => healed.push(true));
   // The segment is written anew, a step a turn.
   for (let turn = 0; turn < 50 && healed.length === 0; turn += 1) {
     log.tick(0);

@@ -135,7 +135,7 @@ export class Model {
     });
     const clientId = String(10 + this.pick(20)).repeat(16);
     // Only a leader looks them up: that must change nothing.
-    this.log.session(String(10 + this.pick(20)).repeat(16));
+    this.log.state.sessions.get(String(10 + this.pick(20)).repeat(16));
     const record = nextRecord(
       this.log,
       this.term,
@@ -167,7 +167,7 @@ export class Model {
     const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
     const holder = { process: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
     const rest = { ttlMs: 5_000, offset: null, afterIndex: lastIndex };
-    const token = this.log.names.get(name)?.token ?? 1;
+    const token = this.log.state.leases.get(name)?.token ?? 1;
     const change: LeaseChange =
       this.random() < 0.5
         ? { type: "acquire", name, kind: "consumer", holder, ...rest }
@@ -316,13 +316,13 @@ export class Model {
       kept.filter((record) => !isPast(record)).map((record) => record.hex),
     );
     expect(log.read(baseIndex, 1)).toBeNull();
-    expectTold(log, kept);
-    expect([log.runs, log.configurations]).toEqual([
+    expectTold(log.state, kept);
+    expect([log.state.termRuns, log.state.configurations]).toEqual([
       runsOf(kept.filter((record) => !isPast(record))),
       configurationsOf(kept, baseIndex),
     ]);
-    expect(log.summary.retention).toEqual(summaryOf(kept).retention);
-    expect(namesIn(log.names)).toEqual(namesOf(kept));
+    expect(log.state.summary.retention).toEqual(summaryOf(kept).retention);
+    expect(namesIn(log.state.leases)).toEqual(namesOf(kept));
     expect(log.firstEntry).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstEntry;
     if (this.installedAt !== null) return;
@@ -332,8 +332,7 @@ export class Model {
     expect(snapshot.firstIndex).toBe(baseIndex + 1);
     const { summary } = snapshot.snapshot;
     const derived = new ReplicatedState(snapshot.snapshot, SMALL.maxSessions);
-    const session = derived.sessions.get.bind(derived.sessions);
-    expectTold({ summary, session }, kept.filter(isPast));
+    expectTold({ sessions: derived.sessions, summary }, kept.filter(isPast));
     expect(summary).toMatchObject(summaryOf(kept.filter(isPast)));
     expect(namesIn(derived.leases)).toEqual(namesOf(kept.filter(isPast)));
   }
@@ -345,7 +344,7 @@ export function foundBy(
   { log, voteFromCommitIndex }: OpenedStore,
   { logs, ackedIndex, gone }: Promised,
 ): Kept[] {
-  expect([log.corruptRanges, voteFromCommitIndex]).toEqual([[], 0]);
+  expect([log.repair.corruptRanges, voteFromCommitIndex]).toEqual([[], 0]);
   expect(log.lastIndex).toBeGreaterThanOrEqual(ackedIndex);
   expect(log.firstEntry).toBeGreaterThanOrEqual(gone[0]);
   expect(log.firstEntry).toBeLessThanOrEqual(gone[1]);
@@ -411,7 +410,10 @@ function summaryOf(records: readonly Kept[]): Omit<LogSummary, "lastClientIndex"
 }
 
 /** Sessions and users' entries as these records make them. */
-function expectTold(told: Pick<LogStore, "session" | "summary">, records: readonly Kept[]): void {
+function expectTold(
+  told: Pick<ReplicatedState, "sessions" | "summary">,
+  records: readonly Kept[],
+): void {
   const users = records.flatMap(({ head }) => (head.kind === RECORD_KIND.user ? [head] : []));
   const sessions = new Map<string, ClientSession>();
   let evictedUpTo = 0;
@@ -425,7 +427,8 @@ function expectTold(told: Pick<LogStore, "session" | "summary">, records: readon
   }
   expect(told.summary.lastClientIndex).toBe(users.at(-1)?.lastIndex ?? 0);
   expect(told.summary.evictedUpTo).toBe(evictedUpTo);
-  for (const { clientId } of users) expect(told.session(clientId)).toEqual(sessions.get(clientId));
+  for (const { clientId } of users)
+    expect(told.sessions.get(clientId)).toEqual(sessions.get(clientId));
 }
 
 /** Everything readable, in one pass; fails on a gap. */

@@ -60,9 +60,11 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
   // A large one that comes again takes the place of its first copy.
   const isLarge = rolls.oneIn(20);
   const clientId = String(isLarge ? 100 + step : rolls.below(20)).padStart(32, "0");
-  const { lastSequence = 0 } = log.session(clientId) ?? {};
+  const { lastSequence = 0 } = log.state.sessions.get(clientId) ?? {};
   const firstSequence = Math.max(1, lastSequence + rolls.below(4));
-  const ifLast = rolls.oneIn(4) ? Math.max(0, log.summary.lastClientIndex - rolls.below(2)) : null;
+  const ifLast = rolls.oneIn(4)
+    ? Math.max(0, log.state.summary.lastClientIndex - rolls.below(2))
+    : null;
   const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
   const request = { clientId, firstSequence, count: 1, bornAt: 0, ifLast, payloads };
   member.appends.offer({ type: "append", ...request }, answer, nowMs);

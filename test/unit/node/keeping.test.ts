@@ -27,8 +27,10 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
     recordBytes: closed.reduce((sum, bytes) => sum + bytes, inUse),
     firstEntry,
     commitIndex: 0,
-    names: { active: [] },
-    summary: { trim: { index: 0, firstEntry }, retention: { index: 0, rule: ALL } },
+    state: {
+      leases: { active: [] },
+      summary: { trim: { index: 0, firstEntry }, retention: { index: 0, rule: ALL } },
+    },
   };
 }
 
@@ -87,34 +89,34 @@ describe("a rule that is typed", () => {
     const { keeping, written, log } = leader();
     const answer = { index: 34, response: { type: "kept", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.summary.retention = { index: 33, rule };
-    log.summary.trim = { index: 34, firstEntry: 11 };
+    log.state.summary.retention = { index: 33, rule };
+    log.state.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([
       { kind: RECORD_KIND.keep, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
-    log.summary.retention = { index: 40, rule: ALL };
+    log.state.summary.retention = { index: 40, rule: ALL };
     expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
     expect(written).toHaveLength(2);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {
     const { keeping, written, log } = leader();
-    log.summary.retention = { index: 33, rule };
+    log.state.summary.retention = { index: 33, rule };
     keeping.look(0);
     expect(written).toEqual([]);
-    log.summary.retention = { index: 32, rule };
+    log.state.summary.retention = { index: 32, rule };
     keeping.look(0);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
-    log.summary.trim = { index: 33, firstEntry: 11 };
+    log.state.summary.trim = { index: 33, firstEntry: 11 };
     keeping.look(1_000);
     expect(written).toHaveLength(1);
   });
 
   it("waits for a leader that knows what it inherited", () => {
     const { keeping, written, log, core } = leader();
-    log.summary.retention = { index: 5, rule };
+    log.state.summary.retention = { index: 5, rule };
     core.commitIndex = 31;
     keeping.look(0);
     expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
@@ -128,7 +130,7 @@ describe("entries that are let go once", () => {
     const request = { type: "trim", firstEntry: 15 } as const;
     const answer = { index: 33, response: { type: "kept", firstEntry: 15 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.summary.trim = { index: 33, firstEntry: 15 };
+    log.state.summary.trim = { index: 33, firstEntry: 15 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(keeping.offer({ ...request, firstEntry: 2 })).toEqual(answer);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(15) }]);
@@ -147,7 +149,7 @@ describe("entries that are let go once", () => {
 it("entries go by their age once most voters have agreed on the time for long enough", () => {
   const { keeping, log, written, time } = leader();
   expect(keeping.isTimeless).toBe(false);
-  log.summary.retention = { index: 5, rule: { bytes: null, ageMs: 5 } };
+  log.state.summary.retention = { index: 5, rule: { bytes: null, ageMs: 5 } };
   keeping.look(0);
   expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
   time.steady = 8;

@@ -42,9 +42,9 @@ it("they refuse that record, elect another leader, and it is taken back", () => 
   const leader = world.parts.find(isLeader)!;
   later = leader;
   const index = leader.member.appendOwn(RECORD_KIND.format, encodeFormat(LATER)) ?? Infinity;
-  expect(leader.member.log.summary.format).toBe(LATER);
+  expect(leader.member.log.state.summary.format).toBe(LATER);
   until(() => world.parts.every(({ member: { core } }) => core.commitIndex >= index));
-  expect(world.parts.map(({ member }) => member.log.summary.format)).toEqual([
+  expect(world.parts.map(({ member }) => member.log.state.summary.format)).toEqual([
     CURRENT_FORMAT,
     CURRENT_FORMAT,
     CURRENT_FORMAT,

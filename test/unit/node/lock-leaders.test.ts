@@ -32,7 +32,7 @@ class Lab {
   }
 
   held({ log }: Replica): number | undefined {
-    return log.names.get("vip")?.token;
+    return log.state.leases.get("vip")?.token;
   }
 
   ask(ask: LeaseRequest): readonly Response[] {

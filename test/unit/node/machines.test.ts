@@ -16,7 +16,7 @@ function leader(count: number, roomBytes = Infinity) {
   const members = Array.from({ length: count }, (_, at) => {
     return { id: at + 1, role: "voter" as const, incarnation: String(at + 1) };
   });
-  const log = { grownBytes: 1_000, summary: { newestTimeMs: 0 } };
+  const log = { state: { summary: { recordBytes: 1_000, newestTimeMs: 0 } } };
   const time = { nowMs: 0, wallMs: 0 };
   const deps = stub<DiskQuorumDependencies & ClusterClockDependencies>({
     core: { configuration: { index: 1, members } },
@@ -41,9 +41,9 @@ it("entries are taken while a majority has room for them, what it still lacks co
   hear(2, 1_500);
   hear(3, 2_000);
   expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([false, [2, 3]]);
-  log.grownBytes = 1_999;
+  log.state.summary.recordBytes = 1_999;
   expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([false, [3]]);
-  log.grownBytes = 2_000;
+  log.state.summary.recordBytes = 2_000;
   expect([disks.isFull(), disks.votersWithSpace(0)]).toEqual([true, []]);
   hear(2, 9_000);
   expect(disks.isFull()).toBe(false);
@@ -89,7 +89,7 @@ it.each([
   ["its own is", 0, YEAR_MS],
 ])("where only two are known and %s, the log has the time that goes on", (_, ownMs, otherMs) => {
   const { clocks, log, time } = leader(3);
-  log.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
+  log.state.summary.newestTimeMs = YEAR_MS - 30 * 24 * HOUR_MS;
   time.wallMs = ownMs;
   clocks.handleReport("2", otherMs, 0);
   expect(clocks.timeMs()).toBe(YEAR_MS);

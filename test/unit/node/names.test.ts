@@ -37,7 +37,11 @@ const look = (token: number): LeaseRequest => ({ type: "get", name: "vip", token
 /** A leader since the time 0, of whose log nothing is committed but by `commit`. */
 class Leader {
   nowMs = 0;
-  readonly log = { acceptsEntries: true, lastIndex: 10, names: new LeaseTable(NO_LEASES) };
+  readonly log = {
+    acceptsEntries: true,
+    lastIndex: 10,
+    state: { leases: new LeaseTable(NO_LEASES) },
+  };
   readonly core = { commitIndex: 10 };
   /** Questions whose round is under way. */
   readonly rounds: Respond[] = [];
@@ -68,7 +72,7 @@ class Leader {
   append(kind: RecordKind, payload: Uint8Array): number {
     const { change } = decodeControlCommand(kind, payload) ?? {};
     this.log.lastIndex++;
-    this.log.names.apply(change!, this.log.lastIndex, this.nowMs);
+    this.log.state.leases.apply(change!, this.log.lastIndex, this.nowMs);
     return this.log.lastIndex;
   }
 
@@ -105,7 +109,7 @@ class Leader {
   }
 
   get holder(): string | undefined {
-    return this.log.names.get("vip")?.holder?.userHost;
+    return this.log.state.leases.get("vip")?.holder?.userHost;
   }
 }
 
@@ -253,7 +257,7 @@ describe("a question", () => {
 
   it("of one of many who wait is no look at all of them", () => {
     const { leader, token } = claimed();
-    const looks = vi.spyOn(leader.log.names, "get");
+    const looks = vi.spyOn(leader.log.state.leases, "get");
     const wait = { type: "wait", name: "vip", token, waitMs: 1_000 } as const;
     let told = 0;
     for (let atMs = 0; atMs < 1_000; atMs++) {
@@ -312,7 +316,7 @@ describe("a leader with 1,024 unfinished jobs", () => {
 
   it("ends the longest-silent job to admit a new one, and keeps its key taken", () => {
     const leader = leaderWithFullTable();
-    const { names } = leader.log;
+    const names = leader.log.state.leases;
     leader.pass(T);
     leader.ask({ type: "get", name: "job 0", token: names.get("job 0")!.token });
 
@@ -329,16 +333,16 @@ describe("a leader with 1,024 unfinished jobs", () => {
   it("forgets an unfinished job by the same limit as a finished one", () => {
     const leader = leaderWithFullTable();
     for (let at = 0; at < MAX_FINISHED_JOBS; at++) startJob(leader, `later ${at}`);
-    expect(leader.log.names.get("job 0")).toBeDefined();
+    expect(leader.log.state.leases.get("job 0")).toBeDefined();
     startJob(leader, "one more");
-    expect(leader.log.names.get("job 0")).toBeUndefined();
-    expect(leader.log.names.get("one more")).toBeDefined();
+    expect(leader.log.state.leases.get("job 0")).toBeUndefined();
+    expect(leader.log.state.leases.get("one more")).toBeDefined();
   });
 
   it("reports a full disk instead of ending a job", () => {
     const leader = leaderWithFullTable();
     leader.log.acceptsEntries = false;
     expect(startJob(leader, "new")?.response).toMatchObject({ code: "disk full" });
-    expect(leader.log.names.get("job 0")?.done).toBeNull();
+    expect(leader.log.state.leases.get("job 0")?.done).toBeNull();
   });
 });

@@ -17,12 +17,12 @@ function setUp(): { repair: Repair; log: { from: number; brings: number } } {
     get corruptRanges() {
       return log.from > 7 ? [] : [{ from: log.from, to: 7 }];
     },
-    repairFrom(_: Uint8Array, repaired: () => void) {
+    handleData(_: Uint8Array, repaired: () => void) {
       log.from += log.brings;
       if (log.from > 7) repaired();
     },
   };
-  return { repair: new Repair(store as unknown as LogStore), log };
+  return { repair: new Repair({ repair: store } as unknown as LogStore), log };
 }
 
 /** What an answer heals. */
@@ -106,10 +106,10 @@ it("finds what has rotted though nobody reads it, and takes less than 2% of a co
   flipInside(disk, records[80]!);
   flipInside(disk, records[20]!);
   expect(round()).toBeLessThan(0.02);
-  expect(log.corruptRanges).toMatchObject([{ from: 21, to: 21 }]);
+  expect(log.repair.corruptRanges).toMatchObject([{ from: 21, to: 21 }]);
   flipInside(disk, records[40]!);
   expect(scrub.nextDeadlineMs()).toBeGreaterThan(DAY_MS);
   round();
-  expect(log.corruptRanges.map(({ from }) => from)).toEqual([21, 41, 81]);
+  expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([21, 41, 81]);
   log.close();
 });

@@ -68,7 +68,7 @@ it("what a disk that has failed does not give is not called damaged", async () =
   expect(log.read(1, 1)).toBeNull();
   expect(failed.map(({ code }) => code)).toEqual(["EIO"]);
   expect(log.isReadPending(1)).toBe(true);
-  expect(log.corruptRanges).toEqual([]);
+  expect(log.repair.corruptRanges).toEqual([]);
 });
 
 describe("a restart", () => {
@@ -115,7 +115,7 @@ it.each([
   disk.crash();
   ({ log } = open(disk));
   expect(log.lastIndex).toBe(index + 1);
-  expect(log.corruptRanges).toMatchObject([{ from: index, to: index }]);
+  expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
   expect(await heal(log, rotten)).toBe(true);
   expect(texts(log)).toEqual([...before, "rotten".repeat(300), "acknowledged"]);
   log.close();
@@ -159,8 +159,8 @@ it("is damage that others repair, wherever it lies in an old segment", async () 
       onFatal: (error) => void failed.push(error),
     });
     for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
-    for (; log.corruptRanges.length > 0 && healed < 100; healed++) {
-      const copy = whole.readFromDisk(log.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
+    for (; log.repair.corruptRanges.length > 0 && healed < 100; healed++) {
+      const copy = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1 << 20)!.bytes.slice();
       await heal(log, copy);
     }
     expect(failed, `block ${block}`).toEqual([]);
@@ -176,8 +176,8 @@ it("is repaired by several answers, also where each comes once more when the nex
   const { log } = open(spoilt(await sealedLog(ENTRIES), 1));
   for (let index = 1; index <= ENTRIES.length; index++) found(log, index);
   let late: Uint8Array | null = null;
-  for (let answers = 0; answers < 10 && log.corruptRanges.length > 0; answers++) {
-    const next = whole.readFromDisk(log.corruptRanges[0]!.from, 1)!.bytes.slice();
+  for (let answers = 0; answers < 10 && log.repair.corruptRanges.length > 0; answers++) {
+    const next = whole.readFromDisk(log.repair.corruptRanges[0]!.from, 1)!.bytes.slice();
     await heal(log, next);
     if (late !== null) await heal(log, late);
     late = next;
@@ -230,7 +230,7 @@ it("is not filled with what was never committed, also where more damage follows 
   first.close();
   for (const record of right) flipInside(disk, record);
   const { log } = open(disk);
-  expect(log.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
+  expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
   expect(await heal(log, wrong)).toBe(false);
   for (const record of right) await heal(log, record);
   expect(texts(log)).toEqual(["one", ...padded("two"), ...padded("three"), "four"]);
@@ -245,7 +245,7 @@ describe("a truncation", () => {
     const right = found(log, 2)!.bytes.slice();
     flipInside(disk, right);
     expect(found(log, 2)).toBeNull();
-    log.repairFrom(right, () => {});
+    log.repair.handleData(right, () => {});
     log.truncate(8);
     for (let turn = 0; turn < 50; turn++) {
       log.tick(0);
@@ -254,7 +254,7 @@ describe("a truncation", () => {
     disk.powerCut(() => 1);
     const { log: after } = open(disk);
     for (let index = 1; index <= after.lastIndex; index++) found(after, index);
-    expect(after.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
+    expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
 
   it("back behind the last head, with damage that nobody had read, says that sessions are unknown until it is repaired", async () => {
@@ -267,15 +267,19 @@ describe("a truncation", () => {
     open(disk).log.close();
     flipInside(disk, right);
     const { log, voteFromCommitIndex } = open(disk);
-    expect([log.isStateKnown, voteFromCommitIndex, log.corruptRanges]).toEqual([true, 0, []]);
+    expect([log.isStateKnown, voteFromCommitIndex, log.repair.corruptRanges]).toEqual([
+      true,
+      0,
+      [],
+    ]);
     log.truncate(5);
     expect([log.isStateKnown, log.lostUpTo]).toEqual([false, 4]);
     await written(log, 2, ["new"], { sequence: 5 });
     expect(log.isStateKnown).toBe(false);
-    expect(log.corruptRanges).toMatchObject([{ from: 3 }]);
+    expect(log.repair.corruptRanges).toMatchObject([{ from: 3 }]);
     expect(await heal(log, right)).toBe(true);
     expect([log.isStateKnown, log.lostUpTo]).toEqual([true, 0]);
-    expect(log.session(CLIENT)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
+    expect(log.state.sessions.get(CLIENT)).toMatchObject({ lastSequence: 5, lastIndex: 5 });
     log.close();
   });
 
@@ -301,7 +305,7 @@ describe("a truncation", () => {
       await flushed(log);
       log.releaseReadBuffers();
     }
-    expect([log.isStateKnown, log.grownBytes]).toEqual([true, keptBytes]);
+    expect([log.isStateKnown, log.state.summary.recordBytes]).toEqual([true, keptBytes]);
     log.close();
   });
 
@@ -317,11 +321,11 @@ describe("a truncation", () => {
     log.installSnapshot(empty);
     setBuggify(null);
     log.tick(1);
-    expect([log.lastIndex, log.summary.lastClientIndex, log.session(CLIENT)]).toEqual([
-      0,
-      0,
-      undefined,
-    ]);
+    expect([
+      log.lastIndex,
+      log.state.summary.lastClientIndex,
+      log.state.sessions.get(CLIENT),
+    ]).toEqual([0, 0, undefined]);
     log.close();
   });
 
@@ -352,7 +356,7 @@ describe("a truncation", () => {
             expect(found(log, rotten), when).toBe(null);
             expect(await heal(log, right), when).toBe(true);
           }
-          expect([when, texts(log), log.corruptRanges]).toEqual([when, kept, []]);
+          expect([when, texts(log), log.repair.corruptRanges]).toEqual([when, kept, []]);
           log.close();
         }
   });

@@ -87,7 +87,7 @@ describe("a log that a later release has written to", () => {
     log.close();
     for (let start = 0; start < 3; start++) {
       const again = open(disk).log;
-      expect(again.summary.format).toBe(LATER);
+      expect(again.state.summary.format).toBe(LATER);
       await written(again, 1, ["more"]);
       disk.crash();
       expectRefused(disk);
@@ -113,7 +113,7 @@ describe("a log that a later release has written to", () => {
     await raise(log);
     await append(log, 5);
     log.truncate(4);
-    expect(log.summary.format).toBe(CURRENT_FORMAT);
+    expect(log.state.summary.format).toBe(CURRENT_FORMAT);
     await append(log, 1);
     log.close();
     release.knows = CURRENT_FORMAT;

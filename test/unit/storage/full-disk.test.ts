@@ -37,7 +37,7 @@ it("damage waits on a full disk, and is repaired when there is room", async () =
   const files = disk.list();
   disk.capacityBytes = disk.usedBytes() + 100;
   for (let tries = 0; tries < 2; tries += 1) expect(await heal(log, right)).toBe(false);
-  expect(log.corruptRanges).toMatchObject([{ from: 2, to: 2 }]);
+  expect(log.repair.corruptRanges).toMatchObject([{ from: 2, to: 2 }]);
   expect(disk.list()).toEqual(files);
   disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   expect(await heal(log, right)).toBe(true);
@@ -78,11 +78,11 @@ it("damage that waits for room leaves a deletion what that needs", async () => {
   const files = disk.list();
   expect(found(log, 1)).toBe(null);
   for (let turn = 0; turn < 30; turn += 1) {
-    log.repairFrom(right, () => {});
+    log.repair.handleData(right, () => {});
     log.tick(turn * 100);
     await settled();
   }
-  expect([disk.list(), log.corruptRanges.length]).toEqual([files, 1]);
+  expect([disk.list(), log.repair.corruptRanges.length]).toEqual([files, 1]);
   log.close();
 });
 

@@ -87,7 +87,7 @@ describe("a corrupt segment header", () => {
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
     const started = open(disk).log;
     expect(started.lastIndex).toBe(ENTRIES.length);
-    expect(started.corruptRanges).toHaveLength(1);
+    expect(started.repair.corruptRanges).toHaveLength(1);
   });
 
   it("loses no entry if the power fails at any point of the repair", async () => {

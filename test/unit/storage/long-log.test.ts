@@ -90,8 +90,8 @@ it("a head that tells of hundreds of terms is read whole, though that takes more
     log.markCommitted(log.lastIndex);
   }
   log.close();
-  expect(open(disk, LIMITS).log.runs).toEqual(log.runs);
-  expect(log.runs).toHaveLength(300);
+  expect(open(disk, LIMITS).log.state.termRuns).toEqual(log.state.termRuns);
+  expect(log.state.termRuns).toHaveLength(300);
 });
 
 it("what has collected behind a slow sync is written in pieces that do not hold the loop", async () => {

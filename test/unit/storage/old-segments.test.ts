@@ -95,7 +95,7 @@ describe("an old segment", () => {
     const { log } = open(disk, LIMITS);
     // The rest of its batch hangs on it.
     expect(found(log, 156, PIECE)?.firstIndex).toBe(156);
-    expect(log.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
+    expect(log.repair.corruptRanges.map(({ from, to }) => [from, to])).toEqual([[151, 155]]);
     expect(log.read(151, PIECE)).toBeNull();
     expect(log.read(150, PIECE)?.lastIndex).toBe(150);
     expect(texts(log).length).toBe(150);
@@ -113,7 +113,7 @@ describe("an old segment", () => {
     disk.crash();
     spoilFirstSeal(disk);
     const { log } = open(disk, LIMITS);
-    expect(log.corruptRanges).toEqual([]);
+    expect(log.repair.corruptRanges).toEqual([]);
     // As a leader reads for a follower: what comes next, then the chain in front of the rest.
     expect(log.read(1, PIECE)?.lastIndex).toBe(10);
     expect(log.checksumAt(10)?.lastIndex).toBe(10);

@@ -60,7 +60,7 @@ class Life {
       found(log, 5);
       if (fullAt < Infinity) this.refuseOnce("write", ".log", this.disk.fullCode);
       for (let turn = 0; turn < 20 && this.errors.length === 0; turn++) {
-        log.repairFrom(old, () => {});
+        log.repair.handleData(old, () => {});
         this.turn(log);
       }
       return log;
@@ -124,7 +124,11 @@ it.each(["ENOSPC", "EDQUOT"])("%s is waited out, whenever it comes", (code) => {
     life.disk.fullCode = code;
     const log = life.play(fullAt);
     expect(life.errors, `full at ${fullAt}`).toEqual([]);
-    expect([log?.acceptsEntries, log?.unflushedBytes, log?.corruptRanges]).toEqual([true, 0, []]);
+    expect([log?.acceptsEntries, log?.unflushedBytes, log?.repair.corruptRanges]).toEqual([
+      true,
+      0,
+      [],
+    ]);
     expect(log === null ? [] : texts(log)).toHaveLength(ENTRIES - 1);
   }
 });

@@ -141,11 +141,11 @@ describe.each([
     expect(started).toMatchObject({ ok: true, fresh: false });
     for (let start = 1; start <= 3; start++) {
       const log = opened(optionsOf(disk, identity));
-      expect(log.configurations.at(-1)).toEqual({
+      expect(log.state.configurations.at(-1)).toEqual({
         index: 32,
         members: [{ id: identity.id, incarnation: "7".repeat(32), role: "voter" }],
       });
-      expect(log.runs[1]).toEqual({ firstIndex: 32, term: 1_003 });
+      expect(log.state.termRuns[1]).toEqual({ firstIndex: 32, term: 1_003 });
       expect(texts(log).slice(0, 31)).toEqual(entries);
       expect(log.lastIndex).toBe(GAP_END + start - 1);
       expect(found(log, GAP_END / 2)).toMatchObject({ firstIndex: 32, lastIndex: GAP_END });
@@ -154,7 +154,7 @@ describe.each([
       for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
       await flushed(log);
       expect(log.firstEntry).toBe(1);
-      expect(log.summary.retention).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
+      expect(log.state.summary.retention).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
       expect(texts(log).at(-1)).toBe(`new ${start}`);
       log.close();
       expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
@@ -213,8 +213,8 @@ describe("a log that is restored", () => {
     await written(log, 3, ["stays too"]);
     const target = new MemoryDisk();
     const child = opened(optionsOf(target, runToCompletion(restore(offline(disk), target, CHILD))));
-    expect([child.firstEntry, child.names.get("list")?.offset]).toEqual([34, 20]);
-    expect(child.session("5".repeat(32))).toMatchObject({ lastIndex: 33 });
+    expect([child.firstEntry, child.state.leases.get("list")?.offset]).toEqual([34, 20]);
+    expect(child.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
   it("of a backup that was cut short has no reader and no token beyond its end", async () => {
@@ -228,7 +228,7 @@ describe("a log that is restored", () => {
     const child = opened(
       optionsOf(target, runToCompletion(restore(offline(copied), target, CHILD))),
     );
-    expect(child.names.get("list")).toMatchObject({ token: 19, offset: copy.lastIndex });
+    expect(child.state.leases.get("list")).toMatchObject({ token: 19, offset: copy.lastIndex });
   });
 
   it("is none of a node that had more before damage was found, as a recovered one is", async () => {

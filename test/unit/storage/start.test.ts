@@ -174,7 +174,7 @@ it.each([
     flipInside(disk, record);
     ({ log } = open(disk));
     expect(texts(log)).toEqual(entries);
-    expect(log.corruptRanges).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
+    expect(log.repair.corruptRanges).toMatchObject(isSealed ? [{ from: 4, to: 4 }] : []);
     log.close();
   },
 );

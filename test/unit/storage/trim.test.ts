@@ -127,8 +127,9 @@ describe("a trim", () => {
       appendText(log, term, ["x"]);
       await trim(log, log.lastIndex);
       await commit(log);
-      const { baseIndex, runs, configurations } = open(disk.copy()).log;
-      expect([log.baseIndex, log.runs, log.configurations]).toEqual([
+      const { baseIndex, state } = open(disk.copy()).log;
+      const { termRuns: runs, configurations } = state;
+      expect([log.baseIndex, log.state.termRuns, log.state.configurations]).toEqual([
         baseIndex,
         runs,
         configurations,
@@ -192,14 +193,14 @@ describe("damage that others cannot repair, having let those entries go,", () =>
 
   /** Gives a log what another one answers to its questions, until its damage is gone. */
   async function ask(log: LogStore, other: LogStore): Promise<void> {
-    for (let turn = 1; turn < 50 && log.corruptRanges.length > 0; turn++) {
-      const from = log.corruptRanges[0]?.from ?? 0;
+    for (let turn = 1; turn < 50 && log.repair.corruptRanges.length > 0; turn++) {
+      const from = log.repair.corruptRanges[0]?.from ?? 0;
       const answer = from <= other.baseIndex ? null : found(other, from);
-      log.repairFrom((answer?.bytes ?? other.readSnapshot()!).slice(), () => {});
+      log.repair.handleData((answer?.bytes ?? other.readSnapshot()!).slice(), () => {});
       await durable(log);
       log.releaseReadBuffers();
     }
-    expect(log.corruptRanges).toEqual([]);
+    expect(log.repair.corruptRanges).toEqual([]);
   }
 
   /** A log in which one of these ten entries rotted. */
@@ -219,13 +220,13 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     const disk = await rottenAt(rotten, batch);
     const { log } = open(disk);
     found(log, rotten);
-    expect(log.corruptRanges).toMatchObject([{ from: rotten, to }]);
+    expect(log.repair.corruptRanges).toMatchObject([{ from: rotten, to }]);
     const other = await donor(10, 7);
     expect(other.baseIndex).toBe(5);
     // Nothing goes that is not known to be committed.
-    log.repairFrom(other.readSnapshot()!, () => {});
+    log.repair.handleData(other.readSnapshot()!, () => {});
     await durable(log);
-    expect([log.baseIndex, log.corruptRanges.length]).toEqual([0, 1]);
+    expect([log.baseIndex, log.repair.corruptRanges.length]).toEqual([0, 1]);
     log.markCommitted(10);
     await ask(log, other);
     const whole = texts(other).slice(0, 5);
@@ -255,7 +256,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     expect(found(log, 3)).toBeNull();
     await ask(log, other);
     log.close();
-    expect(open(disk, large).log.configurations).toEqual([{ index: 1, members }]);
+    expect(open(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
   it("leaves a log that starts, though the entry that theirs begins with is truncated meanwhile", async () => {
@@ -267,7 +268,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     const { log } = open(disk, large);
     await durable(log);
     log.markCommitted(5);
-    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
+    log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     // The segment is on its way to the disk.
     for (let turn = 0; turn < 20; turn++) log.tick(0);
     log.truncate(6);
@@ -279,7 +280,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   it("is repaired by a member that has them still, while nothing is known to be committed", async () => {
     const { log } = open(await rottenAt(3));
     found(log, 3);
-    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
+    log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await ask(log, (await tenEntries()).log);
   });
 
@@ -290,7 +291,7 @@ describe("damage that others cannot repair, having let those entries go,", () =>
     log.markCommitted(49);
     flipInside(disk, found(log, 3)!.bytes.slice());
     expect(found(log, 3)).toBeNull();
-    log.repairFrom((await donor(10, 7)).readSnapshot()!, () => {});
+    log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     for (let turn = 0; turn < 60; turn++) log.tick(0);
     await settled();
     log.truncate(50);
@@ -301,15 +302,15 @@ describe("damage that others cannot repair, having let those entries go,", () =>
   it("hides neither clients nor members any more: the head of the others tells of them", async () => {
     const disk = await rottenAt(9);
     const { log } = open(disk);
-    expect([log.isStateKnown, log.corruptRanges.length]).toEqual([false, 1]);
+    expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
     await fill(log, 11, 14);
     log.markCommitted(14);
     const other = await donor(14, 12);
     expect(other.baseIndex).toBe(10);
     await ask(log, other);
     expect([log.isStateKnown, log.baseIndex]).toEqual([true, 10]);
-    expect(log.session(CLIENT)).toEqual({ lastSequence: 14, lastIndex: 14 });
-    expect(log.runs).toEqual([{ firstIndex: 11, term: 1 }]);
+    expect(log.state.sessions.get(CLIENT)).toEqual({ lastSequence: 14, lastIndex: 14 });
+    expect(log.state.termRuns).toEqual([{ firstIndex: 11, term: 1 }]);
     log.close();
     expect(open(disk).log.isStateKnown).toBe(true);
   });

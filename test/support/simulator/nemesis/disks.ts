@@ -270,7 +270,7 @@ function isWhole({ process }: Machine): boolean {
   const member = process?.replica ?? null;
   return (
     member !== null &&
-    member.log.corruptRanges.length === 0 &&
+    member.log.repair.corruptRanges.length === 0 &&
     member.core.status().votingDisabledReason === null
   );
 }
