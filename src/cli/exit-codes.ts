@@ -104,12 +104,12 @@ export class CommandError extends Error {
 /** The command line is invalid (exit code 2). */
 export class UsageError extends CommandError {
   /** False when the message says all: no pointer to --help then. */
-  readonly pointToHelp: boolean;
+  readonly suggestsHelp: boolean;
   /** One message per independent problem. Each is printed as a separate error. */
   readonly problems: readonly string[];
-  constructor(problems: string | readonly string[], pointToHelp = true) {
+  constructor(problems: string | readonly string[], suggestsHelp = true) {
     super([problems].flat().join("\n"), 2);
     this.problems = [problems].flat();
-    this.pointToHelp = pointToHelp;
+    this.suggestsHelp = suggestsHelp;
   }
 }

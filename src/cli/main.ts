@@ -187,7 +187,7 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
     void terminal.out(`${JSON.stringify({ error: message, ...details })}\n`);
   else if (failure instanceof UsageError) {
     for (const problem of failure.problems) terminal.say(labeled("error", problem));
-    if (failure.pointToHelp) terminal.say(`Run '${invocation} --help' for usage.`);
+    if (failure.suggestsHelp) terminal.say(`Run '${invocation} --help' for usage.`);
   } else if (message !== "") terminal.say(labeled("error", message));
   return interruption.signal.aborted ? 130 : exitCode;
 }

@@ -15,7 +15,12 @@ import { type Clock, sleep } from "../os/clock.ts";
 import { isSuspended } from "../os/file-system.ts";
 import { type Launch, prepareLaunch, toByteString } from "../os/posix/launch.ts";
 import { IS_LINUX } from "../os/posix/libc.ts";
-import { adoptOrphans, children, descendants, reapChildren } from "../os/posix/process-tree.ts";
+import {
+  adoptOrphans,
+  listChildren,
+  listDescendants,
+  reapChildren,
+} from "../os/posix/process-tree.ts";
 import { catchSignals, sendSignal } from "../os/posix/signals.ts";
 import { keepTerminalSettingsOnExit } from "../os/posix/spawn.ts";
 import type {
@@ -129,7 +134,7 @@ class WatchdogProcess {
 
   constructor(program: Program, { descriptors }: Launch, dependencies: RunnerDependencies) {
     this.#dependencies = dependencies;
-    this.#unrelatedChildren = reapChildren().hasChildren ? children() : [];
+    this.#unrelatedChildren = reapChildren().hasChildren ? listChildren() : [];
     const sources = new Set(descriptors.map(({ source }) => source));
     // Each descriptor keeps its number, and the IPC channel takes the first free one.
     const stdio = Array.from(
@@ -232,7 +237,7 @@ class WatchdogProcess {
   }
 
   #listOrphans(): readonly number[] {
-    return reapChildren().hasChildren ? descendants(this.#unrelatedChildren) : [];
+    return reapChildren().hasChildren ? listDescendants(this.#unrelatedChildren) : [];
   }
 
   #finishRun(result: RunResult): void {

@@ -13,8 +13,8 @@ import { sinceBootMs } from "../os/posix/boot-clock.ts";
 import type { Launch } from "../os/posix/launch.ts";
 import {
   adoptOrphans,
-  children,
-  descendants,
+  listChildren,
+  listDescendants,
   reapChildren,
   setProcessName,
 } from "../os/posix/process-tree.ts";
@@ -140,7 +140,7 @@ class SupervisedRun {
       send({ type: "background terminated" });
     } else {
       this.#clock.after(BACKGROUND_NOTICE_DELAY_MS, () => {
-        if (!this.#isFinished) send({ type: "background running", pids: children() });
+        if (!this.#isFinished) send({ type: "background running", pids: listChildren() });
       });
     }
   }
@@ -158,7 +158,7 @@ class SupervisedRun {
   #forward(signal: number): void {
     if (this.#isFinished || this.#pid === null) return;
     const wasSentToGroup = this.#receivedSignals.delete(signal);
-    for (const pid of this.#exitCode === null ? [this.#pid] : children()) {
+    for (const pid of this.#exitCode === null ? [this.#pid] : listChildren()) {
       if (!wasSentToGroup || !isInOwnProcessGroup(pid)) sendSignal(pid, signal);
     }
   }
@@ -205,7 +205,7 @@ class SupervisedRun {
   #terminateDescendants(): void {
     if (this.#areDescendantsTerminated) return;
     this.#areDescendantsTerminated = true;
-    for (const pid of descendants()) terminate(pid);
+    for (const pid of listDescendants()) terminate(pid);
     this.#deadlines.markStopping();
   }
 
@@ -214,7 +214,7 @@ class SupervisedRun {
     if (this.#isFinished) return;
     const { SIGKILL } = constants.signals;
     if (this.#pid !== null && this.#exitCode === null) sendSignal(this.#pid, SIGKILL);
-    for (const pid of descendants()) sendSignal(pid, SIGKILL);
+    for (const pid of listDescendants()) sendSignal(pid, SIGKILL);
     this.#clock.after(KILL_INTERVAL_MS, () => this.#kill());
   }
 

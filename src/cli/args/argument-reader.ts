@@ -26,7 +26,7 @@ export class ArgumentReader {
   }
 
   /** True when the flag itself was typed. */
-  typed(name: keyof typeof FLAGS): boolean {
+  isSpecified(name: keyof typeof FLAGS): boolean {
     return this.isEnabled(name) || typeof this.#arguments[name] === "string";
   }
 

@@ -24,33 +24,33 @@ import { formatClientError, formatErrorSummary } from "../output/client-errors.t
 import { factLines, togetherHints } from "../output/status-table.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
 import type { ClusterTarget } from "./target.ts";
-import { type LocalNode, nobodyAnswersText } from "./unreachable-message.ts";
+import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.ts";
 
 /** What may be amiss besides is told by `raft status`. */
-const WHY_LEADERLESS: ReadonlySet<Fact["type"]> = new Set([
+const NO_LEADER_CAUSES: ReadonlySet<Fact["type"]> = new Set([
   "not founded",
   "other founders",
   "silent",
   "successor missing",
 ]);
 
-export function explained(
+export function explainClientError(
   error: unknown,
   context: CommandContext,
   { cluster, hints }: ClusterTarget,
-  wanted: NodeId | null,
-  isAdvised: boolean,
+  targetNodeId: NodeId | null,
+  includeAdvice: boolean,
 ): unknown {
   if (!(error instanceof RaftError)) return error;
-  const told = (text: string): CommandError =>
+  const withMessage = (text: string): CommandError =>
     new CommandError(text, exitCodeOf(error), failureJson(error));
 
-  const near = findLocalNodes(context.machine);
-  const text = isAdvised ? formatClientError(error, hints) : formatErrorSummary(error, hints);
+  const allNodes = findLocalNodes(context.machine);
+  const text = includeAdvice ? formatClientError(error, hints) : formatErrorSummary(error, hints);
   if (error.code === "UNREACHABLE") {
-    const nobody = error.details;
-    const here = localNodes(nodesMeant(near, nobody.cluster), hints);
-    return told(`${text}\n${nobodyAnswersText(nobody, here, context.argv, hints)}`);
+    const details = error.details;
+    const summaries = summarizeLocalNodes(nodesOfCluster(allNodes, details.cluster), hints);
+    return withMessage(`${text}\n${formatUnreachable(details, summaries, context.argv, hints)}`);
   }
   const lines = [text];
   if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
@@ -60,53 +60,56 @@ export function explained(
   if (error.isRetryable) {
     const isLeaderless = error.code === "NO_LEADER" || error.code === "NOT_BOOTSTRAPPED";
     const status = isLeaderless ? error.details.status : null;
-    const suspended = describeSuspendedNodes(near, cluster);
-    const own = wanted === null ? undefined : suspended.get(wanted);
-    if (own !== undefined) lines.push(asParagraph(`node ${wanted} is ${own}`));
+    const suspended = describeSuspendedNodes(allNodes, cluster);
+    const suspension = targetNodeId === null ? undefined : suspended.get(targetNodeId);
+    if (suspension !== undefined) lines.push(asParagraph(`node ${targetNodeId} is ${suspension}`));
     else if (status !== null) {
       const facts = statusFacts(status, suspended);
-      const reasons = facts.filter(({ type }) => WHY_LEADERLESS.has(type));
+      const reasons = facts.filter(({ type }) => NO_LEADER_CAUSES.has(type));
       lines.push(...factLines(reasons, status, hints));
     }
   }
-  return told(lines.join("\n"));
+  return withMessage(lines.join("\n"));
 }
 
 /** Those of the cluster that was asked for. The nodes of `--local` are found without their name
  *  while they run, so whoever typed none may mean them. */
-function nodesMeant(near: readonly NodeHere[], asked: string): readonly NodeHere[] {
-  const nodes = near.filter(({ cluster }) => cluster === asked);
-  if (nodes.length > 0 || asked !== DEFAULT_CLUSTER) return nodes;
-  return near.filter(({ cluster }) => cluster === LOCAL_CLUSTER);
+function nodesOfCluster(allNodes: readonly NodeHere[], clusterName: string): readonly NodeHere[] {
+  const nodes = allNodes.filter(({ cluster }) => cluster === clusterName);
+  if (nodes.length > 0 || clusterName !== DEFAULT_CLUSTER) return nodes;
+  return allNodes.filter(({ cluster }) => cluster === LOCAL_CLUSTER);
 }
 
 /** What they hold and how they are started; all are of one cluster. One that was never founded with
  *  others holds nothing, and nobody misses it. */
-export function localNodes(nodes: readonly NodeHere[], hints: Hints): readonly LocalNode[] {
-  const founders = nodes
+export function summarizeLocalNodes(
+  nodes: readonly NodeHere[],
+  hints: Hints,
+): readonly LocalNodeSummary[] {
+  const initialVoters = nodes
     .map(({ directory }) => readInitialVoters(directory))
     .find((ids) => ids !== null);
   const [{ cluster } = { cluster: "" }] = nodes;
-  const together = togetherHints(cluster, founders ?? [], nodes, hints);
+  const sharedHints = togetherHints(cluster, initialVoters ?? [], nodes, hints);
   const suspended = describeSuspendedNodes(nodes, cluster);
-  return nodes.flatMap((node): LocalNode | [] => {
-    const { id, lock: held, directory, dataDir } = node;
+  return nodes.flatMap((node): LocalNodeSummary | [] => {
+    const { id, lock, directory, dataDir } = node;
     const name = `node ${id} of cluster "${cluster}" is`;
-    if (held !== null) {
+    if (lock !== null) {
       const state = suspended.get(id) ?? "running on this machine, but does not respond";
-      return { text: `${name} ${state}`, start: null, isSuspended: suspended.has(id) };
+      return { text: `${name} ${state}`, startCommand: null, isSuspended: suspended.has(id) };
     }
     const data = tryInspect(directory);
     if (data === null || (data.identity?.foundedMs ?? null) === null) return [];
     const { entries, lastUsedMs } = data;
     const where = dataDir === null ? "" : ` ${shellQuote(dataDir)}`;
     const used = lastUsedMs === null ? "" : ` and was last used ${dayAndTime(lastUsedMs)}`;
-    const holds =
+    const contents =
       entries === null ? "" : `\nIts data directory${where} has ${entriesText(entries)}${used}.`;
-    const start = (together ?? hints).up(node);
+    const start = (sharedHints ?? hints).up(node);
     return {
-      text: `${name} on this machine, but is not running${holds}`,
-      start,
+      text: `${name} on this machine, but is not running${contents}`,
+      startCommand: start,
       isSuspended: false,
     };
   });

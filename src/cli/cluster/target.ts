@@ -38,11 +38,11 @@ export function readTarget(
   candidates?: readonly string[],
   isKeyOptional = false,
 ): ClusterTarget {
-  const named = args.read("cluster", parseClusterName, null);
+  const specifiedCluster = args.read("cluster", parseClusterName, null);
   args.throwIfInvalid();
   const { machine, executable } = context;
   const search = {
-    specifiedCluster: named,
+    specifiedCluster,
     specifiedPath: args.text("key-file"),
     candidates,
     isKeyOptional,
@@ -54,11 +54,11 @@ export function readTarget(
   const isDefaultName = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
   const hasCustomDataDir = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
   const isImplied =
-    cluster === keyFileCluster || (named === null && isDefaultName && !hasCustomDataDir);
+    cluster === keyFileCluster || (specifiedCluster === null && isDefaultName && !hasCustomDataDir);
   const keyFile = found === null ? "raft.key" : shellQuote(found.path);
   const flags = [
     isImplied ? "" : ` --cluster ${cluster}`,
-    args.typed("key-file") ? ` --key-file ${keyFile}` : "",
+    args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
   const reloadKey = (): ClusterKey | null => {
     // A file that is missing or half written must not downgrade a client to an open cluster.
@@ -73,15 +73,13 @@ export function readTarget(
 /** The cluster that was typed, or the key file's; null when nothing was said. For commands about
  *  data. */
 export function readSpecifiedCluster(args: ArgumentReader, context: CommandContext): string | null {
-  const named = args.read("cluster", parseClusterName, null);
+  const specifiedCluster = args.read("cluster", parseClusterName, null);
   args.throwIfInvalid();
-  return named ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
+  return specifiedCluster ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
 }
 
 function listRunningClusters(machine: HostEnvironment): readonly string[] {
-  return listDefaultNodes(machine).flatMap(({ lock: held, cluster }) =>
-    held === null ? [] : cluster,
-  );
+  return listDefaultNodes(machine).flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
 }
 
 /** What is meant where neither a flag nor a key file names a cluster: the only one of which nodes
@@ -119,24 +117,21 @@ export interface KeySearch {
  *   not read.
  */
 export function findClusterKey(
-  {
-    specifiedCluster: named,
-    specifiedPath: typedPath,
-    candidates: running,
-    isKeyOptional = false,
-  }: KeySearch,
+  { specifiedCluster, specifiedPath, candidates: running, isKeyOptional = false }: KeySearch,
   machine: HostEnvironment,
 ): { readonly cluster: string; readonly found: FoundKey | null } {
   const readServiceKey = (cluster: string): FoundKey | null => {
-    const path = typedPath === null ? serviceKeyPath(machine, cluster) : null;
+    const path = specifiedPath === null ? serviceKeyPath(machine, cluster) : null;
     return path !== null && isReadable(path) ? findKey(path, machine) : null;
   };
-  const initialKey = (named === null ? null : readServiceKey(named)) ?? findKey(typedPath, machine);
+  const initialKey =
+    (specifiedCluster === null ? null : readServiceKey(specifiedCluster)) ??
+    findKey(specifiedPath, machine);
   const cluster =
-    named ??
+    specifiedCluster ??
     initialKey?.key.cluster ??
     defaultCluster(running ?? listRunningClusters(machine), machine);
-  const found = (named === null ? readServiceKey(cluster) : null) ?? initialKey;
+  const found = (specifiedCluster === null ? readServiceKey(cluster) : null) ?? initialKey;
   const unreadablePath = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
   // The error names the file's owner, and advises sudo.
   if (unreadablePath !== null) checkAccess(unreadablePath, false);

@@ -15,12 +15,12 @@ import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { listDefaultNodes, savedPeerAddresses } from "../host/local-nodes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
-import { explained } from "./client-failure.ts";
+import { explainClientError } from "./client-failure.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
 import { readTarget } from "./target.ts";
 
 /** Whoever waits for longer is told for whom. */
-const LONG_MS = 1_200;
+const WAIT_NOTICE_DELAY_MS = 1_200;
 
 /** The flags of every command that asks a cluster. */
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
@@ -36,42 +36,42 @@ export interface ClientSession {
   /** How long one call may take. */
   readonly timeoutMs: number;
   /** True when --timeout or RAFT_TIMEOUT was given. */
-  readonly timeoutGiven: boolean;
+  readonly isTimeoutSpecified: boolean;
   /** A failure of the cluster as the CommandError that ends the command; anything else as it is.
-   *  `isAdvised` false: without advice, which would be about one of several calls. */
-  readonly explain: (error: unknown, isAdvised?: boolean) => unknown;
+   *  `includeAdvice` false: without advice, which would be about one of several calls. */
+  readonly explain: (error: unknown, includeAdvice?: boolean) => unknown;
 }
 
 /** What is special about a command. */
-interface ClientUse {
-  readonly usualTimeoutMs?: number;
+interface WithClientOptions {
+  readonly defaultTimeoutMs?: number;
   /** The node that it is about, for hints. */
-  readonly wanted?: NodeId | null;
+  readonly targetNodeId?: NodeId | null;
   /** It is about whatever is heard: several clusters may run here. */
-  readonly ofAllClusters?: boolean;
+  readonly isForAllClusters?: boolean;
   /** The clusters to choose from if neither a flag nor a key file names one. */
-  readonly running?: readonly string[] | undefined;
+  readonly candidateClusters?: readonly string[] | undefined;
   /** A person waits for the answer, and is told for whom when that takes long. */
-  readonly saysWait?: boolean;
+  readonly reportsLongWait?: boolean;
   /** The ID of the only cluster that the client may use. By default it is that of an enclosing
    *  `raft lock`, `once` or `consume`, or else that of the first cluster that responds. */
   readonly clusterId?: string | undefined;
 }
 
-/** Opens a client as the flags say, lets `use` work with it, closes it. A failure of the cluster
+/** Opens a client as the flags say, lets `task` work with it, closes it. A failure of the cluster
  *  becomes a CommandError. */
 export async function withClient<Code extends number = ExitCode>(
   args: ArgumentReader,
   context: CommandContext,
-  use: (session: ClientSession) => Promise<Code>,
+  task: (session: ClientSession) => Promise<Code>,
   {
-    usualTimeoutMs = CLIENT_TIMEOUT_MS,
-    wanted = null,
-    ofAllClusters = false,
-    running,
-    saysWait = !ofAllClusters,
+    defaultTimeoutMs: usualTimeoutMs = CLIENT_TIMEOUT_MS,
+    targetNodeId: wanted = null,
+    isForAllClusters: ofAllClusters = false,
+    candidateClusters: running,
+    reportsLongWait: saysWait = !ofAllClusters,
     clusterId,
-  }: ClientUse = {},
+  }: WithClientOptions = {},
 ): Promise<Code> {
   const timeoutMs = args.read("timeout", parseTimeout, usualTimeoutMs);
   const peers = args.read("peers", parsePeers, []);
@@ -100,39 +100,48 @@ export async function withClient<Code extends number = ExitCode>(
   const hints = target.hints.with({
     timingFlags: () => timingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
-  const explain = (error: unknown, isAdvised = true): unknown =>
-    explained(error, context, { ...target, hints }, wanted, isAdvised);
+  const explain = (error: unknown, includeAdvice = true): unknown =>
+    explainClientError(error, context, { ...target, hints }, wanted, includeAdvice);
   const timeoutGiven = args.text("timeout") !== null;
-  const endWait = saysWait ? tellLongWait(client, wanted, hints, context) : () => {};
+  const cancelWaitNotice = saysWait ? scheduleWaitNotice(client, wanted, hints, context) : () => {};
   try {
     const { auth } = key;
-    return await use({ client, cluster, auth, keyPath, hints, timeoutMs, timeoutGiven, explain });
+    return await task({
+      client,
+      cluster,
+      auth,
+      keyPath,
+      hints,
+      timeoutMs,
+      isTimeoutSpecified: timeoutGiven,
+      explain,
+    });
   } catch (error) {
     throw explain(error);
   } finally {
-    endWait();
+    cancelWaitNotice();
     await client.close();
   }
 }
 
 /** Says once for whom a command waits, when it has to wait; the returned function ends that. */
-function tellLongWait(
+function scheduleWaitNotice(
   client: RaftClient,
   wanted: NodeId | null,
   hints: Hints,
   { clock, terminal }: CommandContext,
 ): () => void {
   if (!terminal.talkIsTerminal) return () => {};
-  const startedMs = clock.monotonicMs();
-  const over = new AbortController();
-  const tell = async (): Promise<void> => {
-    await sleep(clock, LONG_MS, over.signal);
-    if (over.signal.aborted) return;
-    const whom = await client.diagnoseDelay(wanted, clock.monotonicMs() - startedMs);
-    if (whom === null) return tell();
-    if (!over.signal.aborted)
-      terminal.say(asParagraph(`still waiting: ${formatErrorSummary(whom, hints)}`));
+  const startMs = clock.monotonicMs();
+  const cancellation = new AbortController();
+  const report = async (): Promise<void> => {
+    await sleep(clock, WAIT_NOTICE_DELAY_MS, cancellation.signal);
+    if (cancellation.signal.aborted) return;
+    const reason = await client.diagnoseDelay(wanted, clock.monotonicMs() - startMs);
+    if (reason === null) return report();
+    if (!cancellation.signal.aborted)
+      terminal.say(asParagraph(`still waiting: ${formatErrorSummary(reason, hints)}`));
   };
-  void tell();
-  return () => over.abort();
+  void report();
+  return () => cancellation.abort();
 }

@@ -80,7 +80,7 @@ export async function withSupervisor(
     return reportOutcome(await task(supervisor), file, hints, printProgress);
   };
   try {
-    return await withClient(args, context, supervise, { saysWait: false });
+    return await withClient(args, context, supervise, { reportsLongWait: false });
   } finally {
     await runner.close();
   }

@@ -69,7 +69,7 @@ export const benchCommand: RaftCommand = {
   async run(args, context) {
     const wish = readWish(args);
     return withClient(args, context, (session) => bench(session, wish, args, context), {
-      usualTimeoutMs: BENCH.defaultEntryTimeoutMs,
+      defaultTimeoutMs: BENCH.defaultEntryTimeoutMs,
     });
   },
 };
@@ -151,7 +151,11 @@ async function bench(
 }
 
 /** The index of the last entry; 0: there is none. */
-async function lastEntry({ client, timeoutGiven, timeoutMs }: ClientSession): Promise<number> {
+async function lastEntry({
+  client,
+  isTimeoutSpecified: timeoutGiven,
+  timeoutMs,
+}: ClientSession): Promise<number> {
   let last = 0;
   const patienceMs = timeoutGiven ? timeoutMs : CLIENT_TIMEOUT_MS;
   for await (const { index } of client.log({ last: 1, timeoutMs: patienceMs })) last = index;

@@ -7,7 +7,7 @@ import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
-import { stateText } from "../cluster/unreachable-message.ts";
+import { formatClusterState } from "../cluster/unreachable-message.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -81,7 +81,7 @@ export const clustersCommand: RaftCommand = {
       await context.terminal.out(`${text}\n`);
       return 0;
     };
-    return withClient(args, context, show, { ofAllClusters: true });
+    return withClient(args, context, show, { isForAllClusters: true });
   },
 };
 
@@ -129,6 +129,6 @@ function accessText({ version, keyDiffers, auth }: DiscoveredCluster): string {
 const COLUMNS: readonly Column<DiscoveredCluster>[] = [
   left("CLUSTER", (heard) => heard.cluster),
   left("ACCESS", accessText),
-  left("STATE", stateText),
+  left("STATE", formatClusterState),
   left("NODES", ({ nodes }) => nodes.map((node) => `${node.id} (${node.userHost})`).join(", ")),
 ];

@@ -92,8 +92,8 @@ export const httpCommand: RaftCommand = {
       );
     };
     return withClient(args, context, serve, {
-      usualTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
-      saysWait: false,
+      defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
+      reportsLongWait: false,
       clusterId: parent?.clusterId ?? undefined,
     });
   },

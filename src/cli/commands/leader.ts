@@ -70,7 +70,7 @@ export const leaderCommand: RaftCommand = {
       };
       try {
         // Each time anew: another cluster may be meant when its nodes have been started here.
-        return await withClient(args, context, show, { saysWait });
+        return await withClient(args, context, show, { reportsLongWait: saysWait });
       } catch (error) {
         const isTooEarly =
           error instanceof CommandError &&

@@ -80,7 +80,7 @@ export const logCommand: RaftCommand = {
       };
       return print(client.pages({ ...asked, follow: args.isEnabled("follow") }), args, context);
     };
-    return withClient(args, context, show, { wanted: options.node ?? null });
+    return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
 };
 
@@ -98,8 +98,8 @@ function readOptions(args: ArgumentReader): LogSelection {
     args.problems.push("--raw and --json cannot be used together");
   if (args.isEnabled("follow") && to !== undefined)
     args.problems.push("--follow and --to cannot be used together");
-  const asking = (["follow", "node", "stale"] as const).find((name) => args.typed(name));
-  if (args.typed("offline") && asking !== undefined)
+  const asking = (["follow", "node", "stale"] as const).find((name) => args.isSpecified(name));
+  if (args.isSpecified("offline") && asking !== undefined)
     args.problems.push(
       `--offline and --${asking} cannot be used together, because --${asking} requires a running cluster`,
     );

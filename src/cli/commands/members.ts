@@ -101,7 +101,7 @@ export const membersCommand: RaftCommand = {
 };
 
 async function change(
-  { client, timeoutMs, timeoutGiven }: ClientSession,
+  { client, timeoutMs, isTimeoutSpecified: timeoutGiven }: ClientSession,
   action: Action,
   id: NodeId,
   learner: boolean,

@@ -87,7 +87,7 @@ export const recoverCommand: RaftCommand = {
         takesDamage: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
       });
-    return withClient(args, context, run, { saysWait: false });
+    return withClient(args, context, run, { reportsLongWait: false });
   },
 };
 

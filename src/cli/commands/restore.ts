@@ -81,7 +81,7 @@ export const restoreCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const id = args.read("id", parseNodeId, 1);
-    if (!args.typed("id"))
+    if (!args.isSpecified("id"))
       args.problems.push(
         "--id is required: specify the ID of the restored node, for example --id 1",
       );
@@ -91,7 +91,7 @@ export const restoreCommand: RaftCommand = {
     const original = originalName(absolutePath(machine, args.positionals[0] ?? ""));
     // The name of an installed service takes precedence, because that service will run the node.
     const running = original === null || installedClusters(machine).length === 1 ? [] : [original];
-    return withClient(args, context, run, { ofAllClusters: true, running });
+    return withClient(args, context, run, { isForAllClusters: true, candidateClusters: running });
   },
 };
 

@@ -46,7 +46,7 @@ export const resumeCommand: RaftCommand = {
   async run(args, context) {
     const run = (session: ClientSession): Promise<ExitCode> =>
       resume(session, args.isEnabled("yes"), args.loopbackOnly(), context);
-    return withClient(args, context, run, { saysWait: false });
+    return withClient(args, context, run, { reportsLongWait: false });
   },
 };
 

@@ -93,8 +93,8 @@ export const sendCommand: RaftCommand = {
         : sendEntries(bound, entries, { ifLast, requestId }, args, context);
     };
     return withClient(args, context, add, {
-      usualTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
-      saysWait: !isInput,
+      defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
+      reportsLongWait: !isInput,
     });
   },
 };

@@ -69,7 +69,7 @@ export const simulateCommand: RaftCommand = {
       },
       isOver: () => signal.aborted,
     });
-    const seed = args.typed("seed") ? "" : ` --seed ${wish.seed}`;
+    const seed = args.isSpecified("seed") ? "" : ` --seed ${wish.seed}`;
     const text = json
       ? JSON.stringify(asJson(wish, verdict, trace ? trail : null))
       : `\n${renderVerdict(wish, verdict)}\nTo repeat this run:\n    ${formatCommandLine(context)}${seed}`;

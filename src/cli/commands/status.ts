@@ -72,7 +72,7 @@ export const statusCommand: RaftCommand = {
       await context.terminal.out(`${statusText(status, session, context, showJson)}\n`);
       return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
-    return withClient(args, context, show, { saysWait: !isWatch });
+    return withClient(args, context, show, { reportsLongWait: !isWatch });
   },
 };
 

@@ -131,8 +131,8 @@ export const stopCommand: RaftCommand = {
         throw typed === "leader" ? error : withOtherClusters(error, wanted, near, session);
       });
     return withClient(args, context, stopOrRedirect, {
-      wanted,
-      running: isNamed ? undefined : running,
+      targetNodeId: wanted,
+      candidateClusters: isNamed ? undefined : running,
     });
   },
 };

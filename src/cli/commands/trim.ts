@@ -36,7 +36,7 @@ export const trimCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const index = args.read("before", parseIndex, 1);
-    if (!args.typed("before"))
+    if (!args.isSpecified("before"))
       args.problems.push(
         "--before INDEX is required: specify the index of the first entry to keep",
       );

@@ -55,7 +55,7 @@ export const verifyCommand: RaftCommand = {
   async run(args, context) {
     const { terminal, machine } = context;
     const [word] = args.positionals;
-    if (word !== undefined && args.typed("data-dir"))
+    if (word !== undefined && args.isSpecified("data-dir"))
       args.problems.push(
         "specify the directory either as an argument or with --data-dir, not both",
       );

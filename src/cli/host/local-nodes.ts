@@ -71,7 +71,7 @@ export function listDefaultNodes(machine: HostEnvironment): readonly NodeHere[] 
     ...userNodes.filter(({ directory }) => !includesDirectory(services, directory)),
     ...services.filter(({ directory }) => isReadable(directory)),
   ].filter(
-    ({ lock: held, directory }) => held !== null || orNull(() => hasNoNodeData(directory)) !== true,
+    ({ lock, directory }) => lock !== null || orNull(() => hasNoNodeData(directory)) !== true,
   );
 }
 
@@ -189,10 +189,10 @@ export function filterRunningNodes(
   cluster: string,
 ): readonly NodeHere[] {
   return nodes.filter(
-    ({ lock: held, cluster: nodeCluster }) =>
+    ({ lock, cluster: nodeCluster }) =>
       nodeCluster === cluster &&
-      held !== null &&
-      (held.holder === null || !isElsewhere(held.holder)),
+      lock !== null &&
+      (lock.holder === null || !isElsewhere(lock.holder)),
   );
 }
 
@@ -203,10 +203,10 @@ export function filterRunningNodes(
  * @throws {CommandError} With exit code 4 if this process cannot signal the node.
  */
 export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
-  const held = readLockState(directory);
-  if (held === null) return;
+  const lock = readLockState(directory);
+  if (lock === null) return;
   const prefix = `cannot stop node ${id}: it does not respond, and`;
-  const pid = held.holder?.pid ?? null;
+  const pid = lock.holder?.pid ?? null;
   if (pid === null) {
     throw new CommandError(
       `${prefix} its process cannot be identified, so no signal was sent\n` +
@@ -229,11 +229,11 @@ export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
 
 /** Waits until the process that holds a directory has let go of it; false: it did not in time. */
 export async function waitForNodeExit(
-  { lock: held, directory }: NodeHere,
+  { lock, directory }: NodeHere,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const sinceMs = held?.holder?.sinceMs;
+  const sinceMs = lock?.holder?.sinceMs;
   for (
     let waitedMs = 0;
     waitedMs < timeoutMs && !signal.aborted;
@@ -285,10 +285,10 @@ export function directoryInUseError(
   executable: string,
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
-  const { directory: path, lock: held } = node;
+  const { directory: path, lock } = node;
   const hints = new Hints(executable, clusterFlag(cluster));
   return new CommandError(
-    heldSentence(held?.holder ?? null, { path, cluster, id, hints }, node),
+    heldSentence(lock?.holder ?? null, { path, cluster, id, hints }, node),
     8,
   );
 }
@@ -296,9 +296,9 @@ export function directoryInUseError(
 /** Returns the error (exit code 8) for a command that needs the data of a stopped node.
  *  `action` completes "cannot ...", for example "recover". */
 export function nodeRunningError(action: string, node: NodeHere, executable: string): CommandError {
-  const { directory: path, lock: held, cluster, id } = node;
+  const { directory: path, lock, cluster, id } = node;
   const subject = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
-  return new CommandError(heldSentence(held?.holder ?? null, subject, node, action), 8);
+  return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), 8);
 }
 
 /** The node of any directory, `fallback` when the file that says whose it is cannot be read;
@@ -308,8 +308,8 @@ export function readLocalNode(directory: string, fallback: NodeOfCluster): NodeH
   if (data === null) return null;
   const { cluster, id } = data.identity ?? fallback;
   // What a backup holds is whole also while more is added.
-  const held = data.isBackup ? null : readLockState(directory);
-  return { cluster, id, directory, dataDir: directory, lock: held };
+  const lock = data.isBackup ? null : readLockState(directory);
+  return { cluster, id, directory, dataDir: directory, lock };
 }
 
 /** What a node's directory holds; null: nothing, or nothing that can be read. */

@@ -106,16 +106,16 @@ export function readUpSettings(
 ): UpSettings {
   const { machine } = context;
   const isChild = isLocalChild(machine);
-  const isLocal = reader.typed("local");
+  const isLocal = reader.isSpecified("local");
   const isParent = isLocal && !isChild;
   const local = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
-  if (!isLocal && !reader.typed("id"))
+  if (!isLocal && !reader.isSpecified("id"))
     reader.problems.push(
       "--id is required: use --id 1 on the first machine, --id 2 on the second and --id 3 on the third",
     );
   for (const flag of isParent ? OF_ONE_NODE : []) {
-    if (reader.typed(flag))
+    if (reader.isSpecified(flag))
       reader.problems.push(
         `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
       );
@@ -123,7 +123,7 @@ export function readUpSettings(
   const founders = local === null ? readFounders(reader) : firstIds(local);
   const flags = readNodeFlags(reader);
   const http = reader.read("http", parseHttpAddress, null);
-  if (reader.typed("http-token-file") && !reader.typed("http"))
+  if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
     reader.problems.push("--http-token-file has no effect without --http");
   // All problems of flags are said before any of files.
   reader.throwIfInvalid();
@@ -213,7 +213,7 @@ function readNodeFlags(reader: ArgumentReader) {
   if (listen === "")
     reader.problems.push("--listen is empty; specify an IPv4 address of this machine");
   return {
-    foundersTyped: reader.typed("size") || reader.typed("voters"),
+    foundersTyped: reader.isSpecified("size") || reader.isSpecified("voters"),
     peers: reader.read("peers", parsePeers, []),
     listen,
     port,
@@ -225,7 +225,7 @@ function readNodeFlags(reader: ArgumentReader) {
 }
 
 function readFounders(reader: ArgumentReader): readonly NodeId[] {
-  if (reader.typed("size") && reader.typed("voters"))
+  if (reader.isSpecified("size") && reader.isSpecified("voters"))
     reader.problems.push("--size cannot be used with --voters");
   const size = reader.readInteger("size", "a number of voters", 1, MAX_MEMBERS);
   return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_VOTER_COUNT));

@@ -48,16 +48,18 @@ export function reapChildren(): {
 }
 
 /** Lists the children of this process. */
-export function children(): readonly number[] {
+export function listChildren(): readonly number[] {
   return childrenByParent().get(process.pid) ?? [];
 }
 
 /** Lists the descendants of this process, omitting the subtrees of the processes in `except`. */
-export function descendants(except: readonly number[] = []): readonly number[] {
+export function listDescendants(except: readonly number[] = []): readonly number[] {
   const tree = childrenByParent();
-  const below = (parent: number): number[] =>
-    (tree.get(parent) ?? []).flatMap((pid) => (except.includes(pid) ? [] : [pid, ...below(pid)]));
-  return below(process.pid);
+  const descendantsOf = (parent: number): number[] =>
+    (tree.get(parent) ?? []).flatMap((pid) =>
+      except.includes(pid) ? [] : [pid, ...descendantsOf(pid)],
+    );
+  return descendantsOf(process.pid);
 }
 
 function childrenByParent(): ReadonlyMap<number, readonly number[]> {

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { localNodes } from "../../../src/cli/cluster/client-failure.ts";
+import { summarizeLocalNodes } from "../../../src/cli/cluster/client-failure.ts";
 import { listDefaultNodesChecked, findLocalNodes } from "../../../src/cli/host/local-nodes.ts";
 import { wipeDirectory } from "../../../src/storage/directory/identity.ts";
 import { hints, linuxMachine, makeNode } from "../../support/cli/cli-fixture.ts";
@@ -35,7 +35,7 @@ describe("stopped nodes that were founded together", () => {
       const dataDir = path[0] === "together" ? null : directory;
       return { cluster, id, directory, dataDir, lock: null };
     });
-    return localNodes(nodes, hints).map((node) => node.start);
+    return summarizeLocalNodes(nodes, hints).map((node) => node.startCommand);
   };
 
   it("by --local are started together, wherever their data is", () => {

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { nobodyAnswersText } from "../../../src/cli/cluster/unreachable-message.ts";
+import { formatUnreachable } from "../../../src/cli/cluster/unreachable-message.ts";
 import { statusCommand } from "../../../src/cli/commands/status.ts";
 import { unreachableJson } from "../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../src/client/types.ts";
@@ -89,14 +89,14 @@ describe("what is said", () => {
   });
 
   it("without the advice to start a node, where the key is a client's", () => {
-    const text = nobodyAnswersText({ ...nobody, hasNodeKey: false }, [], ["status"], hints);
+    const text = formatUnreachable({ ...nobody, hasNodeKey: false }, [], ["status"], hints);
     expect(text).toContain("specify the address of one");
     expect(text).not.toContain("raft up");
   });
 
   it("with three of the clusters that are heard, and where the rest is shown", () => {
     const heard = Array.from({ length: 9 }, () => nobody.discovered).flat();
-    const text = nobodyAnswersText({ ...nobody, discovered: heard }, [], ["status"], hints);
+    const text = formatUnreachable({ ...nobody, discovered: heard }, [], ["status"], hints);
     expect(text).toContain(
       `"g4" (leader bob@lab-21), and 15 more (run './raft clusters' to list them)`,
     );
@@ -104,7 +104,7 @@ describe("what is said", () => {
 
   it("with the command that was typed, and three dots for its words", () => {
     const next = (seconds: number, typed: readonly string[], with_ = hints): string => {
-      return nobodyAnswersText({ ...nobody, seconds }, [], typed, with_);
+      return formatUnreachable({ ...nobody, seconds }, [], typed, with_);
     };
     expect(next(2, ["send", "--if-last", "3", "Nova entrada", "--cluster", "g9"])).toContain(
       ":\n    ./raft send --peers HOST ...",
