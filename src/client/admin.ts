@@ -22,8 +22,8 @@ import {
 } from "./failures.ts";
 import { LeaseClientBase } from "./leases.ts";
 import type { ClientOptions, JoinOptions, CallOptions } from "./options.ts";
-import type { Calls } from "./rpc.ts";
-import { isComplete, joiningFact, mergeStatus } from "./status.ts";
+import type { RpcClient } from "./rpc.ts";
+import { isComplete, diagnoseJoining, mergeStatus } from "./status.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo } from "./types.ts";
 
 /** Nothing has come of a joining for so long: nobody looks on any more. */
@@ -71,14 +71,14 @@ export class AdminClient extends LeaseClientBase {
   /** Shown where a node is stopped. */
   readonly #userHost: string;
 
-  constructor(calls: Calls, { timeoutMs, userHost = "a client program" }: ClientOptions) {
+  constructor(calls: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     super(calls, timeoutMs);
     this.#userHost = userHost;
   }
 
   /** What all reachable nodes say. Rejects with exit code 3 if none does. */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
-    const { clock, finder } = this.calls;
+    const { clock, tracker: finder } = this.calls;
     const startedMs = this.nowMs;
     const deadlineMs = this.deadlineMs(options);
     const requested = new Set<string>();
@@ -86,7 +86,7 @@ export class AdminClient extends LeaseClientBase {
     const requestReport = (requestKey: string, by: NodeId, of: NodeId | null): void => {
       if (requested.has(requestKey)) return;
       requested.add(requestKey);
-      this.calls.ask({ type: "status", of }, by, deadlineMs).then(
+      this.calls.request({ type: "status", of }, by, deadlineMs).then(
         ({ report: { peers } }) => {
           for (const { address } of peers) if (address !== null) finder.dial(address);
         },
@@ -94,17 +94,21 @@ export class AdminClient extends LeaseClientBase {
       );
     };
     for (;;) {
-      finder.look(this.nowMs);
+      finder.discover(this.nowMs);
       for (const { remote } of finder.nodes())
         requestReport(remote.identity.bootId, remote.identity.id, null);
       const { nowMs } = this;
-      const reports = finder.heardSince(startedMs);
+      const reports = finder.reportsSince(startedMs);
       const sinceMs = nowMs - Math.min(...reports.map(({ atMs }) => atMs));
-      const hasAllReports = isComplete(reports) && !finder.hearsAnother();
+      const hasAllReports = isComplete(reports) && !finder.hasDiscoveredOtherCluster();
       if (hasAllReports || sinceMs >= STATUS_GRACE_MS || nowMs >= deadlineMs) {
-        this.calls.check();
+        this.calls.throwIfUnusable();
         if (reports.length === 0)
-          throw unreachableError(this.calls.around(startedMs), null, "It is safe to retry.");
+          throw unreachableError(
+            this.calls.failureContext(startedMs),
+            null,
+            "It is safe to retry.",
+          );
         return mergeStatus(reports, finder.key);
       }
       // Behind a firewall a client reaches only the node on its own machine: those that do not
@@ -134,17 +138,17 @@ export class AdminClient extends LeaseClientBase {
         const { id, term, address } = hint;
         return {
           id,
-          address: address ?? calls.finder.connection(id)?.remote.address ?? null,
+          address: address ?? calls.tracker.connection(id)?.remote.address ?? null,
           term,
         };
       }
-      calls.check();
-      const nodes = calls.finder.nodes();
+      calls.throwIfUnusable();
+      const nodes = calls.tracker.nodes();
       if (nodes.length > 0 && ++leaderlessRounds % LEADERLESS_ROUNDS === 0) {
         // What the nodes know says why there is none; those that were met last know it as well.
         const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
         const statusRequests = nodes.map(({ remote: { identity } }) =>
-          calls.ask({ type: "status", of: null }, identity.id, untilMs).catch(() => null),
+          calls.request({ type: "status", of: null }, identity.id, untilMs).catch(() => null),
         );
         if (!shouldWait) {
           await Promise.all(statusRequests);
@@ -154,20 +158,20 @@ export class AdminClient extends LeaseClientBase {
       await sleep(calls.clock, Math.min(pollMs, deadlineMs - this.nowMs));
       pollMs = Math.min(MAX_LEADER_POLL_INTERVAL_MS, pollMs * 2);
     }
-    throw timeoutError(null, "leader", calls.around(startedMs));
+    throw timeoutError(null, "leader", calls.failureContext(startedMs));
   }
 
   /** What all met nodes believe: whom two of them name, at once; else the highest term that any
    *  names. */
   #queryLeader(deadlineMs: MonotonicMs): Promise<LeaderHint | null> {
-    const { finder } = this.calls;
-    finder.look(this.nowMs);
+    const { tracker: finder } = this.calls;
+    finder.discover(this.nowMs);
     const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
     return new Promise((resolve) => {
       const hints: LeaderHint[] = [];
       const queries = finder.nodes().map(async ({ remote: { identity } }) => {
         const response = await this.calls
-          .ask({ type: "leader" }, identity.id, untilMs)
+          .request({ type: "leader" }, identity.id, untilMs)
           .catch(() => null);
         const leader = response?.leader ?? null;
         if (leader === null) return;
@@ -203,9 +207,9 @@ export class AdminClient extends LeaseClientBase {
     deadlineMs: MonotonicMs,
     asLeader: boolean,
   ): Promise<void> {
-    const { bootId } = await this.calls.ask({ type: "leader" }, id, deadlineMs);
+    const { bootId } = await this.calls.request({ type: "leader" }, id, deadlineMs);
     const request = { type: "stop", bootId, kill, by: this.#userHost, asLeader } as const;
-    await this.calls.ask(request, id, deadlineMs).catch((error: unknown) => {
+    await this.calls.request(request, id, deadlineMs).catch((error: unknown) => {
       // "outdated": that process has ended already, which is what was asked for.
       if (rejectionCodeOf(error) !== "outdated") throw error;
     });
@@ -223,7 +227,8 @@ export class AdminClient extends LeaseClientBase {
     let failureReason = "no other voter took over before the timeout";
     let nextAttemptMs = -Infinity;
     // The leader gives up a transfer after one election timeout.
-    const electionMs = this.calls.finder.nodes()[0]?.remote.hello.timings.electionMaxMs ?? Infinity;
+    const electionMs =
+      this.calls.tracker.nodes()[0]?.remote.hello.timings.electionMaxMs ?? Infinity;
     let inProgressUntilMs = -Infinity;
     for (let attempts = 0; ; await sleep(this.calls.clock, TRANSFER_POLL_INTERVAL_MS)) {
       // Ordered again while nobody has taken over, because a leader gives up after an election
@@ -269,7 +274,7 @@ export class AdminClient extends LeaseClientBase {
     deadlineMs: MonotonicMs,
   ): Promise<RaftError | null> {
     try {
-      await this.calls.ask({ type: "transfer", term, to }, "leader", deadlineMs);
+      await this.calls.request({ type: "transfer", term, to }, "leader", deadlineMs);
     } catch (error) {
       if (!(error instanceof RaftError) || rejectionOf(error) === null) throw error;
       if (rejectionCodeOf(error) !== "outdated") return error;
@@ -300,14 +305,15 @@ export class AdminClient extends LeaseClientBase {
     const deadlineMs = this.deadlineMs(options);
     const { keep } = await this.#leaderReport(deadlineMs);
     const after = options.dryRun === true ? null : keep.index;
-    return (await this.calls.ask({ type: "keep", after, rule: policy }, "leader", deadlineMs))
+    return (await this.calls.request({ type: "keep", after, rule: policy }, "leader", deadlineMs))
       .firstEntry;
   }
 
   /** Lets all entries before that one go, now and once; it has to be committed. */
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
     const deadlineMs = this.deadlineMs(options);
-    return (await this.calls.ask({ type: "trim", firstEntry }, "leader", deadlineMs)).firstEntry;
+    return (await this.calls.request({ type: "trim", firstEntry }, "leader", deadlineMs))
+      .firstEntry;
   }
 
   /** The configuration in force at the leader. */
@@ -373,12 +379,12 @@ export class AdminClient extends LeaseClientBase {
             JOIN_CONTINUES_ADVICE,
           );
       } else {
-        const joining = joiningFact(id, report);
+        const joining = diagnoseJoining(id, report);
         const configuration = configurationOf(report);
         const isCommitted = report.commitIndex >= Math.max(changed.index, configuration.index);
         if (joining !== null) {
           onJoining?.(joining);
-          const progress = sentenceOf(joining, commandVoice(this.calls.finder.key.cluster));
+          const progress = sentenceOf(joining, commandVoice(this.calls.tracker.key.cluster));
           failure = new RaftError("JOIN_INCOMPLETE", progress, { advice: JOIN_CONTINUES_ADVICE });
           if (timeoutMs === undefined && joining.entries > entries)
             deadlineMs = this.nowMs + JOIN_STALL_TIMEOUT_MS;
@@ -403,7 +409,7 @@ export class AdminClient extends LeaseClientBase {
     const report = await this.#leaderReport(this.nowMs + LEADER_REPORT_TIMEOUT_MS);
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;
-    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.calls.finder.key.cluster), {
+    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.calls.tracker.key.cluster), {
       details: { id },
       advice: "The membership was not changed.",
     });
@@ -419,7 +425,7 @@ export class AdminClient extends LeaseClientBase {
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
-        const { configuration } = await this.calls.ask(request, "leader", deadlineMs);
+        const { configuration } = await this.calls.request(request, "leader", deadlineMs);
         return configuration ?? configurationOf(await this.#leaderReport(deadlineMs));
       } catch (error) {
         if (rejectionCodeOf(error) !== "configuration changed") throw error;
@@ -458,7 +464,7 @@ export class AdminClient extends LeaseClientBase {
   async #leaderReport(deadlineMs: MonotonicMs): Promise<NodeReport> {
     for (;;) {
       const { id } = await this.#findLeader(deadlineMs);
-      const { report } = await this.calls.ask({ type: "status", of: null }, id, deadlineMs);
+      const { report } = await this.calls.request({ type: "status", of: null }, id, deadlineMs);
       if (report.role === "leader") return report;
       if (this.nowMs >= deadlineMs)
         throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {

@@ -16,7 +16,7 @@ import { whichIsSuccessor } from "../storage/directory/successor.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import { RaftError } from "./errors.ts";
 import { isUnresponsive } from "./failure-detector.ts";
-import type { ClientWire } from "./network.ts";
+import type { ClientNetwork } from "./network.ts";
 
 /** Time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
@@ -25,7 +25,7 @@ const SUCCESSOR_GRACE_MS = 1_500;
 
 /** Holds the cluster ID of one client, and classifies its connections and responses by it. */
 export class ClusterBinding {
-  readonly #wire: ClientWire;
+  readonly #wire: ClientNetwork;
   readonly #name: string;
   #clusterId: ClusterId | null;
   /** When the client accepted the first response from its own cluster. */
@@ -34,7 +34,7 @@ export class ClusterBinding {
   #contestedSinceMs: MonotonicMs | null = null;
 
   /** @param clusterId - The cluster to bind to, or null for the first one that responds. */
-  constructor(wire: ClientWire, name: string, clusterId: ClusterId | null) {
+  constructor(wire: ClientNetwork, name: string, clusterId: ClusterId | null) {
     this.#wire = wire;
     this.#name = name;
     this.#clusterId = clusterId;

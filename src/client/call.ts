@@ -14,13 +14,13 @@ import {
 } from "../protocol/requests.ts";
 
 /** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
-export type Verdict = "safe" | "unknown";
+export type CallOutcome = "safe" | "unknown";
 
-export type Refusal = Extract<Response, { type: "refused" }>;
+export type Rejection = Extract<Response, { type: "refused" }>;
 
 /** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
  *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
-export const REFUSALS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "stop">> = {
+export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "stop">> = {
   "not leader": "elsewhere",
   "no leader": "elsewhere",
   "not founded": "elsewhere",
@@ -44,7 +44,7 @@ export const REFUSALS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "s
 };
 
 /** What each request is answered with, unless it is refused. */
-const ANSWERS = {
+const RESPONSE_TYPES = {
   append: "appended",
   lockedAppend: "appended",
   read: "records",
@@ -64,54 +64,54 @@ const ANSWERS = {
   caller: "refused",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
-type Answers = {
-  readonly [T in Request["type"]]: Extract<Response, { readonly type: (typeof ANSWERS)[T] }>;
+type ResponsesByRequestType = {
+  readonly [T in Request["type"]]: Extract<Response, { readonly type: (typeof RESPONSE_TYPES)[T] }>;
 };
-export type AnswerTo<R extends Request> = Answers[R["type"]];
+export type ResponseTo<R extends Request> = ResponsesByRequestType[R["type"]];
 
-export type Target = "leader" | "any" | NodeId;
+export type CallTarget = "leader" | "any" | NodeId;
 
 export abstract class Call<R extends Request = Request> {
   readonly request: R;
-  readonly target: Target;
+  readonly target: CallTarget;
   /** Infinity: until it is cancelled. */
   deadlineMs: MonotonicMs;
   /** What its copies carry; null: none has left. */
   body: Uint8Array | null = null;
   /** A copy follows after this, ms, however often there was no answer; null: they become rarer. */
-  everyMs: number | null = null;
+  retryIntervalMs: number | null = null;
   /** Since the last answer of any kind. */
-  unanswered = 0;
+  unansweredAttempts = 0;
   /** Its age says how much is asked around for it. */
   startedMs: MonotonicMs = 0;
-  refusals = 0;
-  lastCopy = 0;
+  rejections = 0;
+  lastAttemptId = 0;
   /** Who was sent the oldest of its open copies, or has refused it; null: none has left. */
-  node: NodeId | null = null;
+  nodeId: NodeId | null = null;
   /** The last copy was on its way when it was last looked at, and has to wait for its turn. */
-  travels = false;
+  isUploading = false;
   /** Why it was not done so far. */
-  lastRefusal: Refusal | null = null;
+  lastRejection: Rejection | null = null;
   /** What ended it, if it was refused for good. */
-  endedBy: Refusal | null = null;
+  finalRejection: Rejection | null = null;
   /** Whether a copy from before the most recently rejected one has had no final response. */
-  hasEarlierOpenCopy = false;
+  hasEarlierOpenAttempt = false;
   /** Whether a retry of this or a later call may append its entries, whatever became of its own
    *  copies. It then stays in its session and is never reported as safe to send again. */
   isPinned = false;
   /** The highest term whose leader was tried: a redirect within it is followed only after a
    *  rest. */
-  followedTerm = 0;
-  resting = false;
-  done = false;
+  attemptedTerm = 0;
+  isBackingOff = false;
+  isDone = false;
   /** When its next copy is due. */
-  attemptMs: MonotonicMs = Infinity;
+  nextAttemptMs: MonotonicMs = Infinity;
   /** Copies that were not refused: they may still be answered. Hardly ever more than one. */
-  open: number[] = [];
+  openAttemptIds: number[] = [];
   /** Whatever became of them, none can enter the log any more. */
-  #settled = false;
+  #canNeverApply = false;
 
-  constructor(request: R, target: Target, deadlineMs: MonotonicMs) {
+  constructor(request: R, target: CallTarget, deadlineMs: MonotonicMs) {
     this.request = request;
     this.target = target;
     this.deadlineMs = deadlineMs;
@@ -119,10 +119,10 @@ export abstract class Call<R extends Request = Request> {
 
   /** Called once, with its answer or with null: it was refused, or its time is over. Then a
    *  returned deadline lets it go on. */
-  abstract ended(answer: AnswerTo<R> | null, nowMs: MonotonicMs): MonotonicMs | void;
+  abstract handleResult(response: ResponseTo<R> | null, nowMs: MonotonicMs): MonotonicMs | void;
 
   /** Makes its body, before the first copy leaves; null: not enough is known of the cluster.
-   *  `sessionStart`: see `Finder`. */
+   *  `sessionStart`: see `LeaderTracker`. */
   encode(_sessionStart: LogIndex | null): Uint8Array | null {
     return encodeRequest(this.request);
   }
@@ -132,35 +132,37 @@ export abstract class Call<R extends Request = Request> {
     this.deadlineMs = Math.min(this.deadlineMs, nowMs);
   }
 
-  isAnsweredBy(response: Response): response is AnswerTo<R> {
-    return response.type === ANSWERS[this.request.type];
+  isAnsweredBy(response: Response): response is ResponseTo<R> {
+    return response.type === RESPONSE_TYPES[this.request.type];
   }
 
-  sent(copy: number, to: NodeId): void {
-    if (this.open.push(copy) === 1) this.node = to;
-    this.lastCopy = copy;
+  recordAttempt(attemptId: number, to: NodeId): void {
+    if (this.openAttemptIds.push(attemptId) === 1) this.nodeId = to;
+    this.lastAttemptId = attemptId;
   }
 
   /** That copy was answered with a refusal. "unknown" leaves it open: it may be in the log. */
-  refused(copy: number, refusal: Refusal): void {
-    this.lastRefusal = refusal;
-    this.hasEarlierOpenCopy = this.open.some((other) => other < copy);
-    if (refusal.code === "unknown") return;
+  recordRejection(attemptId: number, rejection: Rejection): void {
+    this.lastRejection = rejection;
+    this.hasEarlierOpenAttempt = this.openAttemptIds.some((other) => other < attemptId);
+    if (rejection.code === "unknown") return;
     // The last committed user entry is behind `ifLast` for ever, for every copy; and a lock that is
     // lost is never had again by the same token.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
-    const isPassed =
-      refusal.code === "if last" && ifLast !== null && (refusal.number ?? 0) > ifLast;
-    if (isPassed || refusal.code === "lock lost") this.#settled = true;
-    this.open = this.open.filter((other) => other !== copy);
+    const isOutdated =
+      rejection.code === "if last" && ifLast !== null && (rejection.number ?? 0) > ifLast;
+    if (isOutdated || rejection.code === "lock lost") this.#canNeverApply = true;
+    this.openAttemptIds = this.openAttemptIds.filter((other) => other !== attemptId);
   }
 
   /** Whether that refusal of one copy ends it, whatever becomes of the others. */
-  isEndedBy({ code }: Refusal): boolean {
-    return REFUSALS[code] === "stop";
+  isFinalRejection({ code }: Rejection): boolean {
+    return REJECTION_ACTIONS[code] === "stop";
   }
 
-  get verdict(): Verdict {
-    return this.#settled || (this.open.length === 0 && !this.isPinned) ? "safe" : "unknown";
+  get outcome(): CallOutcome {
+    return this.#canNeverApply || (this.openAttemptIds.length === 0 && !this.isPinned)
+      ? "safe"
+      : "unknown";
   }
 }

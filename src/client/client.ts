@@ -9,8 +9,8 @@ import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { RaftError } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
-import { heardClusters } from "./leader-tracker.ts";
-import { type ClientWire, type ClientEnvironment, systemEnvironment } from "./network.ts";
+import { groupByCluster } from "./leader-tracker.ts";
+import { type ClientNetwork, type ClientEnvironment, systemEnvironment } from "./network.ts";
 import type {
   ClientOptions,
   FollowOptions,
@@ -19,9 +19,9 @@ import type {
   PagesOptions,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
-import { entriesOf, POLL_MS, readLog, readRecords, type Records } from "./reader.ts";
-import { Calls } from "./rpc.ts";
-import { type Entry, Session, Sessions } from "./session.ts";
+import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords, type RecordsResponse } from "./reader.ts";
+import { RpcClient } from "./rpc.ts";
+import { type Entry, Session, SessionGroup } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 
@@ -31,8 +31,8 @@ const DISCOVERY_DURATION_MS = 1_500;
 const STATUS_REPORT_WAIT_MS = 150;
 
 export class RaftClient extends AdminClient {
-  readonly #wire: ClientWire;
-  readonly #sessions: Sessions;
+  readonly #wire: ClientNetwork;
+  readonly #sessions: SessionGroup;
   /** The one that `send` uses. */
   readonly #defaultSession: Session;
   readonly #options: ClientOptions;
@@ -43,12 +43,12 @@ export class RaftClient extends AdminClient {
   private constructor(
     options: ClientOptions,
     env: ClientEnvironment,
-    wire: ClientWire,
-    calls: Calls,
+    wire: ClientNetwork,
+    calls: RpcClient,
   ) {
     super(calls, options);
     this.#wire = wire;
-    this.#sessions = new Sessions(calls, env.entropy, options.timeoutMs);
+    this.#sessions = new SessionGroup(calls, env.entropy, options.timeoutMs);
     this.#options = options;
     this.#env = env;
     this.#defaultSession = this.session();
@@ -61,18 +61,18 @@ export class RaftClient extends AdminClient {
     options: ClientOptions,
     env: ClientEnvironment = systemEnvironment,
   ): Promise<RaftClient> {
-    let calls: Calls | null = null;
-    const wire = await env.openWire(options, {
-      onMet: () => calls?.handleConnected(),
-      onFrame: (connection, frame, nowMs) => calls?.takeFrame(connection, frame, nowMs),
-      onHint: (hint) => calls?.finder.hinted(hint),
-      onKey: (key) => {
-        if (calls !== null) calls.finder.key = key;
+    let calls: RpcClient | null = null;
+    const wire = await env.openNetwork(options, {
+      onConnected: () => calls?.handleConnected(),
+      onFrame: (connection, frame, nowMs) => calls?.handleFrame(connection, frame, nowMs),
+      onDiscovered: (hint) => calls?.tracker.handleDiscovered(hint),
+      onKeyChanged: (key) => {
+        if (calls !== null) calls.tracker.key = key;
       },
-      onAddress: (address) => calls?.finder.addAddress(address),
+      onAddress: (address) => calls?.tracker.addAddress(address),
     });
-    calls = new Calls(env, wire, options);
-    calls.finder.look(env.clock.monotonicMs());
+    calls = new RpcClient(env, wire, options);
+    calls.tracker.discover(env.clock.monotonicMs());
     return new RaftClient(options, env, wire, calls);
   }
 
@@ -117,7 +117,7 @@ export class RaftClient extends AdminClient {
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     try {
       const request = { type: "readEntries", indexes } as const;
-      return (await this.calls.ask(request, "leader", this.deadlineMs())).payloads;
+      return (await this.calls.request(request, "leader", this.deadlineMs())).payloads;
     } catch (error) {
       // A leader that runs an older version does not know the request.
       if (rejectionOf(error)?.code !== "bad request") throw error;
@@ -150,7 +150,7 @@ export class RaftClient extends AdminClient {
   async *#follow(options: FollowOptions): AsyncGenerator<LogPage, void> {
     let hasReceivedPage = false;
     let isFinished = false;
-    const readPage = async (request: ReadRequest): Promise<Records> => {
+    const readPage = async (request: ReadRequest): Promise<RecordsResponse> => {
       for (;;) {
         try {
           const page = await this.#read(request, options);
@@ -170,7 +170,7 @@ export class RaftClient extends AdminClient {
       }
     };
     try {
-      yield* readLog(readPage, options, POLL_MS);
+      yield* readLog(readPage, options, FOLLOW_POLL_MS);
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;
     } finally {
@@ -181,7 +181,7 @@ export class RaftClient extends AdminClient {
 
   /** The committed records as of the call, as they lie on disks: for copies of the log. `from` is
    *  the first index of one; the other options that choose entries mean nothing here. */
-  records(options: LogOptions = {}): AsyncGenerator<Records, void> {
+  records(options: LogOptions = {}): AsyncGenerator<RecordsResponse, void> {
     return readRecords((request) => this.#read(request, options), options);
   }
 
@@ -193,7 +193,7 @@ export class RaftClient extends AdminClient {
    */
   async sessionTable(): Promise<Uint8Array> {
     try {
-      const { rows } = await this.calls.ask({ type: "sessions" }, "leader", this.deadlineMs());
+      const { rows } = await this.calls.request({ type: "sessions" }, "leader", this.deadlineMs());
       return rows;
     } catch (error) {
       if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
@@ -207,36 +207,37 @@ export class RaftClient extends AdminClient {
    * for example after `raft restore`, calls fail with `RaftError.isClusterReplaced`.
    */
   get clusterId(): ClusterId | null {
-    return this.calls.finder.binding.clusterId;
+    return this.calls.tracker.binding.clusterId;
   }
 
   /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
   get bootstrapRecord(): BootstrapRecord | null {
-    const { finder } = this.calls;
+    const { tracker: finder } = this.calls;
     return (
-      finder.all().find((node) => finder.binding.isOwn(node))?.remote.hello.bootstrapRecord ?? null
+      finder.connections().find((node) => finder.binding.isOwn(node))?.remote.hello
+        .bootstrapRecord ?? null
     );
   }
 
   /** Those of the nodes, which are the same everywhere; null: nobody has told them yet. */
   get timings(): RaftTimings | null {
-    return this.calls.finder.nodes()[0]?.remote.hello.timings ?? null;
+    return this.calls.tracker.nodes()[0]?.remote.hello.timings ?? null;
   }
 
   /** Where the nodes that were met keep their data, unless that is the usual place; also while two
    *  clusters have one name. */
   get dataDirs(): readonly string[] {
-    return this.calls.finder.all().flatMap(({ remote }) => remote.hello.dataDir ?? []);
+    return this.calls.tracker.connections().flatMap(({ remote }) => remote.hello.dataDir ?? []);
   }
 
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
   async diagnoseDelay(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
     const startedMs = this.nowMs - waitedMs;
-    if (delayReason(id, this.calls.around(startedMs)) === null) return null;
-    this.calls.askWhy();
+    if (delayReason(id, this.calls.failureContext(startedMs)) === null) return null;
+    this.calls.requestStatusReports();
     await sleep(this.calls.clock, STATUS_REPORT_WAIT_MS);
-    return delayReason(id, this.calls.around(startedMs));
+    return delayReason(id, this.calls.failureContext(startedMs));
   }
 
   /** Every cluster that is heard on this network within a second and a half. */
@@ -245,7 +246,7 @@ export class RaftClient extends AdminClient {
       this.#wire.query();
       await sleep(this.calls.clock, DISCOVERY_DURATION_MS / 2);
     }
-    return heardClusters(this.#wire.report().discovered, this.calls.finder.key);
+    return groupByCluster(this.#wire.report().discovered, this.calls.tracker.key);
   }
 
   /**
@@ -257,11 +258,11 @@ export class RaftClient extends AdminClient {
    */
   survey<T>(
     use: (survey: Survey) => Promise<T>,
-    target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.calls.finder.key,
+    target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.calls.tracker.key,
   ): Promise<T> {
     const { cluster, auth } = target;
     const key =
-      auth === "open" ? unauthenticatedKey(cluster) : { ...this.calls.finder.key, cluster };
+      auth === "open" ? unauthenticatedKey(cluster) : { ...this.calls.tracker.key, cluster };
     const { reloadKey: _, ...options } = this.#options;
     return Survey.run({ ...options, key }, this.#env, use);
   }
@@ -270,14 +271,16 @@ export class RaftClient extends AdminClient {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    for (const session of this.#sessions.open) session.close();
+    for (const session of this.#sessions.openSessions) session.close();
     this.calls.close();
     await this.#wire.close();
   }
 
-  #read(request: ReadRequest, options: LogOptions): Promise<Records> {
+  #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
-    return this.calls.ask(request, target, this.deadlineMs(options) + request.waitMs, { signal });
+    return this.calls.request(request, target, this.deadlineMs(options) + request.waitMs, {
+      signal,
+    });
   }
 }

@@ -12,7 +12,7 @@ import { formatHourAndMinute } from "../os/clock.ts";
 import type { RejectionCode, Request } from "../protocol/requests.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { isUnresponsive } from "./failure-detector.ts";
-import { type Call, type Refusal, REFUSALS, type Target } from "./call.ts";
+import { type Call, type Rejection, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
 import {
   reworded,
   RaftError,
@@ -22,9 +22,9 @@ import {
   type RaftErrorDetails,
   type RaftErrorOptions,
 } from "./errors.ts";
-import { type Finder, heardClusters } from "./leader-tracker.ts";
+import { type LeaderTracker, groupByCluster } from "./leader-tracker.ts";
 import type { Submission } from "./send-queue.ts";
-import { diskFacts, lacksRoom, mergeStatus, nameOf } from "./status.ts";
+import { diagnoseDisks, lacksDiskQuorum, mergeStatus, peerNameOfRow } from "./status.ts";
 import type { ClusterStatus } from "./types.ts";
 
 const RECENT_CONTACT_MS = 1_000;
@@ -64,10 +64,10 @@ const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
 };
 
 /** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
-type Append = Pick<Submission, "payloads" | "name">;
+type Append = Pick<Submission, "payloads" | "requestId">;
 
 export interface FailureContext {
-  readonly finder: Finder;
+  readonly finder: LeaderTracker;
   readonly waitedMs: number;
   readonly nowMs: MonotonicMs;
 }
@@ -79,14 +79,14 @@ export function unreachableError(
   advice = SAFE_TO_RETRY,
 ): RaftError {
   const { key } = finder;
-  const report = finder.report();
+  const report = finder.discoveryReport();
   const details = {
     cluster: key.cluster,
     hasNodeKey: key.node !== null,
     interfaces: report.interfaces,
     methods: report.methods,
     seconds: waitedMs / 1_000,
-    discovered: heardClusters(report.discovered, key),
+    discovered: groupByCluster(report.discovered, key),
     diagnostics: networkFacts(report, key),
   };
 
@@ -101,13 +101,13 @@ export function unreachableError(
 /** Returns the error (exit code 4) for entries that this call certainly did not append. An earlier
  *  call with the same request ID may have appended them. */
 export function notAppendedError(reason: RaftError, append: Append): RaftError {
-  const requestId = append.name;
+  const requestId = append.requestId;
   const advice = requestId === null ? "It is safe to retry." : SAME_ID_ADVICE;
   return reworded(reason, `${formatNotAppended(append)}: ${reason.summary}`, { advice, requestId });
 }
 
 function formatNotAppended(append: Append): string {
-  return `${formatEntriesWere(append)} not appended${append.name === null ? "" : " by this attempt"}`;
+  return `${formatEntriesWere(append)} not appended${append.requestId === null ? "" : " by this attempt"}`;
 }
 
 function formatEntriesWere({ payloads }: Append): string {
@@ -126,23 +126,23 @@ export function appendError(
   requestId: string | null,
   context: FailureContext,
 ): RaftError {
-  const { name } = append;
-  const rejection = call?.endedBy ?? null;
+  const { requestId: name } = append;
+  const rejection = call?.finalRejection ?? null;
   if (rejection?.code === "forgotten")
     return expiredRequestIdError(append, rejection.number !== null);
-  if (call?.verdict === "unknown") {
+  if (call?.outcome === "unknown") {
     const advice = `The append may or may not have been committed. To avoid a duplicate, retry only with request ID ${requestId}.`;
     return unacknowledgedError(formatEntriesWere(append), call, { requestId, advice }, context);
   }
   if (rejection !== null) return rejectedAppendError(rejection, append);
   const unreachable = connectivityError(context, name);
   if (unreachable !== null) return unreachable;
-  if (name !== null && call?.lastRefusal?.code === "expected")
+  if (name !== null && call?.lastRejection?.code === "expected")
     return notAppendedError(
       new RaftError("OUT_OF_ORDER", `${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`),
       append,
     );
-  return notAppendedError(diagnoseTimeout(call?.lastRefusal ?? null, context), append);
+  return notAppendedError(diagnoseTimeout(call?.lastRejection ?? null, context), append);
 }
 
 function expiredRequestIdError(append: Append, wasAppended: boolean): RaftError {
@@ -152,7 +152,7 @@ function expiredRequestIdError(append: Append, wasAppended: boolean): RaftError 
   return new RaftError("REQUEST_ID_EXPIRED", summary, { details: { wasAppended } });
 }
 
-function rejectedAppendError(rejection: Refusal, append: Append): RaftError {
+function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
   const { code, text, number } = rejection;
   const heading = `${formatEntriesWere(append)} not appended`;
   if (code === "if last") {
@@ -168,32 +168,32 @@ function rejectedAppendError(rejection: Refusal, append: Append): RaftError {
     return new RaftError("LEASE_LOST", what, { advice: LOCK_LOST_ADVICE });
   }
   // The client sends only well-formed appends, so only a reused request ID makes one invalid.
-  const isIdReused = code === "bad request" && append.name !== null;
+  const isIdReused = code === "bad request" && append.requestId !== null;
   const summary = `${formatNotAppended(append)}: ${rejectionReason(rejection)}`;
   return new RaftError(isIdReused ? "REQUEST_ID_REUSED" : rejectionCode(rejection), summary, {
-    requestId: append.name,
+    requestId: append.requestId,
     advice: "Retrying the same request will not help.",
   });
 }
 
-function rejectionReason({ code, text }: Refusal): string {
+function rejectionReason({ code, text }: Rejection): string {
   return text || REJECTION_REASONS[code];
 }
 
-function rejectionCode({ code }: Refusal): "PERMISSION_DENIED" | "REJECTED" {
+function rejectionCode({ code }: Rejection): "PERMISSION_DENIED" | "REJECTED" {
   return code === "forbidden" ? "PERMISSION_DENIED" : "REJECTED";
 }
 
 /** Returns the node's response if `error` is the rejection of a request other than an append.
  *  Returns null for any other error. */
-export function rejectionOf(error: unknown): Refusal | null {
+export function rejectionOf(error: unknown): Rejection | null {
   if (!(error instanceof RaftError) || error.cause instanceof Error) return null;
-  return (error.cause as Refusal | undefined) ?? null;
+  return (error.cause as Rejection | undefined) ?? null;
 }
 
 /** Why a request that is not an append failed. */
 export function requestError(call: Call, context: FailureContext): RaftError {
-  const { request, target, endedBy: rejection, node } = call;
+  const { request, target, finalRejection: rejection, nodeId: node } = call;
   if (rejection !== null) {
     const { code } = rejection;
     if (code === "trimmed" && request.type === "read")
@@ -202,7 +202,7 @@ export function requestError(call: Call, context: FailureContext): RaftError {
       return trimmedError(request.indexes[0]!, rejection.number ?? 1);
     const reason = rejectionReason(rejection);
     const rejected = `node ${node} rejected the request: ${reason}`;
-    if (call.hasEarlierOpenCopy && mayFollowSuccess(request, code)) {
+    if (call.hasEarlierOpenAttempt && mayFollowSuccess(request, code)) {
       const advice =
         "An earlier attempt may have been applied, because its response did not arrive. Check the state of the cluster before you retry.";
       return outcomeUnknownError(rejected, { advice });
@@ -220,12 +220,12 @@ export function requestError(call: Call, context: FailureContext): RaftError {
       cause: rejection,
     });
   }
-  if (call.verdict === "unknown" && isMutating(request)) {
+  if (call.outcome === "unknown" && isMutating(request)) {
     const advice =
       "The request may or may not have been applied. Check the state of the cluster before you retry.";
     return unacknowledgedError("the request was", call, { requestId: null, advice }, context);
   }
-  return timeoutError(call.lastRefusal, target, context);
+  return timeoutError(call.lastRejection, target, context);
 }
 
 /** Reports whether the retransmission of a request that succeeded can get this rejection. In a
@@ -237,8 +237,8 @@ function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
 
 /** Why nothing came of a request in time, `rejection` being the last one. */
 export function timeoutError(
-  rejection: Refusal | null,
-  target: Target,
+  rejection: Rejection | null,
+  target: CallTarget,
   context: FailureContext,
 ): RaftError {
   const unreachable = connectivityError(context);
@@ -316,7 +316,7 @@ function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
     return `node ${id} did not respond within ${formatLatency(context.waitedMs)}`;
   const { lastContactWallMs: sinceMs, lastContactMs, stopped } = status;
   const text = silenceText({
-    peer: nameOf(status),
+    peer: peerNameOfRow(status),
     sinceMs,
     silentMs: lastContactMs ?? 0,
     stopped,
@@ -335,7 +335,7 @@ function memberIdsIfNonMember(id: NodeId, context: FailureContext): readonly Nod
 function statusOf(context: FailureContext): ClusterStatus {
   const { finder } = context;
   const ids = responsiveNodeIds(context);
-  const responsive = finder.heardSince(-Infinity).filter(({ report }) => ids.includes(report.id));
+  const responsive = finder.reportsSince(-Infinity).filter(({ report }) => ids.includes(report.id));
   return mergeStatus(responsive, finder.key);
 }
 
@@ -348,7 +348,7 @@ function unacknowledgedError(
 ): RaftError {
   const { finder, nowMs, waitedMs } = context;
   const conflict = finder.binding.conflict(nowMs);
-  const sent = `outcome unknown: ${subject} sent to node ${call.node}, which`;
+  const sent = `outcome unknown: ${subject} sent to node ${call.nodeId}, which`;
   if (conflict?.code === "CLUSTER_REPLACED") {
     const advice =
       "The old cluster may have applied the request. Check the log of the new cluster before you retry there.";
@@ -358,16 +358,16 @@ function unacknowledgedError(
   const errorWith = (how: string): RaftError => outcomeUnknownError(`${sent} ${how}`, details);
   const time = formatLatency(Math.max(1, waitedMs));
   if (waitedMs < MIN_DISCOVERY_MS) return errorWith(`did not respond within ${time}`);
-  const recipient = finder.connection(call.node ?? 0);
+  const recipient = finder.connection(call.nodeId ?? 0);
   if (recipient === undefined || isUnresponsive(recipient, nowMs))
     return errorWith(`stopped responding (waited ${time})`);
-  if (call.lastRefusal?.code === "expected")
+  if (call.lastRejection?.code === "expected")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);
   // What was refused on the way to a leader says nothing of that one.
-  const isExplained = finder.leader === null || lacksRoom(statusOf(context));
+  const isExplained = finder.leader === null || lacksDiskQuorum(statusOf(context));
   const incomplete = `did not complete the request within ${time}`;
   if (!isExplained) return errorWith(incomplete);
-  const reason = diagnoseTimeout(call.lastRefusal, context);
+  const reason = diagnoseTimeout(call.lastRejection, context);
   const summary = `${sent} ${incomplete}\n${asParagraph(reason.summary)}`;
   return outcomeUnknownError(summary, details, { diskFull: diskFullOf(reason) });
 }
@@ -396,11 +396,11 @@ function responsiveNodeIds({ finder, nowMs, waitedMs }: FailureContext): readonl
 }
 
 /** Why nothing was done, as the nodes that answer see it: no leader, not founded, busy. */
-function diagnoseTimeout(rejection: Refusal | null, context: FailureContext): RaftError {
+function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
   const { finder } = context;
   const { cluster } = finder.key;
   const status = statusOf(context);
-  if (rejection?.code === "disk full" || lacksRoom(status)) return diskFullError(context);
+  if (rejection?.code === "disk full" || lacksDiskQuorum(status)) return diskFullError(context);
   if (rejection !== null && explainsFailure(rejection))
     return new RaftError("BUSY", rejectionReason(rejection));
   const responsive = responsiveNodeIds(context);
@@ -446,12 +446,12 @@ function diagnoseTimeout(rejection: Refusal | null, context: FailureContext): Ra
 }
 
 /** Else the nodes that answer know more of it. */
-function explainsFailure({ code }: Refusal): boolean {
-  return REFUSALS[code] !== "elsewhere" && code !== "unknown" && code !== "expected";
+function explainsFailure({ code }: Rejection): boolean {
+  return REJECTION_ACTIONS[code] !== "elsewhere" && code !== "unknown" && code !== "expected";
 }
 
 function diskFullError(context: FailureContext): RaftError {
-  const [fact] = diskFacts(statusOf(context));
+  const [fact] = diagnoseDisks(statusOf(context));
   const reason = REJECTION_REASONS["disk full"];
   const diskFull = fact?.type === "disk full" ? fact : null;
   const summary =

@@ -14,42 +14,42 @@ import type { LeaderHint, Response } from "../protocol/requests.ts";
 import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
-import type { ClientWire } from "./network.ts";
-import type { Heard } from "./status.ts";
+import type { ClientNetwork } from "./network.ts";
+import type { ReceivedReport } from "./status.ts";
 import type { DiscoveredCluster } from "./types.ts";
 
 /** The network is asked no more often than this. */
-const QUERY_EVERY_MS = 1_000;
+const MIN_DISCOVERY_INTERVAL_MS = 1_000;
 /** A denial of leadership is believed this long: a leader of that term may still be finding out. */
-const DENIAL_MS = 200;
+const LEADERSHIP_DENIAL_TTL_MS = 200;
 
 /** Returns true for the nodes that may receive a request. */
 export type NodeFilter = (node: NodeConnection) => boolean;
 
-export class Finder {
+export class LeaderTracker {
   readonly binding: ClusterBinding;
   /** The key in use, which changes during a key rotation. */
   key: ClusterKey;
-  readonly #wire: ClientWire;
+  readonly #wire: ClientNetwork;
   readonly #onChange: () => void;
   readonly #addresses: Address[] = [];
-  #queriedMs: MonotonicMs = -Infinity;
+  #lastDiscoveryMs: MonotonicMs = -Infinity;
   #leader: LeaderHint | null = null;
   /** Since when #leader is what it is. */
   #leaderSinceMs: MonotonicMs = 0;
-  #denied: { readonly id: NodeId; readonly term: number; readonly untilMs: MonotonicMs } | null =
+  #denial: { readonly id: NodeId; readonly term: number; readonly untilMs: MonotonicMs } | null =
     null;
   /** The highest commitIndex heard from any node of the cluster. */
   #commitIndex: LogIndex = 0;
   /** Whoever was born then, or before, may be forgotten by now. */
   #evictedUpTo: LogIndex = 0;
   /** What each node said of itself last. */
-  readonly #heard = new Map<NodeId, Heard & { readonly atMs: MonotonicMs }>();
+  readonly #reports = new Map<NodeId, ReceivedReport & { readonly atMs: MonotonicMs }>();
   /** Addresses of this machine. */
-  #ownHosts: ReadonlySet<string> = new Set();
+  #localHosts: ReadonlySet<string> = new Set();
 
-  /** `onChange`: a node was met, another leader is believed, or there is a `sessionStart` now. */
-  constructor(wire: ClientWire, key: ClusterKey, binding: ClusterBinding, onChange: () => void) {
+  /** `onChange`: a node was met, another leader is believed, or there is a `sessionStartIndex` now. */
+  constructor(wire: ClientNetwork, key: ClusterKey, binding: ClusterBinding, onChange: () => void) {
     this.binding = binding;
     this.#wire = wire;
     this.key = key;
@@ -66,23 +66,23 @@ export class Finder {
 
   /** Since when a session is that begins now: an index that is committed. Null: none is known that
    *  is late enough. */
-  get sessionStart(): LogIndex | null {
+  get sessionStartIndex(): LogIndex | null {
     // 0 is said by who knows nothing yet; the log's first entry is nobody's.
     return this.#commitIndex > this.#evictedUpTo ? this.#commitIndex : null;
   }
 
   /** The cluster has forgotten a session that was born then. */
-  forgot(bornAt: LogIndex): void {
-    this.#evictedUpTo = Math.max(this.#evictedUpTo, bornAt);
+  handleSessionExpired(startIndex: LogIndex): void {
+    this.#evictedUpTo = Math.max(this.#evictedUpTo, startIndex);
   }
 
   /** What nodes said of themselves since then, each its last words. */
-  heardSince(ms: MonotonicMs): readonly (Heard & { readonly atMs: MonotonicMs })[] {
-    return [...this.#heard.values()].filter(({ atMs }) => atMs >= ms);
+  reportsSince(sinceMs: MonotonicMs): readonly (ReceivedReport & { readonly atMs: MonotonicMs })[] {
+    return [...this.#reports.values()].filter(({ atMs }) => atMs >= sinceMs);
   }
 
   /** Also several under one id. */
-  all(): readonly NodeConnection[] {
+  connections(): readonly NodeConnection[] {
     return this.#wire.nodes();
   }
 
@@ -90,8 +90,8 @@ export class Finder {
    *  it. Nodes in service in another cluster are never included. */
   nodes(isEligible?: NodeFilter): readonly NodeConnection[] {
     const isLocal = ({ remote: { address } }: Connection): boolean =>
-      isLoopback(address.host) || this.#ownHosts.has(address.host);
-    return this.all()
+      isLoopback(address.host) || this.#localHosts.has(address.host);
+    return this.connections()
       .filter((node) => this.connection(node.remote.identity.id, isEligible) === node)
       .sort(
         (a, b) => Number(isLocal(b)) - Number(isLocal(a)) || (a.rttMs ?? 1e9) - (b.rttMs ?? 1e9),
@@ -101,20 +101,20 @@ export class Finder {
   /** Of two processes under one id the one that was heard last: the other has ended, or will be
    *  told so. One that waits for a new cluster counts only where there is no other. */
   connection(id: NodeId, isEligible?: NodeFilter): NodeConnection | undefined {
-    let latest: NodeConnection | undefined;
-    for (const node of this.all()) {
+    let best: NodeConnection | undefined;
+    for (const node of this.connections()) {
       if (node.remote.identity.id !== id || isEligible?.(node) === false) continue;
       if (this.binding.isForeign(node) && !isSuperseded(node)) continue;
-      if (latest === undefined || isBefore(node, latest)) latest = node;
+      if (best === undefined || isPreferred(node, best)) best = node;
     }
-    return latest;
+    return best;
   }
 
   /** Asks the network, whose beacons come back, and dials every known address, at most once a
    *  second. */
-  look(nowMs: MonotonicMs): void {
-    if (nowMs - this.#queriedMs < QUERY_EVERY_MS) return;
-    this.#queriedMs = nowMs;
+  discover(nowMs: MonotonicMs): void {
+    if (nowMs - this.#lastDiscoveryMs < MIN_DISCOVERY_INTERVAL_MS) return;
+    this.#lastDiscoveryMs = nowMs;
     this.#wire.query();
     for (const address of this.#addresses) this.#wire.dial(address);
   }
@@ -129,45 +129,45 @@ export class Finder {
     this.#wire.dial(address);
   }
 
-  met(nowMs: MonotonicMs): void {
-    this.#ownHosts = new Set(this.#wire.report().interfaces);
+  handleConnected(nowMs: MonotonicMs): void {
+    this.#localHosts = new Set(this.#wire.report().interfaces);
     this.binding.update(nowMs);
     this.#onChange();
   }
 
   /** A beacon of our cluster's name: worth one question, for anybody can make a beacon. */
-  hinted({ beacon, address }: DiscoveredNode): void {
+  handleDiscovered({ beacon, address }: DiscoveredNode): void {
     if (beacon.cluster === this.key.cluster && !beacon.isShuttingDown) this.#wire.dial(address, 1);
   }
 
   /** What any answer says of the cluster. */
-  learn(from: NodeConnection, response: Response, nowMs: MonotonicMs): void {
+  handleResponse(from: NodeConnection, response: Response, nowMs: MonotonicMs): void {
     const { remote, rttMs } = from;
     // Terms and indexes mean nothing outside their cluster.
     if (this.binding.isOwn(from)) {
       if ("commitIndex" in response && response.commitIndex > this.#commitIndex) {
-        const couldBegin = this.sessionStart !== null;
+        const couldStartSession = this.sessionStartIndex !== null;
         this.#commitIndex = response.commitIndex;
-        if (!couldBegin && this.sessionStart !== null) this.#onChange();
+        if (!couldStartSession && this.sessionStartIndex !== null) this.#onChange();
       }
-      if (response.type === "leader") this.heardLeader(response.leader, nowMs);
+      if (response.type === "leader") this.handleLeaderHint(response.leader, nowMs);
     }
     if (response.type !== "status") return;
-    const { report } = response;
-    const isOwn = remote.identity.id === report.id;
+    const { report: discoveryReport } = response;
+    const isOwn = remote.identity.id === discoveryReport.id;
     const measured = {
       rttMs: isOwn ? rttMs : null,
       heartbeatMs: isOwn ? remote.hello.timings.heartbeatMs : null,
     };
-    this.#heard.set(report.id, { report, atMs: nowMs, ...measured });
+    this.#reports.set(discoveryReport.id, { report: discoveryReport, atMs: nowMs, ...measured });
   }
 
   /** Handles a node's report of the current leader. */
-  heardLeader(hint: LeaderHint | null, nowMs: MonotonicMs): void {
+  handleLeaderHint(hint: LeaderHint | null, nowMs: MonotonicMs): void {
     if (hint === null) return;
     const known = this.#leader;
-    const denied = this.#denied;
-    if (denied?.id === hint.id && denied.term === hint.term && nowMs < denied.untilMs) return;
+    const denial = this.#denial;
+    if (denial?.id === hint.id && denial.term === hint.term && nowMs < denial.untilMs) return;
     if (known !== null && hint.term <= known.term) {
       if (hint.id === known.id && hint.term === known.term && known.address === null)
         this.#leader = hint;
@@ -181,29 +181,29 @@ export class Finder {
   }
 
   /** Node `id` says that it does not lead. */
-  deniesLeading(id: NodeId, nowMs: MonotonicMs): void {
+  handleNotLeader(id: NodeId, nowMs: MonotonicMs): void {
     if (this.#leader?.id !== id) return;
-    this.#denied = { id, term: this.#leader.term, untilMs: nowMs + DENIAL_MS };
+    this.#denial = { id, term: this.#leader.term, untilMs: nowMs + LEADERSHIP_DENIAL_TTL_MS };
     this.#leader = null;
     this.#leaderSinceMs = nowMs;
   }
 
   /** What discovery tried and heard. */
-  report(): DiscoveryReport {
+  discoveryReport(): DiscoveryReport {
     return this.#wire.report();
   }
 
   /** Whether a second cluster under this name says that it is there, and none of it was met yet. */
-  hearsAnother(): boolean {
-    const met = this.all().map(({ remote }) => remote.hello.clusterId);
-    return this.report().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
-      const isOurs = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
-      return isOurs && clusterId !== null && !met.includes(clusterId);
+  hasDiscoveredOtherCluster(): boolean {
+    const handleConnected = this.connections().map(({ remote }) => remote.hello.clusterId);
+    return this.discoveryReport().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
+      const hasSameNameAndKey = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
+      return hasSameNameAndKey && clusterId !== null && !handleConnected.includes(clusterId);
     });
   }
 }
 
-function isBefore(node: NodeConnection, other: NodeConnection): boolean {
+function isPreferred(node: NodeConnection, other: NodeConnection): boolean {
   if (isSuperseded(node) !== isSuperseded(other)) return isSuperseded(other);
   return node.lastContactMs >= other.lastContactMs;
 }
@@ -213,12 +213,12 @@ function isBefore(node: NodeConnection, other: NodeConnection): boolean {
 // errors.
 
 /** One row per cluster name, key and cluster ID, sorted by name; nodes sorted by id. */
-export function heardClusters(
-  hints: readonly DiscoveredNode[],
-  own: ClusterKey,
+export function groupByCluster(
+  discovered: readonly DiscoveredNode[],
+  ownKey: ClusterKey,
 ): readonly DiscoveredCluster[] {
   const groups = new Map<string, DiscoveredNode[]>();
-  for (const hint of hints) {
+  for (const hint of discovered) {
     if (hint.beacon.isShuttingDown) continue;
     const { cluster, keyTag, wireVersion } = hint.beacon;
     const name = `${cluster} ${keyTag} ${wireVersion}`;
@@ -226,22 +226,25 @@ export function heardClusters(
   }
   return [...groups.values()]
     .flatMap(splitByClusterId)
-    .map((group) => oneCluster(group, own))
+    .map((group) => summarizeCluster(group, ownKey))
     .sort((a, b) => (a.cluster < b.cluster ? -1 : 1));
 }
 
 /** Separates clusters that have the same name and key. If there is only one, nodes that have no
  *  cluster ID yet are counted as part of it. */
 function splitByClusterId(
-  hints: readonly DiscoveredNode[],
+  discovered: readonly DiscoveredNode[],
 ): readonly (readonly DiscoveredNode[])[] {
-  const groups = groupBy(hints, ({ beacon }) => beacon.clusterId);
-  return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [hints];
+  const groups = groupBy(discovered, ({ beacon }) => beacon.clusterId);
+  return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [discovered];
 }
 
-/** `hints`: one at least. */
-function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): DiscoveredCluster {
-  const nodes = hints.toSorted((a, b) => a.beacon.id - b.beacon.id);
+/** `discovered`: one at least. */
+function summarizeCluster(
+  discovered: readonly DiscoveredNode[],
+  ownKey: ClusterKey,
+): DiscoveredCluster {
+  const nodes = discovered.toSorted((a, b) => a.beacon.id - b.beacon.id);
   const beacons = nodes.map(({ beacon }) => beacon);
   const first = beacons[0]!;
   const { cluster, auth, keyTag } = first;
@@ -250,10 +253,10 @@ function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): Discover
     cluster,
     clusterId: beacons.find(({ clusterId }) => clusterId !== null)?.clusterId ?? null,
     auth,
-    keyDiffers: cluster === own.cluster && (version !== "same" || !hasKeyTag(own, keyTag)),
+    keyDiffers: cluster === ownKey.cluster && (version !== "same" || !hasKeyTag(ownKey, keyTag)),
     version,
-    leader: leaderOf(beacons),
-    waitingFor: waitingFor(beacons),
+    leader: announcedLeader(beacons),
+    waitingFor: missingInitialMembers(beacons),
     nodes: nodes.map(({ beacon, address }) => ({
       id: beacon.id,
       userHost: beacon.userHost,
@@ -263,7 +266,7 @@ function oneCluster(hints: readonly DiscoveredNode[], own: ClusterKey): Discover
 }
 
 /** The leader of the highest term that anybody announces. */
-function leaderOf(beacons: readonly Beacon[]): DiscoveredCluster["leader"] {
+function announcedLeader(beacons: readonly Beacon[]): DiscoveredCluster["leader"] {
   let best: { readonly id: number; readonly term: number } | null = null;
   for (const { id, state } of beacons) {
     if (state.type !== "leader" && state.type !== "member") continue;
@@ -276,7 +279,7 @@ function leaderOf(beacons: readonly Beacon[]): DiscoveredCluster["leader"] {
 }
 
 /** What every waiting founder misses: those that only some have not met yet are there. */
-function waitingFor(beacons: readonly Beacon[]): readonly number[] {
+function missingInitialMembers(beacons: readonly Beacon[]): readonly number[] {
   const heard = new Set(beacons.map(({ id }) => id));
   const missing = beacons.flatMap(({ state }) => (state.type === "waiting" ? state.for : []));
   return [...new Set(missing)].filter((id) => !heard.has(id)).sort((a, b) => a - b);

@@ -20,7 +20,7 @@ import {
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
 import type { CallOptions } from "./options.ts";
-import type { AskOptions, Calls } from "./rpc.ts";
+import type { RpcOptions, RpcClient } from "./rpc.ts";
 
 const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
@@ -62,10 +62,10 @@ export interface RenewOptions {
 }
 
 export class LeaseClientBase {
-  protected readonly calls: Calls;
+  protected readonly calls: RpcClient;
   readonly #timeoutMs: number;
 
-  constructor(calls: Calls, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
+  constructor(calls: RpcClient, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
     this.calls = calls;
     this.#timeoutMs = timeoutMs;
   }
@@ -209,8 +209,8 @@ export class LeaseClientBase {
     }
   }
 
-  #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: AskOptions) {
-    return this.calls.ask({ type: "names", ask }, "leader", deadlineMs, options);
+  #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
+    return this.calls.request({ type: "names", ask }, "leader", deadlineMs, options);
   }
 }
 

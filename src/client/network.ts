@@ -30,22 +30,22 @@ import type { ClientOptions } from "./options.ts";
 // What a client needs of its environment: time, entropy, and a wire with discovery behind it. The
 // simulator and the tests bring their own.
 
-export interface WireListener {
+export interface NetworkListener {
   /** A node was met, is reached another way, or what it says of itself changed. */
-  readonly onMet: (connection: Connection) => void;
+  readonly onConnected: (connection: Connection) => void;
   /** Byte strings in the frame alias a datagram. `nowMs`: when it was taken in. */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
-  readonly onHint: (hint: DiscoveredNode) => void;
+  readonly onDiscovered: (hint: DiscoveredNode) => void;
   /** The wire has switched to a key from `ClientOptions.reloadKey`. */
-  readonly onKey: (key: ClusterKey) => void;
+  readonly onKeyChanged: (key: ClusterKey) => void;
   /** One that was typed or is remembered; comes with the first `query` or after it. */
   readonly onAddress: (address: Address) => void;
 }
 
-export interface ClientWire {
+export interface ClientNetwork {
   nodes(): readonly NodeConnection[];
   /** Tries to meet a node there; repeating it is harmless. */
-  dial(address: Address, triesMax?: number): void;
+  dial(address: Address, maxAttempts?: number): void;
   /** Drops the connection and dials its address again, to obtain the node's current hello. */
   reconnect(connection: Connection): void;
   /** Leaves at the end of this turn, with everything else for the same node. */
@@ -62,52 +62,57 @@ export interface ClientWire {
 export interface ClientEnvironment {
   readonly clock: Clock;
   readonly entropy: Entropy;
-  readonly openWire: (options: ClientOptions, listener: WireListener) => Promise<ClientWire>;
+  readonly openNetwork: (
+    options: ClientOptions,
+    listener: NetworkListener,
+  ) => Promise<ClientNetwork>;
 }
 
 // ---------------------------------------------------------------------------------------------
 // The real one.
 
 /** What the wire needs of its environment. Its entropy is discovery's. */
-interface WireGround {
+interface NetworkDependencies {
   readonly clock: Clock;
   readonly discovery: DiscoveryEnvironment;
-  readonly datagramBytesMax: (address: Address) => number;
+  readonly maxDatagramBytes: (address: Address) => number;
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
 }
 
 /** A client's environment on that ground. */
-export function environmentOn(ground: () => WireGround): ClientEnvironment {
-  const { clock, discovery } = ground();
+export function createEnvironment(dependencies: () => NetworkDependencies): ClientEnvironment {
+  const { clock, discovery } = dependencies();
   return {
     clock,
     entropy: discovery.entropy,
-    openWire: (options, listener) => openWire(ground(), options, listener),
+    openNetwork: (options, listener) => openNetwork(dependencies(), options, listener),
   };
 }
 
 /** Time, entropy and sockets of this machine; its interfaces are looked at when a client
  *  connects. */
-export const systemGround: WireGround = {
+export const systemNetworkDependencies: NetworkDependencies = {
   clock: systemClock,
   discovery: systemDiscovery,
-  datagramBytesMax: datagramSizeLimits(),
+  maxDatagramBytes: datagramSizeLimits(),
   openUdpSocket,
 };
 
 /** That of a client whose program brings none. */
-export const systemEnvironment: ClientEnvironment = environmentOn(() => systemGround);
+export const systemEnvironment: ClientEnvironment = createEnvironment(
+  () => systemNetworkDependencies,
+);
 
-async function openWire(
-  ground: WireGround,
+async function openNetwork(
+  dependencies: NetworkDependencies,
   options: ClientOptions,
-  listener: WireListener,
-): Promise<ClientWire> {
-  const { clock } = ground;
+  listener: NetworkListener,
+): Promise<ClientNetwork> {
+  const { clock } = dependencies;
   // Nobody knows this port yet.
   let receive = (_datagram: Uint8Array, _from: Address): void => undefined;
   const host = options.loopbackOnly === true ? "127.0.0.1" : "0.0.0.0";
-  const opened = await ground.openUdpSocket({
+  const opened = await dependencies.openUdpSocket({
     host,
     port: 0,
     onDatagram: (datagram, from) => receive(datagram, from),
@@ -118,30 +123,30 @@ async function openWire(
     key: options.key,
     self: { kind: "client" },
     hello: null,
-    entropy: ground.discovery.entropy,
-    maxDatagramBytes: ground.datagramBytesMax,
+    entropy: dependencies.discovery.entropy,
+    maxDatagramBytes: dependencies.maxDatagramBytes,
     // The kernel counts its own bookkeeping in the buffer as well.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
     transmit: (datagram, to, plaintext) => socket.send(datagram, to, plaintext),
-    onHello: (connection) => listener.onMet(connection),
+    onHello: (connection) => listener.onConnected(connection),
     onFrame: (connection, frame, nowMs) => listener.onFrame(connection, frame, nowMs),
     onDuplicateId: () => undefined,
   });
-  const pump = new Pump(endpoint, clock);
+  const driver = new EndpointDriver(endpoint, clock);
   receive = (datagram, from) => {
     endpoint.receive(datagram, from, clock.monotonicMs());
-    pump.later();
+    driver.scheduleFlushAfterInput();
   };
-  const keys = new KeyReloader(options, clock.monotonicMs());
+  const keyReloader = new KeyReloader(options, clock.monotonicMs());
   const onHint = (hint: DiscoveredNode): void => {
-    const key = keys.handleBeacon(hint.beacon, hint.receivedMs);
+    const key = keyReloader.handleBeacon(hint.beacon, hint.receivedMs);
     if (key !== null) {
       endpoint.setKey(key);
-      listener.onKey(key);
+      listener.onKeyChanged(key);
     }
-    listener.onHint(hint);
+    listener.onDiscovered(hint);
   };
-  const lookAround: DiscoveryOptions = {
+  const discoveryOptions: DiscoveryOptions = {
     host,
     peers: options.peers ?? [],
     remembered: options.knownAddresses ?? [],
@@ -152,82 +157,82 @@ async function openWire(
     now: clock.monotonicMs,
     after: clock.after,
   };
-  const discovery = await Discovery.open(lookAround, ground.discovery);
+  const discovery = await Discovery.open(discoveryOptions, dependencies.discovery);
   return {
     nodes: () => endpoint.nodes(),
-    dial(address, triesMax) {
-      endpoint.dial(address, clock.monotonicMs(), triesMax);
-      pump.soon();
+    dial(address, maxAttempts) {
+      endpoint.dial(address, clock.monotonicMs(), maxAttempts);
+      driver.scheduleFlush();
     },
     reconnect(connection) {
       endpoint.disconnect(connection);
       endpoint.dial(connection.remote.address, clock.monotonicMs());
-      pump.soon();
+      driver.scheduleFlush();
     },
     send(connection, frame) {
       endpoint.send(connection, frame);
-      pump.soon();
+      driver.scheduleFlush();
     },
     isSending: (connection, requestId) => endpoint.isSending(connection, requestId),
     query: () => discovery.query(),
     report: () => discovery.report(),
     async close() {
-      pump.stop();
+      driver.stop();
       await Promise.all([discovery.close(), socket.close()]);
     },
   };
 }
 
 /** Flushes once per turn and keeps the endpoint's timers. */
-class Pump {
+class EndpointDriver {
   readonly #endpoint: Endpoint;
   readonly #clock: Clock;
-  #dirty = false;
-  #isAsked = false;
-  #stopped = false;
-  #dueMs: MonotonicMs = Infinity;
-  #cancel: () => void = () => undefined;
+  #isFlushScheduled = false;
+  #isWaitingForInput = false;
+  #isStopped = false;
+  #timerDueMs: MonotonicMs = Infinity;
+  #cancelTimer: () => void = () => undefined;
 
   constructor(endpoint: Endpoint, clock: Clock) {
     this.#endpoint = endpoint;
     this.#clock = clock;
   }
 
-  soon(): void {
-    if (this.#dirty || this.#stopped) return;
-    this.#dirty = true;
-    queueMicrotask(() => this.#turn());
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#isStopped) return;
+    this.#isFlushScheduled = true;
+    queueMicrotask(() => this.#flush());
   }
 
   /** Once everything that has already arrived was taken in: one acknowledgement does for all. */
-  later(): void {
-    if (this.#isAsked) return;
-    this.#isAsked = true;
+  scheduleFlushAfterInput(): void {
+    if (this.#isWaitingForInput) return;
+    this.#isWaitingForInput = true;
     this.#clock.defer(() => {
-      this.#isAsked = false;
-      this.soon();
+      this.#isWaitingForInput = false;
+      this.scheduleFlush();
     });
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#cancel();
+    this.#isStopped = true;
+    this.#cancelTimer();
   }
 
-  #turn(): void {
-    this.#dirty = false;
-    if (this.#stopped) return;
+  #flush(): void {
+    this.#isFlushScheduled = false;
+    if (this.#isStopped) return;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#endpoint.nextDeadlineMs()) this.#endpoint.tick(nowMs);
     this.#endpoint.flush(nowMs);
     const dueMs = this.#endpoint.nextDeadlineMs();
     // One that is set for earlier stays: deadlines move into the future with every answer.
-    if (dueMs >= this.#dueMs) return;
-    this.#cancel();
-    this.#dueMs = dueMs;
-    this.#cancel = afterPendingIo(this.#clock, Math.max(0, dueMs - nowMs), () => {
-      this.#dueMs = Infinity;
-      this.later();
+    if (dueMs >= this.#timerDueMs) return;
+    this.#cancelTimer();
+    this.#timerDueMs = dueMs;
+    this.#cancelTimer = afterPendingIo(this.#clock, Math.max(0, dueMs - nowMs), () => {
+      this.#timerDueMs = Infinity;
+      this.scheduleFlushAfterInput();
     });
   }
 }

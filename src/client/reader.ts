@@ -18,28 +18,28 @@ import type { LogOptions } from "./options.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
 /** One page; a longer range is asked for page by page. */
-const PAGE_BYTES_MAX = 256 << 10;
+const MAX_PAGE_BYTES = 256 << 10;
 /** One of what is known to be committed: the way to a node and back costs as much for more. On a
  *  slow link it still has to arrive before its time is over. */
-const KNOWN_PAGE_BYTES_MAX = 512 << 10;
+const MAX_COMMITTED_PAGE_BYTES = 512 << 10;
 /** A follower's question is held this long while there is nothing new. */
-export const POLL_MS = 1_000;
+export const FOLLOW_POLL_MS = 1_000;
 
-export type Records = Extract<Response, { type: "records" }>;
+export type RecordsResponse = Extract<Response, { type: "records" }>;
 
 /** Asks one page; throws RaftError. */
-type Ask = (request: ReadRequest) => Promise<Records>;
+type FetchPage = (request: ReadRequest) => Promise<RecordsResponse>;
 
 /** Where a reader is: every entry from `next` on is given once and in order, and what was not given
  *  is not passed. */
-export class Cursor {
+export class ReadCursor {
   /** The next index wanted. */
   next: LogIndex;
   /** Somebody named that index, or has read up to it: whoever finds it gone is told so. Else the
    *  cursor goes to where the log begins. */
   isFixed: boolean;
   /** Chain and term of the record that holds next - 1, when known. */
-  #chain: number | null = null;
+  #checksum: number | null = null;
   #term: Term = 0;
 
   constructor(next: LogIndex, isFixed = true) {
@@ -49,46 +49,52 @@ export class Cursor {
 
   /** What is wanted of a page: from `next` up to `until`, the cluster's own entries only where
    *  `all` are. Throws when the page is damaged or contradicts what was read before. */
-  take(page: Records, until: LogIndex = Infinity, all = false): LogPage {
-    const parts: Part[] = [];
-    if (page.bytes.length === 0) return pageOf(page.bytes, parts, this.next);
+  advance(
+    page: RecordsResponse,
+    untilIndex: LogIndex = Infinity,
+    includeInternal = false,
+  ): LogPage {
+    const slices: RecordSlice[] = [];
+    if (page.bytes.length === 0) return createPage(page.bytes, slices, this.next);
     const { firstIndex, prevChain } = page;
     if (firstIndex > this.next)
-      throw corruptRead(
+      throw corruptResponseError(
         `a node returned entries from index ${firstIndex}, but index ${this.next} was requested`,
       );
     // Only a page that begins where the last one ended can be compared with it.
-    const joins = this.#chain !== null && firstIndex === this.next;
-    if (joins && this.#chain !== prevChain) throw contradiction(this.next);
+    const isContiguous = this.#checksum !== null && firstIndex === this.next;
+    if (isContiguous && this.#checksum !== prevChain) throw divergedLogsError(this.next);
     const verified = verifyRecords(page.bytes, prevChain, firstIndex);
     if ("reason" in verified)
-      throw corruptRead(
+      throw corruptResponseError(
         `the entries received from index ${firstIndex} onward are corrupt (${verified.reason})`,
       );
     let offset = 0;
-    for (const head of verified.heads) {
-      if (head.firstIndex > until) break;
-      if (head.term < this.#term && head.firstIndex >= this.next)
-        throw contradiction(head.firstIndex);
-      if (head.lastIndex >= this.next) {
+    for (const header of verified.heads) {
+      if (header.firstIndex > untilIndex) break;
+      if (header.term < this.#term && header.firstIndex >= this.next)
+        throw divergedLogsError(header.firstIndex);
+      if (header.lastIndex >= this.next) {
         // The indexes of a gap hold no entries, so the cursor passes all of them at once.
         const end =
-          (startsSuccessorCluster(head) ? head.lastIndex : Math.min(head.lastIndex, until)) + 1;
-        if (all || head.kind === RECORD_KIND.user)
-          parts.push({ head, offset, from: this.next, end });
+          (startsSuccessorCluster(header)
+            ? header.lastIndex
+            : Math.min(header.lastIndex, untilIndex)) + 1;
+        if (includeInternal || header.kind === RECORD_KIND.user)
+          slices.push({ header, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
-        this.#chain = head.chain;
-        this.#term = head.term;
+        this.#checksum = header.chain;
+        this.#term = header.term;
       }
-      offset += head.bytes;
+      offset += header.bytes;
     }
-    return pageOf(page.bytes, parts, this.next);
+    return createPage(page.bytes, slices, this.next);
   }
 }
 
 /** The entries of the record at `offset` from `from` on and before `end`. */
-interface Part {
-  readonly head: RecordHeader;
+interface RecordSlice {
+  readonly header: RecordHeader;
   readonly offset: number;
   readonly from: LogIndex;
   readonly end: LogIndex;
@@ -96,16 +102,18 @@ interface Part {
 
 const NEWLINE = 10;
 
-function pageOf(bytes: Uint8Array, parts: readonly Part[], next: LogIndex): LogPage {
+function createPage(bytes: Uint8Array, slices: readonly RecordSlice[], next: LogIndex): LogPage {
   /** Where each entry lies. A record that covers a gap holds a single one, at its first index. */
-  const walk = (tell: (head: RecordHeader, index: LogIndex, from: number, to: number) => void) => {
-    for (const { head, offset, from, end } of parts) {
+  const forEachEntry = (
+    visit: (header: RecordHeader, index: LogIndex, from: number, to: number) => void,
+  ) => {
+    for (const { header: head, offset, from, end } of slices) {
       let index = head.firstIndex;
-      const isWhole = forEachPayload(bytes, offset, (start, stop) => {
-        if (index >= from && index < end) tell(head, index, start, stop);
+      const isIntact = forEachPayload(bytes, offset, (start, stop) => {
+        if (index >= from && index < end) visit(head, index, start, stop);
         index += 1;
       });
-      if (!isWhole) throw corruptRead(`the entry at index ${head.firstIndex} is corrupt`);
+      if (!isIntact) throw corruptResponseError(`the entry at index ${head.firstIndex} is corrupt`);
     }
   };
   return {
@@ -114,13 +122,15 @@ function pageOf(bytes: Uint8Array, parts: readonly Part[], next: LogIndex): LogP
       const entries: LogEntry[] = [];
       // Of a Buffer a slice would be a view, which costs several times as much as a small copy.
       const plain = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
-      walk((head, index, from, to) => entries.push(entryOf(head, index, plain.slice(from, to))));
+      forEachEntry((header, index, from, to) =>
+        entries.push(createEntry(header, index, plain.slice(from, to))),
+      );
       return entries;
     },
     lines() {
       let length = 0;
       // What stands in front of an entry in a record is longer than a newline.
-      walk((_head, _index, from, to) => {
+      forEachEntry((_header, _index, from, to) => {
         bytes.copyWithin(length, from, to);
         length += to - from;
         bytes[length++] = NEWLINE;
@@ -130,32 +140,34 @@ function pageOf(bytes: Uint8Array, parts: readonly Part[], next: LogIndex): LogP
   };
 }
 
-function contradiction(index: LogIndex): RaftError {
-  return corruptRead(
+function divergedLogsError(index: LogIndex): RaftError {
+  return corruptResponseError(
     `the entry at index ${index} does not continue the entries that were read before it, so the logs of two nodes differ`,
   );
 }
 
-function corruptRead(reason: string): RaftError {
+function corruptResponseError(reason: string): RaftError {
   const advice =
     "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and verify its data.";
   return new RaftError("CORRUPT_RESPONSE", `cannot read the log: ${reason}`, { advice });
 }
 
 /** By the number of the record's kind. */
-const KINDS = "entry noop configuration trim keep claim release done position format".split(" ");
+const ENTRY_KINDS = "entry noop configuration trim keep claim release done position format".split(
+  " ",
+);
 
-function entryOf(head: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
-  const { term, timeMs } = head;
-  const entry = { index, term, timeMs, kind: KINDS[head.kind] as LogEntry["kind"], bytes };
-  if (head.kind <= RECORD_KIND.noop) return entry;
-  const { members, ...decision } = decodeControlCommand(head.kind, bytes) ?? NO_COMMAND;
+function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
+  const { term, timeMs } = header;
+  const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind] as LogEntry["kind"], bytes };
+  if (header.kind <= RECORD_KIND.noop) return entry;
+  const { members, ...decision } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
   return { ...entry, ...(members && { configuration: { index, members } }), ...decision };
 }
 
 /** What is asked for, and of whom. */
-interface Reading extends LogOptions {
-  readonly ask: Ask;
+interface ReadContext extends LogOptions {
+  readonly fetchPage: FetchPage;
   /** A question is held so long while there is nothing new; 0: reading ends with what is committed
    *  at the first page. */
   readonly waitMs: number;
@@ -164,29 +176,29 @@ interface Reading extends LogOptions {
 /** What `log` gives, page by page: what is asked for, as of the call. With `waitMs` also what
  *  `follow` does: every later entry as it commits, until aborted. */
 export async function* readLog(
-  ask: Ask,
+  fetchPage: FetchPage,
   options: LogOptions,
   waitMs = 0,
 ): AsyncGenerator<LogPage, void> {
   const { to = Infinity, last } = options;
-  const reading = { ...options, ask, waitMs };
+  const context = { ...options, fetchPage, waitMs };
   let cursor = cursorAt(options.from);
   if (last !== undefined) {
-    const tail = await readLast(reading, last);
+    const tail = await readLast(context, last);
     yield {
       next: tail.cursor.next,
       entries: () => tail.entries,
-      lines: () => linesOf(tail.entries),
+      lines: () => joinLines(tail.entries),
     };
     if (waitMs === 0) return;
     ({ cursor } = tail);
   }
-  for await (const { page, until } of pagesOf(reading, cursor, to))
-    yield cursor.take(page, until, reading.all);
+  for await (const { page, until: untilIndex } of fetchPages(context, cursor, to))
+    yield cursor.advance(page, untilIndex, context.all);
 }
 
-function cursorAt(from: LogOptions["from"] = 1): Cursor {
-  return from === "oldest" ? new Cursor(1, false) : new Cursor(Math.max(1, from));
+function cursorAt(from: LogOptions["from"] = 1): ReadCursor {
+  return from === "oldest" ? new ReadCursor(1, false) : new ReadCursor(Math.max(1, from));
 }
 
 /** The entries of all pages, one by one. */
@@ -194,33 +206,36 @@ export async function* entriesOf(pages: AsyncIterable<LogPage>): AsyncGenerator<
   for await (const page of pages) for (const entry of page.entries()) yield entry;
 }
 
-function linesOf(entries: readonly LogEntry[]): Uint8Array {
+function joinLines(entries: readonly LogEntry[]): Uint8Array {
   return Buffer.concat(entries.flatMap(({ bytes }) => [bytes, Uint8Array.of(NEWLINE)]));
 }
 
 /** The last `count` entries that are wanted, and the cursor behind them. */
 async function readLast(
-  reading: Reading,
+  context: ReadContext,
   count: number,
-): Promise<{ readonly entries: readonly LogEntry[]; readonly cursor: Cursor }> {
-  const once = { ...reading, waitMs: 0 };
-  const { commitIndex } = await once.ask(requestOf(once, Number.MAX_SAFE_INTEGER));
-  const to = Math.min(reading.to ?? Infinity, commitIndex);
-  const { next: first, isFixed } = cursorAt(reading.from ?? "oldest");
+): Promise<{ readonly entries: readonly LogEntry[]; readonly cursor: ReadCursor }> {
+  const withoutWaiting = { ...context, waitMs: 0 };
+  const { commitIndex } = await withoutWaiting.fetchPage(
+    createReadRequest(withoutWaiting, Number.MAX_SAFE_INTEGER),
+  );
+  const to = Math.min(context.to ?? Infinity, commitIndex);
+  const { next: first, isFixed } = cursorAt(context.from ?? "oldest");
   let start = Math.max(first, to + 1);
   /** Where the record of `start` begins: far before it where that stands for a gap. */
-  let begin = start;
-  let cursor = new Cursor(start);
+  let recordStart = start;
+  let cursor = new ReadCursor(start);
   let entries: LogEntry[] = [];
   // No-ops and configurations may stand in between: then again, from further back.
-  for (let back = count; entries.length < count && start > first; back *= 2) {
-    start = Math.max(first, begin - back);
-    begin = start;
-    cursor = new Cursor(start, isFixed);
+  for (let lookback = count; entries.length < count && start > first; lookback *= 2) {
+    start = Math.max(first, recordStart - lookback);
+    recordStart = start;
+    cursor = new ReadCursor(start, isFixed);
     entries = [];
-    for await (const { page, until } of pagesOf(once, cursor, to)) {
-      begin = Math.min(begin, page.firstIndex);
-      for (const entry of cursor.take(page, until, once.all).entries()) entries.push(entry);
+    for await (const { page, until: untilIndex } of fetchPages(withoutWaiting, cursor, to)) {
+      recordStart = Math.min(recordStart, page.firstIndex);
+      for (const entry of cursor.advance(page, untilIndex, withoutWaiting.all).entries())
+        entries.push(entry);
     }
   }
   return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };
@@ -228,9 +243,12 @@ async function readLast(
 
 /** What is committed as of the call, from `from` on, as the records lie on disks: for copies of the
  *  log. Throws where the log does not reach up to there. */
-export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerator<Records, void> {
+export async function* readRecords(
+  fetchPage: FetchPage,
+  options: LogOptions,
+): AsyncGenerator<RecordsResponse, void> {
   const cursor = cursorAt(options.from);
-  for await (const { page } of pagesOf({ ...options, ask, waitMs: 0 }, cursor, Infinity)) {
+  for await (const { page } of fetchPages({ ...options, fetchPage, waitMs: 0 }, cursor, Infinity)) {
     if (page.commitIndex < cursor.next - 1)
       throw new RaftError(
         "BACKUP_MISMATCH",
@@ -245,24 +263,24 @@ export async function* readRecords(ask: Ask, options: LogOptions): AsyncGenerato
 }
 
 /** What is wanted from the cursor on, up to `to`. */
-async function* pagesOf(
-  reading: Reading,
-  cursor: Cursor,
+async function* fetchPages(
+  context: ReadContext,
+  cursor: ReadCursor,
   to: LogIndex,
-): AsyncGenerator<{ readonly page: Records; readonly until: LogIndex }, void> {
-  const isOnce = reading.waitMs === 0;
-  let until = to;
-  let asked = cursor.next > to ? null : askFirstPage(reading, cursor);
-  while (asked !== null) {
-    const page: Records = await asked;
+): AsyncGenerator<{ readonly page: RecordsResponse; readonly until: LogIndex }, void> {
+  const isSnapshot = context.waitMs === 0;
+  let untilIndex = to;
+  let pendingPage = cursor.next > to ? null : fetchFirstPage(context, cursor);
+  while (pendingPage !== null) {
+    const page: RecordsResponse = await pendingPage;
     // What commits later belongs to the next reader.
-    if (isOnce) until = Math.min(until, page.commitIndex);
-    const isOver = page.lastIndex >= until || (isOnce && page.bytes.length === 0);
+    if (isSnapshot) untilIndex = Math.min(untilIndex, page.commitIndex);
+    const isLastPage = page.lastIndex >= untilIndex || (isSnapshot && page.bytes.length === 0);
     // The next page comes while this one is looked at. Whoever stops there misses no error of it.
-    asked = isOver ? null : askNextPage(reading, page);
-    asked?.catch(() => {});
+    pendingPage = isLastPage ? null : fetchNextPage(context, page);
+    pendingPage?.catch(() => {});
     try {
-      yield { page, until };
+      yield { page, until: untilIndex };
     } finally {
       // Whoever asks for the next one, or for no more, has looked at it.
       releaseBuffer(page.bytes);
@@ -272,16 +290,16 @@ async function* pagesOf(
 
 /** What the page before says to be committed never changes, so any member gives it at once, and it
  *  costs the leader nothing. What that member does not have yet is asked of the leader. */
-async function askNextPage(
-  reading: Reading,
-  { lastIndex, commitIndex }: Records,
-): Promise<Records> {
-  const { ask } = reading;
-  const request = requestOf(reading, lastIndex + 1);
+async function fetchNextPage(
+  context: ReadContext,
+  { lastIndex, commitIndex }: RecordsResponse,
+): Promise<RecordsResponse> {
+  const { fetchPage: ask } = context;
+  const request = createReadRequest(context, lastIndex + 1);
   if (lastIndex < commitIndex) {
-    const bytesMax = KNOWN_PAGE_BYTES_MAX;
-    const known = ask({ ...request, bytesMax, consistency: "stale", waitMs: 0 });
-    const page = await known.catch(() => null);
+    const bytesMax = MAX_COMMITTED_PAGE_BYTES;
+    const staleRead = ask({ ...request, bytesMax, consistency: "stale", waitMs: 0 });
+    const page = await staleRead.catch(() => null);
     if (page !== null && page.bytes.length > 0)
       return { ...page, commitIndex: Math.max(commitIndex, page.commitIndex) };
   }
@@ -289,21 +307,21 @@ async function askNextPage(
 }
 
 /** Requests the first page. Only a cursor that starts at "oldest" may skip trimmed entries. */
-async function askFirstPage(reading: Reading, cursor: Cursor): Promise<Records> {
+async function fetchFirstPage(context: ReadContext, cursor: ReadCursor): Promise<RecordsResponse> {
   for (;;) {
     try {
-      const page = await reading.ask(requestOf(reading, cursor.next));
+      const page = await context.fetchPage(createReadRequest(context, cursor.next));
       cursor.isFixed = true;
       return page;
     } catch (error) {
       const first = isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
-      if (first === null || cursor.isFixed || first > (reading.to ?? Infinity)) throw error;
+      if (first === null || cursor.isFixed || first > (context.to ?? Infinity)) throw error;
       cursor.next = first;
     }
   }
 }
 
-function requestOf({ stale, waitMs }: Reading, from: LogIndex): ReadRequest {
+function createReadRequest({ stale, waitMs }: ReadContext, from: LogIndex): ReadRequest {
   const consistency = stale === true ? "stale" : "linearizable";
-  return { type: "read", from, bytesMax: PAGE_BYTES_MAX, consistency, waitMs };
+  return { type: "read", from, bytesMax: MAX_PAGE_BYTES, consistency, waitMs };
 }

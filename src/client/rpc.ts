@@ -26,12 +26,18 @@ import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding, isSuperseded } from "./binding.ts";
-import { type AnswerTo, Call, type Refusal, REFUSALS, type Target } from "./call.ts";
+import {
+  type ResponseTo,
+  Call,
+  type Rejection,
+  REJECTION_ACTIONS,
+  type CallTarget,
+} from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { requestError, isMutating, type FailureContext } from "./failures.ts";
 import { isUnresponsive, FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
-import { Finder, type NodeFilter } from "./leader-tracker.ts";
-import type { ClientWire, ClientEnvironment } from "./network.ts";
+import { LeaderTracker, type NodeFilter } from "./leader-tracker.ts";
+import type { ClientNetwork, ClientEnvironment } from "./network.ts";
 import type { ClientOptions } from "./options.ts";
 import { longPollMs, MIN_RETRY_DELAY_MS, RetryPolicy } from "./retry-policy.ts";
 
@@ -55,19 +61,19 @@ interface Copy {
   readonly remote: Remote;
 }
 
-export interface AskOptions {
+export interface RpcOptions {
   /** A copy follows after this, ms, however often there was no answer: for whoever must know soon.
    *  Without it copies become rarer. */
-  readonly everyMs?: number;
+  readonly retryIntervalMs?: number;
   readonly signal?: AbortSignal;
 }
 
-export class Calls {
+export class RpcClient {
   readonly clock: Clock;
-  readonly finder: Finder;
+  readonly tracker: LeaderTracker;
   readonly #binding: ClusterBinding;
   readonly #isOwn: NodeFilter = (node) => this.#binding.isOwn(node);
-  readonly #wire: ClientWire;
+  readonly #wire: ClientNetwork;
   /** The name under which nodes log administrative requests. */
   readonly #userHost: string | null;
   readonly #retryPolicy: RetryPolicy;
@@ -91,7 +97,7 @@ export class Calls {
   #cancelWake: () => void = nothing;
   #closed = false;
 
-  constructor({ clock, entropy }: ClientEnvironment, wire: ClientWire, options: ClientOptions) {
+  constructor({ clock, entropy }: ClientEnvironment, wire: ClientNetwork, options: ClientOptions) {
     const { key, clusterId = null } = options;
     this.clock = clock;
     // Each draw of entropy asks the system, so it gives the seed only.
@@ -99,26 +105,26 @@ export class Calls {
     this.#wire = wire;
     this.#userHost = options.userHost ?? null;
     this.#binding = new ClusterBinding(wire, key.cluster, clusterId);
-    this.finder = new Finder(wire, key, this.#binding, () => this.#routesChanged());
+    this.tracker = new LeaderTracker(wire, key, this.#binding, () => this.#routesChanged());
     this.#keepMet();
   }
 
   /** The answer to one request; rejects with a RaftError. */
-  ask<R extends Request>(
+  request<R extends Request>(
     request: R,
-    target: Target,
+    target: CallTarget,
     deadlineMs: MonotonicMs,
-    { everyMs, signal }: AskOptions = {},
-  ): Promise<AnswerTo<R>> {
+    { retryIntervalMs: everyMs, signal }: RpcOptions = {},
+  ): Promise<ResponseTo<R>> {
     return new Promise((resolve, reject) => {
-      this.check();
+      this.throwIfUnusable();
       signal?.throwIfAborted();
       const call: Question<R> = new Question(request, target, deadlineMs, (answer) => {
         signal?.removeEventListener("abort", abort);
         if (answer !== null) resolve(answer);
-        else reject(requestError(call, this.around(call.startedMs)));
+        else reject(requestError(call, this.failureContext(call.startedMs)));
       });
-      call.everyMs = everyMs ?? null;
+      call.retryIntervalMs = everyMs ?? null;
       const abort = (): void => {
         this.cancel(call);
         reject(signal?.reason instanceof Error ? signal.reason : new Error("aborted"));
@@ -130,7 +136,7 @@ export class Calls {
 
   /** Throws if no request may be sent: the client is closed, two clusters respond to the name, or
    *  the client's cluster has been replaced. */
-  check(): void {
+  throwIfUnusable(): void {
     if (this.#closed)
       throw new RaftError("CLOSED", "this client is closed", {
         advice: "Nothing was changed. It is safe to retry with a new client.",
@@ -140,21 +146,21 @@ export class Calls {
     const conflict = this.#binding.conflict(nowMs);
     if (conflict === null) return;
     // The client's own cluster may come back.
-    this.finder.look(nowMs);
+    this.tracker.discover(nowMs);
     throw conflict;
   }
 
   /** Handles a completed handshake, or a node that is now reached at another address. */
   handleConnected(): void {
     const wasContested = this.#binding.isContested;
-    this.finder.met(this.clock.monotonicMs());
+    this.tracker.handleConnected(this.clock.monotonicMs());
     if (this.#binding.isContested && !wasContested && !this.#closed) this.#pollNodes();
   }
 
   /** By what a failure now is explained. */
-  around(startedMs: MonotonicMs): FailureContext {
+  failureContext(startedMs: MonotonicMs): FailureContext {
     const nowMs = this.clock.monotonicMs();
-    return { finder: this.finder, nowMs, waitedMs: nowMs - startedMs };
+    return { finder: this.tracker, nowMs, waitedMs: nowMs - startedMs };
   }
 
   start(call: Call): void {
@@ -166,8 +172,8 @@ export class Calls {
 
   /** Ends a call without a result. */
   cancel(call: Call): void {
-    call.done = true;
-    for (const copy of call.open) this.#copies.delete(copy);
+    call.isDone = true;
+    for (const copy of call.openAttemptIds) this.#copies.delete(copy);
     this.#calls.delete(call);
     // What no datagram holds was copied for its way, each time.
     if (call.body !== null && call.body.length > MAX_DATAGRAM_BYTES) freeMemory(call.body);
@@ -180,7 +186,7 @@ export class Calls {
     const nowMs = this.clock.monotonicMs();
     for (const call of this.#calls) {
       this.cancel(call);
-      call.ended(null, nowMs);
+      call.handleResult(null, nowMs);
     }
     this.#cancelWake();
   }
@@ -191,22 +197,22 @@ export class Calls {
   }
 
   /** What it waited for has happened: a call that rests after a refusal goes at once. */
-  nudge(call: Call): void {
-    if (call.resting && !call.done) this.#attempt(call);
+  retryNow(call: Call): void {
+    if (call.isBackingOff && !call.isDone) this.#attempt(call);
   }
 
   /** A node was met, another leader is believed, or a session can begin: whoever waits for that
    *  goes on, in order. */
   #routesChanged(): void {
-    const { leader } = this.finder;
+    const { leader } = this.tracker;
     let silent = false;
     for (const call of this.#calls) {
-      const moved = call.target === "leader" && leader !== null && leader.term > call.followedTerm;
+      const moved = call.target === "leader" && leader !== null && leader.term > call.attemptedTerm;
       const isNew = moved || this.#isElsewhere(call);
       // The silence of the one before says nothing about this one.
-      if (isNew) call.unanswered = 0;
-      if (isNew || call.node === null) this.#attempt(call);
-      silent ||= call.unanswered > 1;
+      if (isNew) call.unansweredAttempts = 0;
+      if (isNew || call.nodeId === null) this.#attempt(call);
+      silent ||= call.unansweredAttempts > 1;
     }
     // Whoever was met just now may know who leads instead.
     if (silent) this.#askWhoLeads(this.clock.monotonicMs());
@@ -214,25 +220,25 @@ export class Calls {
 
   /** The node that the last copy went to is another process now, or is reached another way. */
   #isElsewhere(call: Call): boolean {
-    const copy = this.#copies.get(call.lastCopy);
-    const met = copy && this.finder.connection(copy.to.remote.identity.id);
+    const copy = this.#copies.get(call.lastAttemptId);
+    const met = copy && this.tracker.connection(copy.to.remote.identity.id);
     return copy !== undefined && met !== undefined && !wentTo(copy, met);
   }
 
   /** A response, from whichever node. */
-  takeFrame(from: Connection, frame: Frame, nowMs: MonotonicMs): void {
+  handleFrame(from: Connection, frame: Frame, nowMs: MonotonicMs): void {
     if (!isNode(from)) return;
     if (frame.type === "shutdown") return this.#handleBye(from, frame.reason, nowMs);
     if (frame.type !== "response") return;
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
-    this.finder.learn(from, response, nowMs);
+    this.tracker.handleResponse(from, response, nowMs);
     if (this.#probed.delete(from))
-      for (const call of this.#calls) if (isUnsentWrite(call)) this.nudge(call);
+      for (const call of this.#calls) if (isUnsentWrite(call)) this.retryNow(call);
     const copy = this.#copies.get(frame.requestId);
     if (copy === undefined) return;
     const { call } = copy;
-    call.unanswered = 0;
+    call.unansweredAttempts = 0;
     if (response.type === "refused") {
       this.#copies.delete(frame.requestId);
       return this.#refused(copy, frame.requestId, response, nowMs);
@@ -241,7 +247,7 @@ export class Calls {
     this.#retryPolicy.recordResponseTime(call.request, nowMs - copy.sentMs);
     if (call.target === "any") this.#served = copy.to;
     this.cancel(call);
-    call.ended(response.type === "records" ? ownPage(response) : response, nowMs);
+    call.handleResult(response.type === "records" ? ownPage(response) : response, nowMs);
   }
 
   /** A process that was told to stop is gone, and its answer may be lost. */
@@ -251,40 +257,41 @@ export class Calls {
     for (const call of this.#calls) {
       if (call.request.type !== "stop" || call.request.bootId !== bootId) continue;
       this.cancel(call);
-      call.ended({ type: "done", text, configuration: null }, nowMs);
+      call.handleResult({ type: "done", text, configuration: null }, nowMs);
     }
   }
 
-  #refused({ call, to }: Copy, id: number, refusal: Refusal, nowMs: MonotonicMs): void {
-    const { finder } = this;
+  #refused({ call, to }: Copy, id: number, refusal: Rejection, nowMs: MonotonicMs): void {
+    const { tracker: finder } = this;
     const from = to.remote.identity.id;
-    call.refused(id, refusal);
-    call.node = this.#copies.get(call.open[0] ?? 0)?.to.remote.identity.id ?? call.node;
-    const next = REFUSALS[refusal.code];
-    if (next === "elsewhere") finder.deniesLeading(from, nowMs);
+    call.recordRejection(id, refusal);
+    call.nodeId =
+      this.#copies.get(call.openAttemptIds[0] ?? 0)?.to.remote.identity.id ?? call.nodeId;
+    const next = REJECTION_ACTIONS[refusal.code];
+    if (next === "elsewhere") finder.handleNotLeader(from, nowMs);
     // Whose disks, and what would help, the nodes themselves know.
-    if (refusal.code === "disk full") this.askWhy();
-    if (this.#isOwn(to)) finder.heardLeader(refusal.leader, nowMs);
-    if (call.done) return;
-    if (call.isEndedBy(refusal)) {
+    if (refusal.code === "disk full") this.requestStatusReports();
+    if (this.#isOwn(to)) finder.handleLeaderHint(refusal.leader, nowMs);
+    if (call.isDone) return;
+    if (call.isFinalRejection(refusal)) {
       this.cancel(call);
-      call.endedBy = refusal;
-      call.node = from;
-      call.ended(null, nowMs);
+      call.finalRejection = refusal;
+      call.nodeId = from;
+      call.handleResult(null, nowMs);
       return;
     }
     // A refusal of an older copy says nothing about the one that is under way.
-    if (id !== call.lastCopy) return;
+    if (id !== call.lastAttemptId) return;
     const { leader } = finder;
-    if (leader !== null && leader.term > call.followedTerm && leader.id !== from)
+    if (leader !== null && leader.term > call.attemptedTerm && leader.id !== from)
       return this.#attempt(call, nowMs);
-    this.#rest(call, nowMs, call.refusals++);
+    this.#rest(call, nowMs, call.rejections++);
   }
 
   /** Sends a copy if there is a way, else asks for one. */
   #attempt(call: Call, nowMs: MonotonicMs = this.clock.monotonicMs()): void {
-    if (call.done) return;
-    const { finder } = this;
+    if (call.isDone) return;
+    const { tracker: finder } = this;
     // Of two clusters under one name neither is asked, not for what is under way either.
     const conflict = this.#binding.conflict(nowMs);
     if (conflict?.code === "CLUSTER_REPLACED") {
@@ -293,7 +300,7 @@ export class Calls {
       this.#wakeBy(nowMs);
     }
     const route = conflict === null ? this.#route(call, nowMs) : null;
-    if (route !== null) call.body ??= call.encode(finder.sessionStart);
+    if (route !== null) call.body ??= call.encode(finder.sessionStartIndex);
     this.#search(call, call.body === null ? undefined : route?.to, nowMs);
     if (route === null || call.body === null) return this.#rest(call, nowMs);
     // A last copy that cannot be answered in time would only turn "safe to retry" into
@@ -303,8 +310,8 @@ export class Calls {
       this.#retryPolicy.responseTimeoutMs(call.request) ?? LAST_COPY_MS,
     );
     if (
-      call.node !== null &&
-      call.verdict === "safe" &&
+      call.nodeId !== null &&
+      call.outcome === "safe" &&
       call.deadlineMs - nowMs < responseTimeoutMs
     )
       return this.#rest(call, nowMs);
@@ -313,20 +320,20 @@ export class Calls {
     if (isUnsentWrite(call) && this.#detector.isDown(to, nowMs))
       return this.#probe(call, to, nowMs);
     // A moment's silence changes the route, and is no reason to begin a large request anew.
-    const last = call.unanswered > 0 ? this.#copies.get(call.lastCopy)?.to : undefined;
+    const last = call.unansweredAttempts > 0 ? this.#copies.get(call.lastAttemptId)?.to : undefined;
     if (this.#stillTravels(call, last ?? to, nowMs))
       return this.#arm(call, nowMs + this.#resendMs(call, to, nowMs));
     const heldUntilMs = this.#heldUntilMs(call, to);
     if (nowMs < heldUntilMs) return this.#arm(call, heldUntilMs);
     const requestId = this.#nextId++;
-    call.followedTerm = Math.max(call.followedTerm, finder.leader?.term ?? 0);
-    call.sent(requestId, to.remote.identity.id);
-    call.unanswered++;
+    call.attemptedTerm = Math.max(call.attemptedTerm, finder.leader?.term ?? 0);
+    call.recordAttempt(requestId, to.remote.identity.id);
+    call.unansweredAttempts++;
     this.#copies.set(requestId, { call, sentMs: nowMs, to, remote: to.remote });
     if (this.#userHost !== null && isAdminRequest(call.request))
       this.#wire.send(to, callerFrame({ requestId, userHost: this.#userHost, address: null }));
     this.#wire.send(to, { type: "request", requestId, hops, body: call.body });
-    call.travels =
+    call.isUploading =
       call.body.length > MAX_INITIAL_WINDOW_BYTES && this.#wire.isSending(to, requestId);
     const arrivedMs = Math.min(SUSPICION_MS.suspect, longPollMs(call.request));
     this.#arm(call, nowMs + this.#resendMs(call, to, nowMs) + arrivedMs);
@@ -340,7 +347,7 @@ export class Calls {
   }
 
   /** A long poll that has arrived may be held there. */
-  #heldUntilMs({ request, lastCopy }: Call, to: NodeConnection): MonotonicMs {
+  #heldUntilMs({ request, lastAttemptId: lastCopy }: Call, to: NodeConnection): MonotonicMs {
     const holdMs = longPollMs(request);
     const copy = this.#copies.get(lastCopy);
     if (holdMs === 0 || copy === undefined || !wentTo(copy, to)) return -Infinity;
@@ -351,15 +358,16 @@ export class Calls {
   /** Whether to wait instead of sending a copy: the last one waits for its turn, or came in since
    *  this was asked last, and the time for its answer begins then. */
   #stillTravels(call: Call, to: NodeConnection, nowMs: MonotonicMs): boolean {
-    const before = call.travels;
+    const before = call.isUploading;
     const isOpen =
-      this.#copies.get(call.lastCopy)?.to === to && nowMs - to.lastContactMs < SUSPICION_MS.down;
-    call.travels = isOpen && this.#wire.isSending(to, call.lastCopy);
-    return isOpen && (call.travels || before);
+      this.#copies.get(call.lastAttemptId)?.to === to &&
+      nowMs - to.lastContactMs < SUSPICION_MS.down;
+    call.isUploading = isOpen && this.#wire.isSending(to, call.lastAttemptId);
+    return isOpen && (call.isUploading || before);
   }
 
   #resendMs(
-    { request, body, everyMs, startedMs, unanswered }: Call,
+    { request, body, retryIntervalMs: everyMs, startedMs, unansweredAttempts: unanswered }: Call,
     { rttMs }: NodeConnection,
     nowMs: MonotonicMs,
   ): number {
@@ -379,7 +387,7 @@ export class Calls {
     call: Call,
     nowMs: MonotonicMs,
   ): { readonly to: NodeConnection; readonly hops: number } | null {
-    const { finder } = this;
+    const { tracker: finder } = this;
     const { target } = call;
     if (typeof target === "number") {
       const to = finder.connection(target, this.#eligibleFor(call, nowMs));
@@ -388,7 +396,7 @@ export class Calls {
     if (target === "any") {
       const nodes = finder.nodes(this.#eligibleFor(call, nowMs));
       const last = nodes.findIndex((node) => node === this.#served);
-      const turn = Math.max(0, last) + call.refusals + call.unanswered;
+      const turn = Math.max(0, last) + call.rejections + call.unansweredAttempts;
       const to = nodes[turn % Math.max(1, nodes.length)];
       return to === undefined ? null : { to, hops: 0 };
     }
@@ -396,16 +404,17 @@ export class Calls {
     if (leader === null) return null;
     const direct = finder.connection(leader.id, this.#isOwn);
     // One that falls silent under this call gets its copies: to pass them on burdens two nodes.
-    const sinceMs = call.unanswered === 0 ? nowMs : call.startedMs;
+    const sinceMs = call.unansweredAttempts === 0 ? nowMs : call.startedMs;
     const isMissed = direct !== undefined && !this.#detector.isAvailable(direct, sinceMs);
-    const silent = call.unanswered < UNANSWERED_MAX ? isMissed : call.unanswered % 2 === 1;
+    const silent =
+      call.unansweredAttempts < UNANSWERED_MAX ? isMissed : call.unansweredAttempts % 2 === 1;
     if (direct !== undefined && !silent) return { to: direct, hops: 0 };
     if (leader.address !== null) finder.dial(leader.address);
     const others = finder
       .nodes(this.#isOwn)
       .filter((node) => node !== direct && this.#detector.isAvailable(node, nowMs));
     // One that refused or brings nothing does not reach the leader either: the next one may.
-    const turn = call.refusals + ((call.unanswered + 1) >> 1);
+    const turn = call.rejections + ((call.unansweredAttempts + 1) >> 1);
     const other = others[turn % Math.max(1, others.length)];
     if (other === undefined) return direct === undefined ? null : { to: direct, hops: 0 };
     const lost =
@@ -432,17 +441,17 @@ export class Calls {
   #pollNodes(): void {
     this.#cancelKeepMet();
     this.#binding.update(this.clock.monotonicMs());
-    this.#askAll(this.finder.all(), { type: "leader" });
+    this.#askAll(this.tracker.connections(), { type: "leader" });
     this.#keepMet();
   }
 
   /** Since when the node that a call needs is silent, or not met. That outlasts calls: they may be
    *  short, or be served by a node that passes them on. Infinity: it answers. */
   #missedSinceMs({ target, startedMs }: Call, to: Connection | undefined): MonotonicMs {
-    const { leader, leaderSinceMs } = this.finder;
+    const { leader, leaderSinceMs } = this.tracker;
     if (target !== "leader") return to?.unansweredSinceMs ?? startedMs;
     if (leader === null) return Math.max(startedMs, leaderSinceMs);
-    return this.finder.connection(leader.id, this.#isOwn)?.unansweredSinceMs ?? leaderSinceMs;
+    return this.tracker.connection(leader.id, this.#isOwn)?.unansweredSinceMs ?? leaderSinceMs;
   }
 
   /** Who is missed may have been started anew, have another address, or lead no more: the longer
@@ -453,28 +462,30 @@ export class Calls {
     const mayFail = call.deadlineMs - nowMs <= Math.min(2 * ASK_STATUS_MS, ageMs);
     // Its caller may give up at any time.
     const isStuck = to === undefined && ageMs >= ASK_STATUS_MS;
-    if (mayFail || (isStuck && this.finder.heardSince(call.startedMs).length === 0)) this.askWhy();
+    if (mayFail || (isStuck && this.tracker.reportsSince(call.startedMs).length === 0))
+      this.requestStatusReports();
     const missedMs = nowMs - this.#missedSinceMs(call, to);
     if (to !== undefined && missedMs < SUSPICION_MS.suspect) return;
-    const isServed = to !== undefined && !isUnresponsive(to, nowMs) && call.refusals === 0;
+    const isServed = to !== undefined && !isUnresponsive(to, nowMs) && call.rejections === 0;
     if (isServed && nowMs - this.#askedMs < missedMs / 4) return;
-    if (missedMs >= SUSPICION_MS.missing || this.finder.all().length === 0) this.finder.look(nowMs);
+    if (missedMs >= SUSPICION_MS.missing || this.tracker.connections().length === 0)
+      this.tracker.discover(nowMs);
     this.#askWhoLeads(nowMs);
   }
 
   /** One node each time, in turn, of those that answer. The finder learns it. */
   #askWhoLeads(nowMs: MonotonicMs): void {
-    const heard = this.finder.nodes().filter((node) => !isUnresponsive(node, nowMs));
+    const heard = this.tracker.nodes().filter((node) => !isUnresponsive(node, nowMs));
     if (heard.length === 0 || nowMs - this.#askedMs < MIN_RETRY_DELAY_MS) return;
     this.#askedMs = nowMs;
     this.#askAll([heard[this.#questions++ % heard.length]!], { type: "leader" });
   }
 
   /** Asks the network, and all nodes what they know: somebody is about to be told why he waits. */
-  askWhy(): void {
+  requestStatusReports(): void {
     const nowMs = this.clock.monotonicMs();
-    const nodes = this.finder.nodes();
-    this.finder.look(nowMs);
+    const nodes = this.tracker.nodes();
+    this.tracker.discover(nowMs);
     if (nodes.length === 0 || nowMs - this.#askedStatusMs < ASK_STATUS_MS) return;
     this.#askedStatusMs = nowMs;
     this.#askAll(nodes, { type: "status", of: null });
@@ -489,13 +500,13 @@ export class Calls {
   /** Waits after a refusal or for a way. */
   #rest(call: Call, nowMs: MonotonicMs, retries = 1): void {
     const delayMs = this.#retryPolicy.backoffMs(call.request, retries, nowMs - call.startedMs);
-    this.#arm(call, nowMs + Math.min(delayMs, call.everyMs ?? Infinity));
-    call.resting = true;
+    this.#arm(call, nowMs + Math.min(delayMs, call.retryIntervalMs ?? Infinity));
+    call.isBackingOff = true;
   }
 
   #arm(call: Call, attemptMs: MonotonicMs): void {
-    call.resting = false;
-    call.attemptMs = attemptMs;
+    call.isBackingOff = false;
+    call.nextAttemptMs = attemptMs;
     this.#wakeBy(attemptMs);
   }
 
@@ -525,15 +536,15 @@ export class Calls {
     let nextMs = Infinity;
     for (const call of this.#calls) {
       if (call.deadlineMs <= firedMs) this.#late(call, firedMs);
-      if (call.attemptMs <= firedMs && nowMs < call.deadlineMs) this.#attempt(call, nowMs);
-      if (!call.done) nextMs = Math.min(nextMs, call.deadlineMs, call.attemptMs);
+      if (call.nextAttemptMs <= firedMs && nowMs < call.deadlineMs) this.#attempt(call, nowMs);
+      if (!call.isDone) nextMs = Math.min(nextMs, call.deadlineMs, call.nextAttemptMs);
     }
     this.#wakeBy(nextMs);
   }
 
   #late(call: Call, nowMs: MonotonicMs): void {
-    const deadlineMs = call.ended(null, nowMs);
-    if (call.done) return;
+    const deadlineMs = call.handleResult(null, nowMs);
+    if (call.isDone) return;
     if (typeof deadlineMs === "number") this.setDeadline(call, deadlineMs);
     else this.cancel(call);
   }
@@ -541,32 +552,32 @@ export class Calls {
 
 /** One whose answer a promise waits for. */
 class Question<R extends Request> extends Call<R> {
-  readonly #ended: (answer: AnswerTo<R> | null) => void;
+  readonly #ended: (answer: ResponseTo<R> | null) => void;
 
   constructor(
     request: R,
-    target: Target,
+    target: CallTarget,
     deadlineMs: MonotonicMs,
-    ended: (answer: AnswerTo<R> | null) => void,
+    ended: (answer: ResponseTo<R> | null) => void,
   ) {
     super(request, target, deadlineMs);
     this.#ended = ended;
   }
 
-  ended(answer: AnswerTo<R> | null): void {
+  handleResult(answer: ResponseTo<R> | null): void {
     this.#ended(answer);
   }
 }
 
 /** Whoever asked for records looks at them later; a frame's bytes are lent for the call. */
-function ownPage(page: AnswerTo<ReadRequest>): AnswerTo<ReadRequest> {
+function ownPage(page: ResponseTo<ReadRequest>): ResponseTo<ReadRequest> {
   const bytes = acquireBuffer(page.bytes.length);
   bytes.set(page.bytes);
   return { ...page, bytes };
 }
 
 /** Reports whether the call asks the leader for a change, and none of its copies is in flight. */
-function isUnsentWrite({ request, target, open }: Call): boolean {
+function isUnsentWrite({ request, target, openAttemptIds: open }: Call): boolean {
   return target === "leader" && open.length === 0 && ("payloads" in request || isMutating(request));
 }
 

@@ -10,10 +10,10 @@ import { RaftError } from "./errors.ts";
 import type { AppendResult } from "./types.ts";
 
 /** What one merged request holds at most; a larger call goes alone. */
-const MERGED_ENTRIES_MAX = 1_000;
-const MERGED_BYTES_MAX = 256 << 10;
+const MAX_BATCH_ENTRIES = 1_000;
+const MAX_BATCH_BYTES = 256 << 10;
 /** The front of the list that was taken is cut off beyond this. */
-const TAKEN_MAX = 4_096;
+const MAX_CONSUMED_SLOTS = 4_096;
 
 /** The entries of one call. */
 export interface Submission {
@@ -22,9 +22,9 @@ export interface Submission {
   /** Of the payloads' array. */
   readonly bytes: number;
   /** Among the calls of its session, in their order. */
-  readonly place: number;
+  readonly order: number;
   /** Not null: a request of its own, under this name, as its caller wrote it. */
-  readonly name: string | null;
+  readonly requestId: string | null;
   /** Not null: a request of its own, compared with the last entry. */
   readonly ifLast: LogIndex | null;
   /** Not null: only with others under the same lock. */
@@ -34,19 +34,19 @@ export interface Submission {
   deadlineMs: MonotonicMs;
   readonly resolve: (receipt: AppendResult) => void;
   readonly reject: (error: RaftError) => void;
-  settled: boolean;
+  isSettled: boolean;
   /** Called when it is settled: its caller can no longer give up. */
-  forget: (() => void) | null;
+  removeAbortListener: (() => void) | null;
 }
 
 export class SendQueue {
   readonly #clock: Clock;
   readonly #onExpired: (submission: Submission) => void;
-  #list: Submission[] = [];
+  #submissions: Submission[] = [];
   /** Those before it were taken. */
-  #from = 0;
+  #firstPending = 0;
   #cancelTimer: () => void = () => undefined;
-  #timerMs: MonotonicMs = Infinity;
+  #timerDueMs: MonotonicMs = Infinity;
 
   /** `onExpired`: its time was over before it left. */
   constructor(clock: Clock, onExpired: (submission: Submission) => void) {
@@ -55,41 +55,44 @@ export class SendQueue {
   }
 
   get first(): Submission | undefined {
-    return this.#list[this.#from];
+    return this.#submissions[this.#firstPending];
   }
 
   push(submission: Submission): void {
-    this.#list.push(submission);
-    this.#arm(submission.deadlineMs);
+    this.#submissions.push(submission);
+    this.#scheduleExpiry(submission.deadlineMs);
   }
 
   /** The calls of the next request: as many as fit together, or one that goes alone. */
   takeBatch(): Submission[] {
-    const batch = this.#list.slice(this.#from, this.#from + batchLength(this.#list, this.#from));
-    this.#from += batch.length;
-    if (this.#from === this.#list.length) {
-      this.#list.length = 0;
-      this.#from = 0;
-    } else if (this.#from > TAKEN_MAX) this.#replace(this.#waiting());
+    const batch = this.#submissions.slice(
+      this.#firstPending,
+      this.#firstPending + batchLength(this.#submissions, this.#firstPending),
+    );
+    this.#firstPending += batch.length;
+    if (this.#firstPending === this.#submissions.length) {
+      this.#submissions.length = 0;
+      this.#firstPending = 0;
+    } else if (this.#firstPending > MAX_CONSUMED_SLOTS) this.#replace(this.#pending());
     return batch;
   }
 
   /** Each to its place: several requests may come back, in any order. */
-  putBack(submissions: readonly Submission[]): void {
+  requeue(submissions: readonly Submission[]): void {
     if (submissions.length === 0) return;
-    this.#replace([...submissions, ...this.#waiting()].sort((a, b) => a.place - b.place));
-    for (const { deadlineMs } of submissions) this.#arm(deadlineMs);
+    this.#replace([...submissions, ...this.#pending()].sort((a, b) => a.order - b.order));
+    for (const { deadlineMs } of submissions) this.#scheduleExpiry(deadlineMs);
   }
 
   /** Gives back those whose time is over. */
   expire(): void {
     this.#cancelTimer();
-    this.#timerMs = Infinity;
+    this.#timerDueMs = Infinity;
     const nowMs = this.#clock.monotonicMs();
-    const waiting = this.#waiting();
-    this.#replace(waiting.filter(({ deadlineMs }) => deadlineMs > nowMs));
-    for (const submission of waiting) {
-      if (submission.deadlineMs > nowMs) this.#arm(submission.deadlineMs);
+    const pending = this.#pending();
+    this.#replace(pending.filter(({ deadlineMs }) => deadlineMs > nowMs));
+    for (const submission of pending) {
+      if (submission.deadlineMs > nowMs) this.#scheduleExpiry(submission.deadlineMs);
       else this.#onExpired(submission);
     }
   }
@@ -97,73 +100,76 @@ export class SendQueue {
   /** Everybody's time is over. */
   close(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const submission of this.#waiting()) submission.deadlineMs = nowMs;
+    for (const submission of this.#pending()) submission.deadlineMs = nowMs;
     this.expire();
   }
 
-  #waiting(): Submission[] {
-    return this.#list.slice(this.#from);
+  #pending(): Submission[] {
+    return this.#submissions.slice(this.#firstPending);
   }
 
-  #replace(list: Submission[]): void {
-    this.#list = list;
-    this.#from = 0;
+  #replace(submissions: Submission[]): void {
+    this.#submissions = submissions;
+    this.#firstPending = 0;
   }
 
-  #arm(deadlineMs: MonotonicMs): void {
-    if (deadlineMs >= this.#timerMs) return;
+  #scheduleExpiry(deadlineMs: MonotonicMs): void {
+    if (deadlineMs >= this.#timerDueMs) return;
     this.#cancelTimer();
-    this.#timerMs = deadlineMs;
+    this.#timerDueMs = deadlineMs;
     const delayMs = Math.max(0, deadlineMs - this.#clock.monotonicMs());
     this.#cancelTimer = this.#clock.after(delayMs, () => this.expire());
   }
 }
 
-type Mergeable = Pick<Submission, "payloads" | "bytes" | "lock"> & Conditions;
-type Conditions = Partial<Pick<Submission, "name" | "ifLast">>;
+type Mergeable = Pick<Submission, "payloads" | "bytes" | "lock"> & BatchConditions;
+type BatchConditions = Partial<Pick<Submission, "requestId" | "ifLast">>;
 
 /** Returns how many calls from `calls[from]` on fit into one request: at least one. */
-export function batchLength(calls: readonly Mergeable[], from: number): number {
-  const first = calls[from]!;
-  if (isAlone(first)) return 1;
+export function batchLength(submissions: readonly Mergeable[], from: number): number {
+  const first = submissions[from]!;
+  if (needsOwnRequest(first)) return 1;
   let entries = first.payloads.length;
   let { bytes } = first;
   let end = from + 1;
-  for (; end < calls.length; end++) {
-    const next = calls[end]!;
+  for (; end < submissions.length; end++) {
+    const next = submissions[end]!;
     entries += next.payloads.length;
     bytes += next.bytes;
-    const fits = entries <= MERGED_ENTRIES_MAX && bytes <= MERGED_BYTES_MAX;
-    if (!fits || isAlone(next) || !isSameLock(next.lock, first.lock)) break;
+    const fits = entries <= MAX_BATCH_ENTRIES && bytes <= MAX_BATCH_BYTES;
+    if (!fits || needsOwnRequest(next) || !isSameLock(next.lock, first.lock)) break;
   }
   return end - from;
 }
 
 /** A request of its own: under a name, or compared with the last entry. */
-export function isAlone({ name = null, ifLast = null }: Conditions): boolean {
+export function needsOwnRequest({
+  requestId: name = null,
+  ifLast = null,
+}: BatchConditions): boolean {
   return name !== null || ifLast !== null;
 }
 
-function isSameLock(one: HeldLock | null, other: HeldLock | null): boolean {
-  return one === other || (one?.name === other?.name && one?.token === other?.token);
+function isSameLock(a: HeldLock | null, b: HeldLock | null): boolean {
+  return a === b || (a?.name === b?.name && a?.token === b?.token);
 }
 
 /** Bytes of the payloads' array; throws for what no record can hold. */
-export function checkEntries(payloads: readonly Uint8Array[]): number {
-  let largest = 0;
+export function validateEntries(payloads: readonly Uint8Array[]): number {
+  let largestBytes = 0;
   let bytes = 5;
   for (const { length } of payloads) {
-    if (length > largest) largest = length;
+    if (length > largestBytes) largestBytes = length;
     bytes += payloadBytes(length);
   }
   if (payloads.length === 0)
     throw new RaftError("INVALID_ARGUMENT", "nothing was appended: the list of entries is empty", {
       advice: "Retry with at least one entry.",
     });
-  if (largest > MAX_ENTRY_BYTES)
+  if (largestBytes > MAX_ENTRY_BYTES)
     throw new RaftError(
       "INVALID_ARGUMENT",
-      `nothing was appended: an entry has ${largest} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`,
+      `nothing was appended: an entry has ${largestBytes} bytes, but the limit is ${MAX_ENTRY_BYTES} bytes`,
       { advice: "Retrying will not help. Split the entry into smaller entries." },
     );
   if (payloads.length > MAX_ENTRIES_PER_RECORD || bytes > MAX_PAYLOADS_BYTES) {

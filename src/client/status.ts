@@ -18,7 +18,7 @@ import type { ClusterKey } from "../transport/key.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /** A node's report and what this client measured of it. */
-export interface Heard {
+export interface ReceivedReport {
   readonly report: NodeReport;
   readonly rttMs: number | null;
   /** Between its heartbeats, when it leads; null: it was asked through another node. */
@@ -26,49 +26,51 @@ export interface Heard {
 }
 
 /** Whoever another node heard so lately is there; so many of the default are 400 ms. */
-const ALIVE_HEARTBEATS = 8;
+const ALIVE_HEARTBEAT_COUNT = 8;
 /** Heard within this time: there, if only as others see it. */
-const CONTACT_MS = 2_000;
+const MEMBER_CONTACT_TIMEOUT_MS = 2_000;
 /** Whoever waits, for the founding or outside, says little: a keep-alive, and some patience. */
-const STRANGER_MS = 10_000;
+const NON_MEMBER_CONTACT_TIMEOUT_MS = 10_000;
 
 /** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
-const STALLED_MS = 3_000;
+const STALL_THRESHOLD_MS = 3_000;
 /** Members send each other a message every second, but rarely before they become members. */
-const BROKEN_LINK_MS = 10_000;
-const SUPERSEDED = "it has discovered a recovered or restored cluster that replaces this one";
+const BROKEN_LINK_THRESHOLD_MS = 10_000;
+const SUPERSEDED_REASON =
+  "it has discovered a recovered or restored cluster that replaces this one";
 
 /** Merges what was heard. */
-export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterStatus {
-  const reports = heard.map(({ report }) => report).toSorted((a, b) => a.id - b.id);
+export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey): ClusterStatus {
+  const reports = received.map(({ report }) => report).toSorted((a, b) => a.id - b.id);
   const leader = leaderOf(reports);
   const configuration = newestConfiguration(reports);
   const members = configuration?.members ?? [];
-  const said = configuration === null ? foundersSaid(foundersHere(reports)) : [];
-  const founders = said[0]?.founders ?? [];
-  const known = new Set([...members.map(({ id }) => id), ...founders]);
+  const proposals = configuration === null ? foundersSaid(bootstrapReports(reports)) : [];
+  const initialVoters = proposals[0]?.founders ?? [];
+  const known = new Set([...members.map(({ id }) => id), ...initialVoters]);
   // Also a node under a member's id with other data: wiped, or another seat.
   const isMember = ({ id, incarnation }: NodeReport): boolean =>
     members.some((one) => one.id === id && one.incarnation === incarnation);
-  const strangers = heard.filter(
-    ({ report }) => !founders.includes(report.id) && !isMember(report),
+  const nonMembers = received.filter(
+    ({ report }) => !initialVoters.includes(report.id) && !isMember(report),
   );
-  const context: Context = { heard, leader, reports, aliveMs: aliveMs(heard) };
+  const context: MergeContext = { heard: received, leader, reports, aliveMs: aliveMs(received) };
   // Strangers stand below the members; before founding nobody is one.
-  const isStranger = ({ member }: NodeStatus): boolean => member === "none" && members.length > 0;
+  const isNonMember = ({ member }: NodeStatus): boolean => member === "none" && members.length > 0;
   const rows = [
     ...members.map((member) => memberRow(member, context)),
-    ...founders.map((id) => founderRow(id, context)),
-    ...strangers.map((one) => reachableRow(one, "none", context)),
-    ...unheardStrangers(known, heard, leader).map(strangerRow),
-  ].sort((a, b) => Number(isStranger(a)) - Number(isStranger(b)) || a.id - b.id);
+    ...initialVoters.map((id) => initialMemberRow(id, context)),
+    ...nonMembers.map((one) => reachableRow(one, "none", context)),
+    ...indirectNonMembers(known, received, leader).map(nonMemberRow),
+  ].sort((a, b) => Number(isNonMember(a)) - Number(isNonMember(b)) || a.id - b.id);
   const voting = rows.filter(({ member }) => member === "voter");
   const reachable = voting.filter(mayVote);
   const dependable = countConnected(voting.filter(isDependable), reports);
-  const renewed = voting.filter(
-    ({ id, role }) => role === "unreachable" && strangers.some(({ report }) => report.id === id),
+  const withOtherData = voting.filter(
+    ({ id, role }) => role === "unreachable" && nonMembers.some(({ report }) => report.id === id),
   );
-  const isLost = leader === null && voting.length - renewed.length < majorityOf(voting.length);
+  const isQuorumLost =
+    leader === null && voting.length - withOtherData.length < majorityOf(voting.length);
   const isJoining = members.some(({ role }) => role === "joining");
   const canLose = leader === null ? 0 : Math.max(0, dependable - majorityOf(voting.length));
   return {
@@ -82,15 +84,15 @@ export function mergeStatus(heard: readonly Heard[], key: ClusterKey): ClusterSt
       leader !== null &&
       dependable === voting.length &&
       !isJoining &&
-      votersMeant(voting.length, reports) === voting.length,
+      intendedVoterCount(voting.length, reports) === voting.length,
     voters: voting.length,
     reachableVoters: reachable.length,
     failureTolerance: canLose,
-    waitingFor: founders.filter((id) =>
+    waitingFor: initialVoters.filter((id) =>
       rows.some((row) => row.id === id && row.role === "unheard"),
     ),
-    disagreement: said.length > 1 ? said : null,
-    votersWithoutData: isLost ? renewed.map(({ id }) => id) : [],
+    disagreement: proposals.length > 1 ? proposals : null,
+    votersWithoutData: isQuorumLost ? withOtherData.map(({ id }) => id) : [],
     nodes: rows,
     reports,
   };
@@ -113,8 +115,8 @@ function brokenLinks(
 ): readonly (readonly [NodeId, NodeId])[] {
   const silentMs = (from: NodeStatus, to: NodeStatus): number => {
     const own = reports.find(({ id, state }) => id === to.id && state === "member");
-    const seen = own?.peers.find(({ id, member }) => id === from.id && member);
-    const lastContactMs = seen === undefined ? 0 : (seen.lastContactMs ?? Infinity);
+    const peerReport = own?.peers.find(({ id, member }) => id === from.id && member);
+    const lastContactMs = peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
     return Math.min(lastContactMs, from.uptimeMs ?? 0, to.uptimeMs ?? 0);
   };
   // The leader's links are covered by `cutOff`.
@@ -122,7 +124,9 @@ function brokenLinks(
   return followers.flatMap((one, at) =>
     followers
       .slice(at + 1)
-      .filter((other) => Math.max(silentMs(one, other), silentMs(other, one)) >= BROKEN_LINK_MS)
+      .filter(
+        (other) => Math.max(silentMs(one, other), silentMs(other, one)) >= BROKEN_LINK_THRESHOLD_MS,
+      )
       .map((other) => [one.id, other.id] as const),
   );
 }
@@ -145,17 +149,21 @@ export function canStore({ diskFull, stalledMs }: NodeStatus): boolean {
 
 /** So many voters there are to be: those that there are; or, while none of them may fail, those of
  *  the cluster on whose log this one was founded, if that could lose one. */
-export function votersMeant(voters: number, reports: readonly NodeReport[]): number {
-  const before = Math.max(0, ...reports.map(({ parentVoters }) => parentVoters));
-  return majorityOf(voters) === voters && majorityOf(before) < before ? before : voters;
+export function intendedVoterCount(voters: number, reports: readonly NodeReport[]): number {
+  const predecessorVoters = Math.max(0, ...reports.map(({ parentVoters }) => parentVoters));
+  return majorityOf(voters) === voters && majorityOf(predecessorVoters) < predecessorVoters
+    ? predecessorVoters
+    : voters;
 }
 
-function aliveMs(heard: readonly Heard[]): number {
-  return ALIVE_HEARTBEATS * Math.max(0, ...heard.map(({ heartbeatMs }) => heartbeatMs ?? 0));
+function aliveMs(received: readonly ReceivedReport[]): number {
+  return (
+    ALIVE_HEARTBEAT_COUNT * Math.max(0, ...received.map(({ heartbeatMs }) => heartbeatMs ?? 0))
+  );
 }
 
-interface Context {
-  readonly heard: readonly Heard[];
+interface MergeContext {
+  readonly heard: readonly ReceivedReport[];
   readonly reports: readonly NodeReport[];
   readonly leader: NodeReport | null;
   /** Whoever was heard so lately is there. */
@@ -175,11 +183,11 @@ function leaderOf(reports: readonly NodeReport[]): NodeReport | null {
  *  known. */
 function newestConfiguration(reports: readonly NodeReport[]): NodeReport["configuration"] {
   const leader = leaderOf(reports);
-  const founded = reports.filter(
+  const isBootstrapped = reports.filter(
     ({ state, clusterId }) =>
       state === "member" && (leader === null || clusterId === leader.clusterId),
   );
-  const known = founded
+  const known = isBootstrapped
     .flatMap(({ configuration, commitIndex }) =>
       configuration ? { configuration, commitIndex } : [],
     )
@@ -188,26 +196,27 @@ function newestConfiguration(reports: readonly NodeReport[]): NodeReport["config
   return (committed ?? known[0])?.configuration ?? null;
 }
 
-function memberRow({ id, incarnation, role }: Member, context: Context): NodeStatus {
-  const isOwn = ({ report }: Heard) => report.id === id && report.incarnation === incarnation;
+function memberRow({ id, incarnation, role }: Member, context: MergeContext): NodeStatus {
+  const isOwn = ({ report }: ReceivedReport) =>
+    report.id === id && report.incarnation === incarnation;
   const own = context.heard.find(isOwn);
   return own === undefined ? unreachableRow(id, role, context) : reachableRow(own, role, context);
 }
 
 function reachableRow(
-  { report, rttMs }: Heard,
+  { report, rttMs }: ReceivedReport,
   member: NodeStatus["member"],
-  { leader, reports, aliveMs: withinMs }: Context,
+  { leader, reports, aliveMs: timeoutMs }: MergeContext,
 ): NodeStatus {
-  const seen = leader?.peers.find(
+  const peerReport = leader?.peers.find(
     ({ id, incarnation }) => id === report.id && incarnation === report.incarnation,
   );
-  const leads = leader?.id === report.id;
-  const founded = report.state === "member";
-  const isRemoved = member === "none" && founded && report.role !== "leader";
+  const isLeader = leader?.id === report.id;
+  const isBootstrapped = report.state === "member";
+  const isRemoved = member === "none" && isBootstrapped && report.role !== "leader";
   const role = isRemoved ? "outside" : report.state === "member" ? report.role : report.state;
-  const isMember = member !== "none" && founded;
-  const cutOff = isMember && leader !== null && isCutOff(report, leader, withinMs);
+  const isMember = member !== "none" && isBootstrapped;
+  const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
   const { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir } = report;
   const own = {
@@ -223,18 +232,18 @@ function reachableRow(
   return {
     ...emptyRow(report.id, member, role),
     ...own,
-    ...(founded && { term, lastIndex, commitIndex, firstIndex }),
-    lag: leads || leader === null || !isMember ? null : lagOf(leader, commitIndex),
-    lastContactMs: leads ? null : (seen?.lastContactMs ?? null),
-    lastContactWallMs: seen?.lastHeardWallMs ?? null,
+    ...(isBootstrapped && { term, lastIndex, commitIndex, firstIndex }),
+    lag: isLeader || leader === null || !isMember ? null : lagOf(leader, commitIndex),
+    lastContactMs: isLeader ? null : (peerReport?.lastContactMs ?? null),
+    lastContactWallMs: peerReport?.lastHeardWallMs ?? null,
     reachable: true,
-    cutOff: cutOff ? hearersOf(report.id, reports) : null,
-    rttMs: leads ? null : (seen?.rttMs ?? rttMs),
+    cutOff: cutOff ? nodesInContactWith(report.id, reports) : null,
+    rttMs: isLeader ? null : (peerReport?.rttMs ?? rttMs),
     fsyncMs: report.syncMs,
     longestPauseMs: report.longestPauseMs,
     host: hostOf(report.userHost),
     diskFull: !report.acceptsEntries,
-    ...(isMember && healthOf(report, leader, withinMs)),
+    ...(isMember && healthOf(report, leader, timeoutMs)),
   };
 }
 
@@ -242,16 +251,17 @@ function reachableRow(
 function healthOf(
   { id, health, mute, uptimeMs }: NodeReport,
   leader: NodeReport | null,
-  withinMs: number,
+  timeoutMs: number,
 ): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
-  const seenMs = leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
+  const leaderStalledMs =
+    leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
   // The leader also counts the time before the member was restarted.
-  const stalledMs = Math.max(Math.min(seenMs, uptimeMs), health?.writePendingMs ?? 0);
+  const stalledMs = Math.max(Math.min(leaderStalledMs, uptimeMs), health?.writePendingMs ?? 0);
   return {
-    stalledMs: stalledMs < Math.max(STALLED_MS, withinMs) ? null : Math.round(stalledMs),
+    stalledMs: stalledMs < Math.max(STALL_THRESHOLD_MS, timeoutMs) ? null : Math.round(stalledMs),
     corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
     votingDisabledReason:
-      mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED : null),
+      mute ?? (leader !== null && health?.superseded === true ? SUPERSEDED_REASON : null),
   };
 }
 
@@ -263,20 +273,23 @@ export function lagOf({ parent, firstIndex, commitIndex }: NodeReport, index: Lo
 }
 
 /** True when one of the two has not heard the other lately, though that one leads long enough. */
-function isCutOff(member: NodeReport, leader: NodeReport, withinMs: number): boolean {
+function isCutOff(member: NodeReport, leader: NodeReport, timeoutMs: number): boolean {
   const silentMs = ({ peers }: NodeReport, id: NodeId): number => {
-    const seen = peers.find((peer) => peer.id === id && peer.member);
-    return seen === undefined ? 0 : (seen.lastContactMs ?? Infinity);
+    const peerReport = peers.find((peer) => peer.id === id && peer.member);
+    return peerReport === undefined ? 0 : (peerReport.lastContactMs ?? Infinity);
   };
-  const lastsMs = Math.max(silentMs(leader, member.id), silentMs(member, leader.id));
-  return Math.min(leader.leaderSinceMs ?? 0, lastsMs) >= Math.max(CONTACT_MS, withinMs);
+  const noContactMs = Math.max(silentMs(leader, member.id), silentMs(member, leader.id));
+  return (
+    Math.min(leader.leaderSinceMs ?? 0, noContactMs) >=
+    Math.max(MEMBER_CONTACT_TIMEOUT_MS, timeoutMs)
+  );
 }
 
 /** Who has heard that member lately. */
-function hearersOf(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
-  const hears = (peer: PeerReport): boolean =>
-    peer.id === id && peer.member && (peer.lastContactMs ?? Infinity) < CONTACT_MS;
-  return reports.filter(({ peers }) => peers.some(hears)).map((report) => report.id);
+function nodesInContactWith(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
+  const isInContact = (peer: PeerReport): boolean =>
+    peer.id === id && peer.member && (peer.lastContactMs ?? Infinity) < MEMBER_CONTACT_TIMEOUT_MS;
+  return reports.filter(({ peers }) => peers.some(isInContact)).map((report) => report.id);
 }
 
 /** What it held as the leader knows it. When it was there last, and whether it said goodbye, as
@@ -285,66 +298,67 @@ function hearersOf(id: NodeId, reports: readonly NodeReport[]): NodeId[] {
 function unreachableRow(
   id: NodeId,
   member: NodeStatus["member"],
-  { reports, leader, aliveMs: withinMs }: Context,
+  { reports, leader, aliveMs: timeoutMs }: MergeContext,
 ): NodeStatus {
-  const latest = lastSeen(id, reports);
-  const seen = lastSeen(id, leader === null ? reports : [leader]) ?? latest;
+  const latest = latestPeerReport(id, reports);
+  const peerReport = latestPeerReport(id, leader === null ? reports : [leader]) ?? latest;
   // 0: this leader has never heard from it.
-  const lastIndex = seen?.matchIndex || null;
+  const lastIndex = peerReport?.matchIndex || null;
   const stopped = latest?.stopped ?? false;
   return {
     ...emptyRow(id, member, "unreachable"),
-    term: seen?.term ?? null,
+    term: peerReport?.term ?? null,
     lastIndex,
     commitIndex: lastIndex,
     lag: leader === null || lastIndex === null ? null : lagOf(leader, lastIndex),
     lastContactMs: latest?.lastContactMs ?? null,
     lastContactWallMs: latest?.lastHeardWallMs ?? null,
-    reachable: !stopped && (seen?.lastContactMs ?? Infinity) < withinMs,
+    reachable: !stopped && (peerReport?.lastContactMs ?? Infinity) < timeoutMs,
     stopped,
-    successor: seen?.successor ?? latest?.successor,
-    dataDir: seen?.dataDir ?? latest?.dataDir ?? null,
-    address: seen?.address ?? latest?.address ?? null,
-    host: hostOf(seen?.userHost ?? latest?.userHost ?? null),
+    successor: peerReport?.successor ?? latest?.successor,
+    dataDir: peerReport?.dataDir ?? latest?.dataDir ?? null,
+    address: peerReport?.address ?? latest?.address ?? null,
+    host: hostOf(peerReport?.userHost ?? latest?.userHost ?? null),
   };
 }
 
-function founderRow(id: NodeId, context: Context): NodeStatus {
+function initialMemberRow(id: NodeId, context: MergeContext): NodeStatus {
   const own = context.heard.find(({ report }) => report.id === id);
-  const seen = lastSeen(id, context.reports);
+  const peerReport = latestPeerReport(id, context.reports);
   if (own !== undefined)
     return {
       ...reachableRow(own, "none", context),
-      lastContactMs: seen?.lastContactMs ?? null,
-      rttMs: seen?.rttMs ?? null,
+      lastContactMs: peerReport?.lastContactMs ?? null,
+      rttMs: peerReport?.rttMs ?? null,
     };
-  if (seen === null || seen.lastContactMs === null) return emptyRow(id, "none", "unheard");
-  const there = seen.lastContactMs < CONTACT_MS;
+  if (peerReport === null || peerReport.lastContactMs === null)
+    return emptyRow(id, "none", "unheard");
+  const there = peerReport.lastContactMs < MEMBER_CONTACT_TIMEOUT_MS;
   const role = there ? "waiting" : "unreachable";
   return { ...unreachableRow(id, "none", context), reachable: there, role };
 }
 
 /** Strangers that only the leader hears, and heard lately; also one under a member's id. */
-function unheardStrangers(
+function indirectNonMembers(
   known: ReadonlySet<NodeId>,
-  heard: readonly Heard[],
+  received: readonly ReceivedReport[],
   leader: NodeReport | null,
 ): readonly PeerReport[] {
   return (leader?.peers ?? []).filter((peer) => {
     const { id, incarnation, lastContactMs } = peer;
     if (peer.member || peer.stopped || lastContactMs === null) return false;
-    const isHeard = heard.some(
+    const hasReported = received.some(
       ({ report }) =>
         report.id === id && (report.incarnation === incarnation || !known.has(report.id)),
     );
     // Whoever fell silent before the member began is its own former self, which was replaced.
-    const member = heard.find(({ report }) => report.id === id)?.report;
-    const withinMs = known.has(id) ? STRANGER_MS : CONTACT_MS;
-    return !isHeard && lastContactMs < Math.min(withinMs, member?.uptimeMs ?? Infinity);
+    const member = received.find(({ report }) => report.id === id)?.report;
+    const timeoutMs = known.has(id) ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS;
+    return !hasReported && lastContactMs < Math.min(timeoutMs, member?.uptimeMs ?? Infinity);
   });
 }
 
-function strangerRow(peer: PeerReport): NodeStatus {
+function nonMemberRow(peer: PeerReport): NodeStatus {
   return {
     ...emptyRow(peer.id, "none", "outside"),
     reachable: true,
@@ -357,12 +371,12 @@ function strangerRow(peer: PeerReport): NodeStatus {
 }
 
 /** The report of the member or founder by whoever had contact last. */
-function lastSeen(id: NodeId, reports: readonly NodeReport[]): PeerReport | null {
+function latestPeerReport(id: NodeId, reports: readonly NodeReport[]): PeerReport | null {
   const contactMs = (peer: PeerReport): MonotonicMs => peer.lastContactMs ?? Infinity;
   const all = reports.flatMap(({ peers }) => peers.filter((peer) => peer.id === id));
   const members = all.filter(({ member }) => member);
-  const seen = members.length > 0 ? members : all;
-  return seen.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
+  const peerReport = members.length > 0 ? members : all;
+  return peerReport.toSorted((a, b) => (contactMs(a) < contactMs(b) ? -1 : 1))[0] ?? null;
 }
 
 export function emptyRow(
@@ -407,12 +421,12 @@ function hostOf(userHost: string | null): string | null {
 }
 
 /** Whether everybody that is believed to run has answered: nothing more is worth waiting for. */
-export function isComplete(heard: readonly Heard[]): boolean {
-  const reports = heard.map(({ report }) => report);
+export function isComplete(received: readonly ReceivedReport[]): boolean {
+  const reports = received.map(({ report }) => report);
   const configuration = newestConfiguration(reports);
   const expected =
     configuration === null
-      ? (foundersSaid(foundersHere(reports))[0]?.founders ?? [])
+      ? (foundersSaid(bootstrapReports(reports))[0]?.founders ?? [])
       : configuration.members.map(({ id }) => id);
   const leader = leaderOf(reports);
   if (
@@ -421,26 +435,28 @@ export function isComplete(heard: readonly Heard[]): boolean {
   )
     return false;
   const known = new Set(expected);
-  if (unheardStrangers(known, heard, leader).some(({ id }) => known.has(id))) return false;
+  if (indirectNonMembers(known, received, leader).some(({ id }) => known.has(id))) return false;
   return expected.every((id) => {
     if (reports.some((report) => report.id === id)) return true;
     // Whoever hears it can be asked for what it says, if it does not answer here.
-    const seen = lastSeen(id, reports);
-    if (seen === null || seen.lastContactMs === null || seen.stopped) return true;
-    const saysLittle = configuration === null || isNew(seen, configuration);
-    return seen.lastContactMs >= (saysLittle ? STRANGER_MS : aliveMs(heard));
+    const peerReport = latestPeerReport(id, reports);
+    if (peerReport === null || peerReport.lastContactMs === null || peerReport.stopped) return true;
+    const sendsRarely = configuration === null || isNewlyAdded(peerReport, configuration);
+    return (
+      peerReport.lastContactMs >= (sendsRarely ? NON_MEMBER_CONTACT_TIMEOUT_MS : aliveMs(received))
+    );
   });
 }
 
 /** It was let in and has acknowledged nothing: the leader knows it from when it waited outside,
  *  where it said little. */
-function isNew(seen: PeerReport, configuration: NodeReport["configuration"]): boolean {
-  const member = configuration?.members.find(({ id }) => id === seen.id);
-  return member !== undefined && member.role !== "voter" && (seen.matchIndex ?? 0) === 0;
+function isNewlyAdded(peerReport: PeerReport, configuration: NodeReport["configuration"]): boolean {
+  const member = configuration?.members.find(({ id }) => id === peerReport.id);
+  return member !== undefined && member.role !== "voter" && (peerReport.matchIndex ?? 0) === 0;
 }
 
 /** While none of the founders is here, whoever waits outside knows for whom. */
-function foundersHere(reports: readonly NodeReport[]): readonly NodeReport[] {
+function bootstrapReports(reports: readonly NodeReport[]): readonly NodeReport[] {
   const waiting = reports.filter(({ state }) => state === "waiting");
   return waiting.length > 0 ? waiting : reports;
 }
@@ -450,32 +466,39 @@ function foundersHere(reports: readonly NodeReport[]): readonly NodeReport[] {
 // status`. Pure.
 
 /** `suspended`: nodes that are suspended on this machine, each with how it is woken. */
-export function statusFacts(
+export function diagnoseCluster(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): readonly Fact[] {
-  const { bootstrapped: founded, nodes: rows, disagreement, waitingFor } = status;
-  if (!founded) {
+  const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
+  if (!isBootstrapped) {
     const outside = rows.filter(({ role }) => role === "outside").map(({ id }) => id);
-    const founders = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
+    const initialVoters = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
     // Whoever is no founder waits longer.
     if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
     return [
       ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
-      ...outside.map((id): Fact => ({ type: "not a founder", id, founders })),
-      ...troubles(status),
+      ...outside.map((id): Fact => ({ type: "not a founder", id, founders: initialVoters })),
+      ...nodeWarnings(status),
     ];
   }
-  const facts = [...dataGone(status), ...rows.flatMap((row) => rowFacts(row, status, suspended))];
+  const diagnostics = [
+    ...diagnoseDataLoss(status),
+    ...rows.flatMap((row) => diagnoseNode(row, status, suspended)),
+  ];
   const successor = awaitedSuccessor(status);
   if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))
-    facts.unshift({ type: "successor missing", successor });
-  facts.push(...rows.flatMap((row) => storageFacts(row, status)), ...diskFacts(status));
+    diagnostics.unshift({ type: "successor missing", successor });
+  diagnostics.push(
+    ...rows.flatMap((row) => diagnoseStorage(row, status)),
+    ...diagnoseDisks(status),
+  );
   for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
-    facts.push({ type: "broken link", ids });
-  const meant = votersMeant(status.voters, status.reports);
-  if (meant > status.voters) facts.push({ type: "fewer voters", voters: status.voters, meant });
-  return [...facts, ...troubles(status)];
+    diagnostics.push({ type: "broken link", ids });
+  const intended = intendedVoterCount(status.voters, status.reports);
+  if (intended > status.voters)
+    diagnostics.push({ type: "fewer voters", voters: status.voters, meant: intended });
+  return [...diagnostics, ...nodeWarnings(status)];
 }
 
 /** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */
@@ -485,14 +508,16 @@ export function awaitedSuccessor({ leader, reports }: ClusterStatus): ClusterId 
 }
 
 /** There is a leader, but without those whose disks are full it has no majority. */
-export function lacksRoom({ leader, nodes: rows, voters }: ClusterStatus): boolean {
+export function lacksDiskQuorum({ leader, nodes: rows, voters }: ClusterStatus): boolean {
   const there = rows.filter((row) => row.member === "voter" && row.reachable);
-  const withRoom = there.filter(({ diskFull }) => !diskFull).length;
-  return leader !== null && there.length >= majorityOf(voters) && withRoom < majorityOf(voters);
+  const withFreeSpace = there.filter(({ diskFull }) => !diskFull).length;
+  return (
+    leader !== null && there.length >= majorityOf(voters) && withFreeSpace < majorityOf(voters)
+  );
 }
 
 /** Explains why a member is stalled or corrupt, unless another fact already does. */
-function storageFacts(
+function diagnoseStorage(
   row: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): readonly Fact[] {
@@ -500,28 +525,28 @@ function storageFacts(
   const healthOfNode = (node: NodeId | null): NodeReport["health"] =>
     reports.find((report) => report.id === node && report.state === "member")?.health;
   const own = healthOfNode(id);
-  const peer = nameOf(row);
+  const peer = peerNameOfRow(row);
   // Deleting entries is the last resort, so it is not suggested while another copy may exist.
   const mayHaveCopy = rows.some(
     (other) =>
       other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
   );
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
-  const facts: Fact[] = [];
+  const diagnostics: Fact[] = [];
   if (row.corrupt && own?.corrupt === true)
-    facts.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
+    diagnostics.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
   if (row.corrupt && own?.corruptHeader === true) {
     const isReplaceable = leader !== null && rows.filter(isDependable).length >= majorityOf(voters);
-    facts.push({ type: "corrupt header", peer, isReplaceable });
+    diagnostics.push({ type: "corrupt header", peer, isReplaceable });
   }
-  if (stalledMs === null || diskFull) return facts;
-  if ((own?.writePendingMs ?? 0) >= STALLED_MS)
-    return [...facts, { type: "stalled", peer, stalledMs, cause: "disk" }];
-  if (cutOff !== null || mute !== null) return facts;
+  if (stalledMs === null || diskFull) return diagnostics;
+  if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
+    return [...diagnostics, { type: "stalled", peer, stalledMs, cause: "disk" }];
+  if (cutOff !== null || mute !== null) return diagnostics;
   const cause = rows.some((other) => other.id === leader && other.corrupt)
     ? "leader's log"
     : "unknown";
-  return [...facts, { type: "stalled", peer, stalledMs, cause }];
+  return [...diagnostics, { type: "stalled", peer, stalledMs, cause }];
 }
 
 /** Returns how a member gets its vote back. Without a leader there is no advice, because neither
@@ -532,39 +557,41 @@ function voteRemedy(
   { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
   const health = reports.find((report) => report.id === id && report.mute !== null)?.health;
-  if (leader === null || mute === SUPERSEDED || health === undefined) return {};
+  if (leader === null || mute === SUPERSEDED_REASON || health === undefined) return {};
   if (rows.filter(mayVote).length < majorityOf(voters)) return {};
   return { remedy: health.diverged ? "replace" : "new term" };
 }
 
 /** Members without room on their disks; or, while all have some, the one that is full first. */
-export function diskFacts({ nodes: rows }: ClusterStatus): readonly Fact[] {
+export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
   const members = rows.filter(({ member }) => member !== "none");
-  const uses = members.flatMap((row) => {
-    return row.disk === null ? [] : { ...row.disk, peer: nameOf(row), isFull: row.diskFull };
+  const usages = members.flatMap((row) => {
+    return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
   });
-  const full = fullDisks(uses.filter(({ isFull }) => isFull));
-  return full.length > 0 ? full : fillingDisk(uses);
+  const full = fullDisks(usages.filter(({ isFull }) => isFull));
+  return full.length > 0 ? full : fillingDisk(usages);
 }
 
 /** What several nodes say alike is told once. */
-function troubles({ reports }: ClusterStatus): readonly Fact[] {
-  const said = new Map(reports.flatMap(({ id, troubles: all }) => all.map((text) => [text, id])));
-  return [...said].map(([text, id]) => ({ type: "trouble", id, text }));
+function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
+  const proposals = new Map(
+    reports.flatMap(({ id, troubles: all }) => all.map((text) => [text, id])),
+  );
+  return [...proposals].map(([text, id]) => ({ type: "trouble", id, text }));
 }
 
-export function nameOf({ id, host, address, dataDir }: NodeStatus): PeerName {
+export function peerNameOfRow({ id, host, address, dataDir }: NodeStatus): PeerName {
   return { id, userHost: host, address, dataDir };
 }
 
-function rowFacts(
+function diagnoseNode(
   row: NodeStatus,
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string>,
 ): readonly Fact[] {
   const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
   const { id, member, role, votingDisabledReason: mute, lostData, cutOff } = row;
-  const peer = nameOf(row);
+  const peer = peerNameOfRow(row);
   if (member !== "none" && role === "unreachable") {
     // Whoever waits under its id says what to do.
     if (rows.some((other) => other.id === id && other.member === "none")) return [];
@@ -577,7 +604,8 @@ function rowFacts(
     return [{ type: "silent", peer, ...silence, suspended: suspended.get(id) ?? null, left: null }];
   }
   if (lost.includes(id)) return [];
-  if (member === "none") return isForeign(row, leader, reports) ? [] : [strangerFact(row, rows)];
+  if (member === "none")
+    return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, rows)];
   if (mute !== null) {
     const remedy = voteRemedy(row, status);
     return [{ type: "does not vote", peer, reason: mute, lostData, ...remedy }];
@@ -585,28 +613,32 @@ function rowFacts(
   if (leader === null) return [];
   if (cutOff !== null)
     return [{ type: "cut off", id, leader, heardBy: cutOff.filter((other) => other !== leader) }];
-  const leading = reports.find((report) => report.id === leader);
-  const fact = member !== "joining" || leading === undefined ? null : joiningFact(id, leading);
-  return fact === null ? [] : [fact];
+  const leaderReport = reports.find((report) => report.id === leader);
+  const diagnostic =
+    member !== "joining" || leaderReport === undefined ? null : diagnoseJoining(id, leaderReport);
+  return diagnostic === null ? [] : [diagnostic];
 }
 
 /** How far that member is, as its leader knows; null: it is not joining. */
-export function joiningFact(
+export function diagnoseJoining(
   id: NodeId,
   { id: leader, configuration, peers, firstIndex, commitIndex, parent }: NodeReport,
 ): JoiningFact | null {
   if (configuration === null || memberOf(configuration, id)?.role !== "joining") return null;
-  const seen = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
+  const peerReport = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
   const isSilent = (of: NodeId, forMs: number): boolean =>
-    of !== leader && (seen.get(of)?.lastContactMs ?? Infinity) >= forMs;
-  const heldIndex = Math.min(seen.get(id)?.matchIndex ?? 0, commitIndex);
+    of !== leader && (peerReport.get(of)?.lastContactMs ?? Infinity) >= forMs;
+  const storedIndex = Math.min(peerReport.get(id)?.matchIndex ?? 0, commitIndex);
   const voters = votersOf(configuration).map((voter) => voter.id);
   // A vote that raises the majority is given while all others answer.
-  const isRaised = majorityOf(voters.length + 1) > majorityOf(voters.length);
-  const missing = isSilent(id, heldIndex === 0 ? STRANGER_MS : CONTACT_MS)
+  const raisesQuorum = majorityOf(voters.length + 1) > majorityOf(voters.length);
+  const missing = isSilent(
+    id,
+    storedIndex === 0 ? NON_MEMBER_CONTACT_TIMEOUT_MS : MEMBER_CONTACT_TIMEOUT_MS,
+  )
     ? [id]
-    : voters.filter((voter) => isRaised && isSilent(voter, CONTACT_MS));
-  const entries = Math.max(0, countEntriesBetween(parent, firstIndex - 1, heldIndex));
+    : voters.filter((voter) => raisesQuorum && isSilent(voter, MEMBER_CONTACT_TIMEOUT_MS));
+  const entries = Math.max(0, countEntriesBetween(parent, firstIndex - 1, storedIndex));
   const of = countEntriesBetween(parent, firstIndex - 1, commitIndex);
   return { type: "joining", id, entries, of, missing };
 }
@@ -623,18 +655,18 @@ function isForeign(
   return own !== null && theirs !== null && own !== theirs;
 }
 
-function strangerFact(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
+function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
   const { id } = row;
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
-  if (own?.reachable === true) return { type: "second node", peer: nameOf(row) };
+  if (own?.reachable === true) return { type: "second node", peer: peerNameOfRow(row) };
   if (own !== undefined) return { type: "fenced", id, foundedMs: null };
   const ids = members.map((other) => other.id);
   return { type: "outside", id, members: ids };
 }
 
 /** Too few voters still have their data: what would help, and who holds most of the rest. */
-function dataGone({
+function diagnoseDataLoss({
   votersWithoutData: lost,
   voters,
   nodes: rows,

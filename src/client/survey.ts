@@ -19,7 +19,7 @@ import {
   type Response,
 } from "../protocol/requests.ts";
 import type { NodeConnection } from "../transport/types.ts";
-import type { ClientEnvironment, ClientWire } from "./network.ts";
+import type { ClientEnvironment, ClientNetwork } from "./network.ts";
 import type { ClientOptions } from "./options.ts";
 
 const DISCOVERY_ROUNDS = 3;
@@ -37,7 +37,7 @@ export interface SurveyedNode {
 
 /** Connections to all nodes of one cluster name, on a separate socket. Create it with `run`. */
 export class Survey {
-  readonly #wire: ClientWire;
+  readonly #network: ClientNetwork;
   readonly #clock: Clock;
   /** The response to each pending request by request ID; null until it arrives. */
   readonly #responses: Map<number, Response | null>;
@@ -45,12 +45,12 @@ export class Survey {
   #nextRequestId = 1;
 
   private constructor(
-    wire: ClientWire,
+    network: ClientNetwork,
     clock: Clock,
     responses: Map<number, Response | null>,
     userHost: string | null,
   ) {
-    this.#wire = wire;
+    this.#network = network;
     this.#clock = clock;
     this.#responses = responses;
     this.#userHost = userHost;
@@ -67,14 +67,14 @@ export class Survey {
     use: (survey: Survey) => Promise<T>,
   ): Promise<T> {
     const responses = new Map<number, Response | null>();
-    let wire: ClientWire | null = null;
-    wire = await env.openWire(options, {
-      onMet: () => undefined,
-      onKey: () => undefined,
-      onAddress: (address) => wire?.dial(address),
-      onHint: ({ beacon, address }) => {
+    let network: ClientNetwork | null = null;
+    network = await env.openNetwork(options, {
+      onConnected: () => undefined,
+      onKeyChanged: () => undefined,
+      onAddress: (address) => network?.dial(address),
+      onDiscovered: ({ beacon, address }) => {
         if (beacon.cluster === options.key.cluster && !beacon.isShuttingDown)
-          wire?.dial(address, 1);
+          network?.dial(address, 1);
       },
       onFrame: (_connection, frame) => {
         if (frame.type !== "response" || !responses.has(frame.requestId)) return;
@@ -83,19 +83,19 @@ export class Survey {
       },
     });
     try {
-      return await use(new Survey(wire, env.clock, responses, options.userHost ?? null));
+      return await use(new Survey(network, env.clock, responses, options.userHost ?? null));
     } finally {
-      await wire.close();
+      await network.close();
     }
   }
 
   /** Runs discovery for about a second and returns the nodes that respond, sorted by node ID. */
   async nodes(): Promise<readonly SurveyedNode[]> {
     for (let round = 0; round < DISCOVERY_ROUNDS; round++) {
-      this.#wire.query();
+      this.#network.query();
       await sleep(this.#clock, DISCOVERY_ROUND_MS);
     }
-    const pending = this.#wire.nodes().map(async (connection) => {
+    const pending = this.#network.nodes().map(async (connection) => {
       const response = await this.request(connection, { type: "status", of: null });
       if (response?.type !== "status") return [];
       return [{ connection, hello: connection.remote.hello, report: response.report }];
@@ -108,8 +108,8 @@ export class Survey {
     const isMember = (node: { readonly clusterId: ClusterId | null }): boolean =>
       node.clusterId === clusterId;
     return (
-      this.#wire.report().discovered.some(({ beacon }) => isMember(beacon)) ||
-      this.#wire.nodes().some(({ remote }) => isMember(remote.hello))
+      this.#network.report().discovered.some(({ beacon }) => isMember(beacon)) ||
+      this.#network.nodes().some(({ remote }) => isMember(remote.hello))
     );
   }
 
@@ -123,7 +123,8 @@ export class Survey {
     this.#responses.set(requestId, null);
     let response: Response | null = null;
     for (let ms = 0; response === null && ms < RESPONSE_TIMEOUT_MS; ms += POLL_INTERVAL_MS) {
-      if (ms % RETRANSMIT_INTERVAL_MS === 0) for (const each of frames) this.#wire.send(to, each);
+      if (ms % RETRANSMIT_INTERVAL_MS === 0)
+        for (const next of frames) this.#network.send(to, next);
       await sleep(this.#clock, POLL_INTERVAL_MS);
       response = this.#responses.get(requestId) ?? null;
     }

@@ -12,38 +12,38 @@ import type { MonotonicMs } from "../base/types.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import { encodePayloads } from "../protocol/record.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
-import type { Calls } from "./rpc.ts";
+import type { RpcClient } from "./rpc.ts";
 import { batchLength, type Submission } from "./send-queue.ts";
 
 /** Beyond either limit the oldest calls are dropped, and only their own retries can fill a gap. */
-const ENTRIES_MAX = 100_000;
-const BYTES_MAX = 16 << 20;
+const MAX_RETAINED_ENTRIES = 100_000;
+const MAX_RETAINED_BYTES = 16 << 20;
 
 type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
 type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "bornAt">;
 
 /** The entries of one client's calls with an unknown outcome, up to 100,000 entries or 16 MiB. */
 export class UnknownCalls {
-  readonly #calls: Calls;
+  readonly #rpc: RpcClient;
   /** Keyed by `keyOf`, oldest first. */
-  readonly #kept = new Map<string, UnknownCall>();
+  readonly #retained = new Map<string, UnknownCall>();
   /** Client IDs of the sessions for which a request to fill a gap is in flight. */
   readonly #filling = new Set<string>();
   #entries = 0;
   #bytes = 0;
 
-  constructor(calls: Calls) {
-    this.#calls = calls;
+  constructor(rpc: RpcClient) {
+    this.#rpc = rpc;
   }
 
   /** Keeps the call's entries, which must not be modified afterwards. */
   add({ clientId, firstSequence }: Position, { payloads, bytes, lock }: UnknownCall): void {
-    this.#kept.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
+    this.#retained.set(keyOf(clientId, firstSequence), { payloads, bytes, lock });
     this.#entries += payloads.length;
     this.#bytes += bytes;
-    for (const [key, oldest] of this.#kept) {
-      if (this.#entries <= ENTRIES_MAX && this.#bytes <= BYTES_MAX) break;
-      this.#kept.delete(key);
+    for (const [key, oldest] of this.#retained) {
+      if (this.#entries <= MAX_RETAINED_ENTRIES && this.#bytes <= MAX_RETAINED_BYTES) break;
+      this.#retained.delete(key);
       this.#entries -= oldest.payloads.length;
       this.#bytes -= oldest.bytes;
     }
@@ -51,12 +51,12 @@ export class UnknownCalls {
 
   /** Sends one request with the kept entries that lie between the sequence number that the leader
    *  expects and a blocked request. Does nothing if the expected entry is not kept. */
-  maybeFillGap(blocked: Position, expected: number, deadlineMs: MonotonicMs): void {
+  maybeFillGap(blocked: Position, expectedSequence: number, deadlineMs: MonotonicMs): void {
     const { clientId } = blocked;
     if (this.#filling.has(clientId)) return;
     const missing: UnknownCall[] = [];
-    for (let sequence = expected; sequence < blocked.firstSequence;) {
-      const call = this.#kept.get(keyOf(clientId, sequence));
+    for (let sequence = expectedSequence; sequence < blocked.firstSequence;) {
+      const call = this.#retained.get(keyOf(clientId, sequence));
       if (call === undefined) break;
       missing.push(call);
       sequence += call.payloads.length;
@@ -64,17 +64,17 @@ export class UnknownCalls {
     const [first] = missing;
     if (first === undefined) return;
     const entries = missing.slice(0, batchLength(missing, 0)).flatMap(({ payloads }) => payloads);
-    const position = { ...blocked, firstSequence: expected };
-    const request = appendRequest(position, entries, null, first.lock);
+    const position = { ...blocked, firstSequence: expectedSequence };
+    const request = createAppendRequest(position, entries, null, first.lock);
     this.#filling.add(clientId);
     // The blocked request finds out whether this succeeded when it is retransmitted.
     const finish = (): void => void this.#filling.delete(clientId);
-    this.#calls.ask(request, "leader", deadlineMs).then(finish, finish);
+    this.#rpc.request(request, "leader", deadlineMs).then(finish, finish);
   }
 }
 
 /** Builds the request that appends `entries` at a position in a session. */
-export function appendRequest(
+export function createAppendRequest(
   { clientId, firstSequence, bornAt }: Position,
   entries: readonly Uint8Array[],
   ifLast: AppendRequest["ifLast"],

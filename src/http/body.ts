@@ -6,7 +6,7 @@
 import { MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { decodeUtf8 } from "../client/json.ts";
-import { checkEntries } from "../client/send-queue.ts";
+import { validateEntries } from "../client/send-queue.ts";
 import { type Exchange, SMALL_BODY_BYTES, type TransferBudget } from "./limits.ts";
 import { Problem } from "./problem.ts";
 
@@ -48,7 +48,7 @@ export async function readEntries(
   checkCharset(contentType, body);
   const entries = LINE_TYPES.has(mediaType) ? linesOf(body) : [body];
   try {
-    checkEntries(entries);
+    validateEntries(entries);
   } catch {
     throw tooLarge();
   }

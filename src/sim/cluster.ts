@@ -5,7 +5,7 @@ import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RaftClient } from "../client/client.ts";
-import { environmentOn } from "../client/network.ts";
+import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
@@ -211,10 +211,10 @@ export class SimClient {
     onPromise();
     return RaftClient.connect(
       client,
-      environmentOn(() => ({
+      createEnvironment(() => ({
         ...network.around(this.life, host, entropyOf(random)),
         clock: this.life.clock,
-        datagramBytesMax: () => 1_200,
+        maxDatagramBytes: () => 1_200,
       })),
     );
   }

@@ -6,7 +6,7 @@
 import type { NodeId } from "../../base/types.ts";
 import { RaftError, isClusterReplaced } from "../../client/errors.ts";
 import { failureJson } from "../../client/json.ts";
-import { statusFacts } from "../../client/status.ts";
+import { diagnoseCluster } from "../../client/status.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
 import { asParagraph, dayAndTime, entriesText, shellQuote } from "../../diagnostics/format.ts";
@@ -64,7 +64,7 @@ export function explainClientError(
     const suspension = targetNodeId === null ? undefined : suspended.get(targetNodeId);
     if (suspension !== undefined) lines.push(asParagraph(`node ${targetNodeId} is ${suspension}`));
     else if (status !== null) {
-      const facts = statusFacts(status, suspended);
+      const facts = diagnoseCluster(status, suspended);
       const reasons = facts.filter(({ type }) => NO_LEADER_CAUSES.has(type));
       lines.push(...factLines(reasons, status, hints));
     }

@@ -3,7 +3,7 @@
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import type { Records } from "../../client/reader.ts";
+import type { RecordsResponse } from "../../client/reader.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
@@ -231,7 +231,10 @@ function firstRetainedIndex({ nodes: rows, leader }: ClusterStatus): LogIndex {
 
 /** Compares the backup's last entry with the cluster's, because two clusters that were restored
  *  from the same backup have different entries at the same indexes. */
-async function checkLastEntry(copy: BackupWriter, pages: AsyncIterable<Records>): Promise<void> {
+async function checkLastEntry(
+  copy: BackupWriter,
+  pages: AsyncIterable<RecordsResponse>,
+): Promise<void> {
   for await (const page of pages) {
     if (copy.matches(page)) return;
     throw new CommandError(
@@ -264,7 +267,7 @@ export async function* pagesOf(
   sources: Source[],
   from: LogIndex | undefined,
   signal: AbortSignal,
-): AsyncGenerator<Records, void> {
+): AsyncGenerator<RecordsResponse, void> {
   let next = from;
   for (let failures = 0; ;) {
     try {

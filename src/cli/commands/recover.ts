@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
-import { statusFacts } from "../../client/status.ts";
+import { diagnoseCluster } from "../../client/status.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { corruptionText, isElsewhere } from "../../diagnostics/directory-errors.ts";
 import {
@@ -391,7 +391,7 @@ function whatIsLeft(
   const present = answering(status, best.identity)
     .filter(({ id }) => !isHere(id))
     .map((report) => `  Node ${report.id} (running ${onHost(report, false)}): ${endText(report)}`);
-  const silent = (status === null ? [] : statusFacts(status)).filter(
+  const silent = (status === null ? [] : diagnoseCluster(status)).filter(
     (fact) => fact.type === "silent" && !isHere(fact.peer.id),
   );
   return [

@@ -4,7 +4,7 @@
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import { nameOf, statusFacts } from "../../client/status.ts";
+import { peerNameOfRow, diagnoseCluster } from "../../client/status.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import type { Fact } from "../../diagnostics/diagnostics.ts";
@@ -262,8 +262,8 @@ function quorumLostText(
 ): string {
   const silence = { sinceMs: nowMs, silentMs: 0, stopped: true, suspended: null, left: null };
   const gone = before.nodes.filter(({ id, member }) => ids.includes(id) && member === "voter");
-  const facts = gone.map((row): Fact => ({ type: "silent", peer: nameOf(row), ...silence }));
-  for (const fact of statusFacts(before))
+  const facts = gone.map((row): Fact => ({ type: "silent", peer: peerNameOfRow(row), ...silence }));
+  for (const fact of diagnoseCluster(before))
     if (fact.type === "silent" && !ids.includes(fact.peer.id)) facts.push(fact);
   return [
     "the cluster has lost its quorum",

@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { LogOptions } from "../../client/options.ts";
-import { readLog, type Records } from "../../client/reader.ts";
+import { readLog, type RecordsResponse } from "../../client/reader.ts";
 import type { LogPage } from "../../client/types.ts";
 import { corruptionText } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
@@ -87,7 +87,7 @@ export async function* readOfflineLog(
   const { log, directory } = openOfflineLog(path, context, options.from);
   const { firstIndex, lastIndex, corruption: damage } = log;
   // Answers as a node would that has committed all it holds.
-  const handleRead = async ({ from, bytesMax }: ReadRequest): Promise<Records> => {
+  const handleRead = async ({ from, bytesMax }: ReadRequest): Promise<RecordsResponse> => {
     const read =
       from > lastIndex
         ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChain: 0 }

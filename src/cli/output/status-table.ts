@@ -4,7 +4,7 @@
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { publicRole } from "../../client/json.ts";
-import { awaitedSuccessor, canStore, statusFacts } from "../../client/status.ts";
+import { awaitedSuccessor, canStore, diagnoseCluster } from "../../client/status.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { commandVoice, type Fact, sentenceOf } from "../../diagnostics/diagnostics.ts";
@@ -55,7 +55,7 @@ export function renderStatus(
   suspended: ReadonlyMap<NodeId, string> = new Map(),
   removed: NodeId | null = null,
 ): string {
-  const facts = statusFacts(status, suspended).map((fact) =>
+  const facts = diagnoseCluster(status, suspended).map((fact) =>
     fact.type === "outside" && fact.id === removed ? { ...fact, wasRemoved: true } : fact,
   );
   return [

@@ -1,7 +1,7 @@
 /** Nodes with default timings among many: strangers' datagrams, and thousands of clients. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { environmentOn, systemGround } from "../../../src/client/network.ts";
+import { createEnvironment, systemNetworkDependencies } from "../../../src/client/network.ts";
 import { systemDiscovery } from "../../../src/discovery/discovery.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
@@ -105,7 +105,7 @@ async function crowdOf(cluster: Cluster, { defer }: Bench): Promise<readonly Raf
   // It is that of all of them.
   lan.close = () => Promise.resolve();
   const discovery = { ...systemDiscovery, openLan: () => Promise.resolve(lan) };
-  const environment = environmentOn(() => ({ ...systemGround, discovery }));
+  const environment = createEnvironment(() => ({ ...systemNetworkDependencies, discovery }));
   const { nodes: rows } = await (await cluster.client()).status();
   const options = {
     key: unauthenticatedKey(cluster.cluster),

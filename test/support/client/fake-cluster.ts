@@ -4,10 +4,14 @@
 
 import type { Address } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
-import type { Refusal } from "../../../src/client/call.ts";
+import type { Rejection } from "../../../src/client/call.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { ClientWire, ClientEnvironment, WireListener } from "../../../src/client/network.ts";
+import type {
+  ClientNetwork,
+  ClientEnvironment,
+  NetworkListener,
+} from "../../../src/client/network.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
@@ -83,7 +87,7 @@ export class FakeCluster {
   /** Which large requests have not arrived whole. */
   isSending: (requestId: number) => boolean = () => false;
   #random: () => number;
-  #listener: WireListener | null = null;
+  #listener: NetworkListener | null = null;
   met: Connection[] = [];
 
   constructor(size: number, seed = 1) {
@@ -184,7 +188,7 @@ export class FakeCluster {
 
   /** Delivers the beacon that node `id` sends when it starts. */
   announce(id: number): void {
-    this.#listener?.onHint(this.hintOf(id));
+    this.#listener?.onDiscovered(this.hintOf(id));
   }
 
   noLeader(): void {
@@ -205,7 +209,7 @@ export class FakeCluster {
     return {
       clock: this.time.clock,
       entropy: (count) => Uint8Array.from({ length: count }, () => Math.floor(random() * 256)),
-      openWire: (_, listener) => {
+      openNetwork: (_, listener) => {
         this.#listener = listener;
         return Promise.resolve(this.#wire());
       },
@@ -221,7 +225,7 @@ export class FakeCluster {
       .map((bytes) => decoder.decode(bytes));
   }
 
-  #wire(): ClientWire {
+  #wire(): ClientNetwork {
     return {
       nodes: () => this.met.filter(isNode),
       dial: (address) => {
@@ -244,7 +248,9 @@ export class FakeCluster {
       query: () => {
         for (const node of this.nodes.values()) {
           if (node.alive && node.heardByClient)
-            this.time.after(this.latencyMs, () => this.#listener?.onHint(this.hintOf(node.id)));
+            this.time.after(this.latencyMs, () =>
+              this.#listener?.onDiscovered(this.hintOf(node.id)),
+            );
         }
       },
       report: () => ({
@@ -286,7 +292,7 @@ export class FakeCluster {
       unansweredSinceMs: Infinity,
     };
     this.met = [...this.met.filter((other) => other !== known), connection];
-    this.#listener?.onMet(connection);
+    this.#listener?.onConnected(connection);
   }
 
   #deliver(run: () => void): void {
@@ -591,7 +597,7 @@ export function hintOf(id: number, fields: Partial<Beacon> = {}): DiscoveredNode
 export function refusal(
   code: RejectionCode,
   text = "",
-  { leader = null, number = null }: Partial<Pick<Refusal, "leader" | "number">> = {},
-): Refusal {
+  { leader = null, number = null }: Partial<Pick<Rejection, "leader" | "number">> = {},
+): Rejection {
   return { type: "refused", code, text, leader, number };
 }

@@ -57,8 +57,8 @@ export async function askLiars(clusters: number, seed?: number): Promise<void> {
 function worldOf({ world }: FakeCluster, rolls: Rolls): ClientEnvironment {
   return {
     ...world,
-    openWire: (options, listener) =>
-      world.openWire(options, {
+    openNetwork: (options, listener) =>
+      world.openNetwork(options, {
         ...listener,
         onFrame: (connection, frame, nowMs) =>
           listener.onFrame(connection, rolls.oneIn(2) ? frame : spoilt(rolls, frame), nowMs),

@@ -161,11 +161,11 @@ describe("a client that meets a second cluster of the same name", () => {
       other.leader = null;
       const { world } = cluster;
       let hear: (hint: DiscoveredNode) => void = () => {};
-      const openWire: ClientEnvironment["openWire"] = (options, listener) => {
-        hear = (hint) => listener.onHint(hint);
-        return world.openWire(options, listener);
+      const openWire: ClientEnvironment["openNetwork"] = (options, listener) => {
+        hear = (hint) => listener.onDiscovered(hint);
+        return world.openNetwork(options, listener);
       };
-      const client = await RaftClient.connect({ key: KEY }, { ...world, openWire });
+      const client = await RaftClient.connect({ key: KEY }, { ...world, openNetwork: openWire });
       await cluster.time.settled(client.send("before"));
       let appends = 0;
       other.script = (request) => {

@@ -4,10 +4,10 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../../src/base/hosts.ts";
 import { ClusterBinding } from "../../../src/client/binding.ts";
-import { Call, type Refusal } from "../../../src/client/call.ts";
-import { Finder, heardClusters } from "../../../src/client/leader-tracker.ts";
-import type { ClientWire } from "../../../src/client/network.ts";
-import { newClientId, parseRequestId, renderRequestId } from "../../../src/client/session.ts";
+import { Call, type Rejection } from "../../../src/client/call.ts";
+import { LeaderTracker, groupByCluster } from "../../../src/client/leader-tracker.ts";
+import type { ClientNetwork } from "../../../src/client/network.ts";
+import { generateClientId, parseRequestId, formatRequestId } from "../../../src/client/session.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import { systemEntropy } from "../../../src/os/clock.ts";
@@ -25,8 +25,8 @@ describe("request ids", () => {
     );
     fc.assert(
       fc.property(place, place, (firstSequence, bornAt) => {
-        const id = { clientId: newClientId(systemEntropy), firstSequence, bornAt };
-        expect(parseRequestId(renderRequestId(id))).toEqual(id);
+        const id = { clientId: generateClientId(systemEntropy), firstSequence, bornAt };
+        expect(parseRequestId(formatRequestId(id))).toEqual(id);
       }),
     );
   });
@@ -59,7 +59,7 @@ describe("request ids", () => {
 
 describe("what may be said of a request", () => {
   const busy = refusal("busy");
-  const last = (number: number): Refusal => refusal("if last", "", { number });
+  const last = (number: number): Rejection => refusal("if last", "", { number });
   it.each([
     ["no copy was sent", 0, [], busy, "safe"],
     ["a copy is open", 1, [], busy, "unknown"],
@@ -74,11 +74,11 @@ describe("what may be said of a request", () => {
   ])("when %s", (_, copies, refused, reason, verdict) => {
     const request = { type: "append", ifLast: 8 } as AppendRequest;
     const call = new (class extends Call {
-      ended(): void {}
+      handleResult(): void {}
     })(request, "leader", 0);
-    for (let copy = 1; copy <= copies; copy++) call.sent(copy, copy);
-    for (const copy of refused) call.refused(copy, reason);
-    expect(call.verdict).toBe(verdict);
+    for (let copy = 1; copy <= copies; copy++) call.recordAttempt(copy, copy);
+    for (const copy of refused) call.recordRejection(copy, reason);
+    expect(call.outcome).toBe(verdict);
   });
 });
 
@@ -89,7 +89,7 @@ describe("clusters heard", () => {
 
   it("are one row per name and key, with the leader of the highest term and whom all wait for", () => {
     const secret = generateKey("raft", systemEntropy);
-    const clusters = heardClusters(
+    const clusters = groupByCluster(
       [
         hint(2, { type: "leader", term: 7 }),
         hint(1, { type: "member", term: 6, leader: 3 }),
@@ -126,8 +126,8 @@ it("asks an address once for each beacon that names it, and what was typed again
   const wire = {
     dial: (address: Address, triesMax?: number) => void asked.push([address, triesMax]),
     query: () => undefined,
-  } as unknown as ClientWire;
-  const finder = new Finder(
+  } as unknown as ClientNetwork;
+  const finder = new LeaderTracker(
     wire,
     unauthenticatedKey("raft"),
     new ClusterBinding(wire, "raft", null),
@@ -136,8 +136,8 @@ it("asks an address once for each beacon that names it, and what was typed again
   const [typed, named] = [7_401, 7_402].map((port) => ({ host: "10.0.0.1", port }));
   finder.addAddress(typed!);
   const beacon = { cluster: "raft", isShuttingDown: false };
-  finder.hinted({ beacon, address: named!, heardMs: 0 } as unknown as DiscoveredNode);
-  finder.look(1_000);
+  finder.handleDiscovered({ beacon, address: named!, heardMs: 0 } as unknown as DiscoveredNode);
+  finder.discover(1_000);
   expect(asked).toEqual([
     [typed, undefined],
     [named, 1],

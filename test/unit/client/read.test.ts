@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
-import { Cursor, type Records } from "../../../src/client/reader.ts";
+import { ReadCursor, type RecordsResponse } from "../../../src/client/reader.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import {
@@ -236,7 +236,7 @@ describe("a page", () => {
     first: number,
     last: number,
     prevChain: number,
-  ): Records & { readonly chain: number } {
+  ): RecordsResponse & { readonly chain: number } {
     const records: number[] = [];
     let chain = prevChain;
     for (let index = first; index <= last; index++) {
@@ -263,7 +263,7 @@ describe("a page", () => {
     const texts = [0, 1, 255, 0, 65_536, 256, 9].map((length, at) => `${at}`.repeat(length));
     const payloads = encodePayloads(texts.map((text) => Buffer.from(text)));
     const record = encodeRecord({ ...fields, firstIndex: 1, firstSequence: 1 }, payloads, 7);
-    const taken = new Cursor(2).take({ ...one, bytes: Buffer.from(record) }, 6);
+    const taken = new ReadCursor(2).advance({ ...one, bytes: Buffer.from(record) }, 6);
     const entries = taken.entries();
     const wanted = texts.slice(1, 6);
     expect(Buffer.from(taken.lines()).toString()).toBe(`${wanted.join("\n")}\n`);
@@ -274,11 +274,11 @@ describe("a page", () => {
   it("that is damaged, leaves a gap, or contradicts the one before is an error", () => {
     const damaged = new Uint8Array(one.bytes);
     damaged[90] = (damaged[90] ?? 0) ^ 1;
-    expect(() => new Cursor(1).take({ ...one, bytes: damaged })).toThrow(/are corrupt/);
-    expect(() => new Cursor(1).take(two)).toThrow(/but index 1 was requested/);
-    const cursor = new Cursor(1);
-    cursor.take(one);
-    expect(() => cursor.take(page(6, 9, (one.chain ^ 1) >>> 0))).toThrow(
+    expect(() => new ReadCursor(1).advance({ ...one, bytes: damaged })).toThrow(/are corrupt/);
+    expect(() => new ReadCursor(1).advance(two)).toThrow(/but index 1 was requested/);
+    const cursor = new ReadCursor(1);
+    cursor.advance(one);
+    expect(() => cursor.advance(page(6, 9, (one.chain ^ 1) >>> 0))).toThrow(
       /logs of two nodes differ/,
     );
     expect(cursor.next).toBe(6);

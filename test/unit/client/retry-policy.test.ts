@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { RetryPolicy } from "../../../src/client/retry-policy.ts";
-import { appendRequest } from "../../../src/client/unknown-calls.ts";
+import { createAppendRequest } from "../../../src/client/unknown-calls.ts";
 import type { ReadRequest, Request } from "../../../src/protocol/requests.ts";
 
 const QUERY: Request = { type: "leader" };
 const POSITION = { clientId: "0".repeat(32), firstSequence: 1, bornAt: 1 };
-const APPEND = appendRequest(POSITION, [new Uint8Array(1)], null, null);
+const APPEND = createAppendRequest(POSITION, [new Uint8Array(1)], null, null);
 const LONG_POLL: ReadRequest = {
   type: "read",
   from: 1,

@@ -1,7 +1,7 @@
 /** What is amiss in a cluster, as its nodes show it together. */
 
 import { expect, it } from "vitest";
-import { nameOf, statusFacts } from "../../../src/client/status.ts";
+import { peerNameOfRow, diagnoseCluster } from "../../../src/client/status.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { at, row, status } from "../../support/cli/cli-fixture.ts";
 
@@ -15,29 +15,37 @@ function away(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
   return row(id, { role: "unreachable", lastContactMs: 500, ...changes });
 }
 
-it("nothing, where all is well", () => expect(statusFacts(status(voters))).toEqual([]));
+it("nothing, where all is well", () => expect(diagnoseCluster(status(voters))).toEqual([]));
 
 it("who is silent, since when, and whether he is suspended on this machine", () => {
   const gone = away(3, { lastContactWallMs: at(14, 12), stopped: true });
   const silent = {
     type: "silent",
-    peer: nameOf(gone),
+    peer: peerNameOfRow(gone),
     sinceMs: at(14, 12),
     silentMs: 500,
     left: null,
   };
-  const facts = statusFacts(status([row(1, {}), away(2), gone]), new Map([[2, "suspended"]]));
+  const facts = diagnoseCluster(status([row(1, {}), away(2), gone]), new Map([[2, "suspended"]]));
   expect(facts).toEqual([
-    { ...silent, peer: nameOf(away(2)), sinceMs: null, stopped: false, suspended: "suspended" },
+    {
+      ...silent,
+      peer: peerNameOfRow(away(2)),
+      sinceMs: null,
+      stopped: false,
+      suspended: "suspended",
+    },
     { ...silent, stopped: true, suspended: null },
   ]);
 });
 
 it("a stranger by what he is: not let in, or under the id of a member", () => {
-  const of = (...rows: readonly NodeStatus[]): unknown => statusFacts(status(rows));
+  const of = (...rows: readonly NodeStatus[]): unknown => diagnoseCluster(status(rows));
   const members = [1, 2, 3];
   expect(of(...voters, stranger(4))).toEqual([{ type: "outside", id: 4, members }]);
-  expect(of(...voters, stranger(2))).toEqual([{ type: "second node", peer: nameOf(stranger(2)) }]);
+  expect(of(...voters, stranger(2))).toEqual([
+    { type: "second node", peer: peerNameOfRow(stranger(2)) },
+  ]);
   // One advice, not two: nobody is told to start the member.
   expect(of(row(1, {}), away(2), row(3, {}), stranger(2))).toEqual([
     { type: "fenced", id: 2, foundedMs: null },
@@ -52,13 +60,13 @@ it("whose data is gone, where too few are left, and who holds most of the rest",
   const gone = { type: "data gone", ids: [2, 3], needed: 1 };
   const best = { id: 1, entries: 57, knowsCommitted: true };
   const of = (commitIndex: number): unknown =>
-    statusFacts(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
+    diagnoseCluster(status(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }));
   expect(of(57)).toEqual([{ ...gone, best }]);
   expect(of(0)).toEqual([{ ...gone, best: { ...best, knowsCommitted: false } }]);
   // Copies of their directories hold what the cluster needs.
   const moved = [1, 2].map((id) => stranger(id, { term: 2, lastIndex: 50 + id }));
   const all = status([away(1), away(2), ...moved], { leader: null, votersWithoutData: [1, 2] });
-  expect(statusFacts(all)).toEqual([{ type: "copied", id: 2, lost: [1, 2] }]);
+  expect(diagnoseCluster(all)).toEqual([{ type: "copied", id: 2, lost: [1, 2] }]);
 });
 
 it("who does not vote, is cut off, or has no room", () => {
@@ -69,17 +77,17 @@ it("who does not vote, is cut off, or has no room", () => {
     row(2, { role: "leader", diskFull: true, disk }),
     row(3, ill),
   ];
-  expect(statusFacts(status(rows))).toEqual([
+  expect(diagnoseCluster(status(rows))).toEqual([
     { type: "cut off", id: 1, leader: 2, heardBy: [3] },
     {
       type: "does not vote",
-      peer: nameOf(row(3, {})),
+      peer: peerNameOfRow(row(3, {})),
       reason: ill.votingDisabledReason,
       lostData: false,
     },
     {
       type: "disk full",
-      peers: [nameOf(row(2, {}))],
+      peers: [peerNameOfRow(row(2, {}))],
       leftBytes: 512e6,
       logBytes: 16e6,
       diskBytes: 250e9,
@@ -91,13 +99,13 @@ it("who does not vote, is cut off, or has no room", () => {
 it("what single nodes see, once", () => {
   const reports = [1, 2].map((id) => ({ id, troubles: ["10.0.0.9 is heard"] }));
   const seen = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
-  expect(statusFacts(seen)).toEqual([{ type: "trouble", id: 2, text: "10.0.0.9 is heard" }]);
+  expect(diagnoseCluster(seen)).toEqual([{ type: "trouble", id: 2, text: "10.0.0.9 is heard" }]);
 });
 
 it("before founding who is missing and who is no founder, unless founders disagree", () => {
   const rows = [...[1, 2, 3].map((id) => stranger(id, { role: "waiting" })), stranger(5)];
   const of = (changes: Partial<ClusterStatus>): unknown =>
-    statusFacts(status(rows, { bootstrapped: false, leader: null, ...changes }));
+    diagnoseCluster(status(rows, { bootstrapped: false, leader: null, ...changes }));
   expect(of({ waitingFor: [3] })).toEqual([
     { type: "not founded", ids: [3] },
     { type: "not a founder", id: 5, founders: [1, 2, 3] },

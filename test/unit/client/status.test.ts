@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import {
-  type Heard,
+  type ReceivedReport,
   isComplete,
-  joiningFact,
+  diagnoseJoining,
   mergeStatus,
-  statusFacts,
+  diagnoseCluster,
 } from "../../../src/client/status.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
 import type { NodeReport, PeerReport } from "../../../src/protocol/requests.ts";
@@ -20,7 +20,7 @@ import {
 
 const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 
-const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly Heard[] =>
+const heardOf = (reports: readonly NodeReport[], heartbeatMs = 50): readonly ReceivedReport[] =>
   reports.map((one) => ({ report: one, rttMs: 1, heartbeatMs }));
 const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(heardOf(reports), KEY);
 const isAll = (...reports: NodeReport[]): boolean => isComplete(heardOf(reports));
@@ -236,16 +236,16 @@ describe("status", () => {
       reachableVoters: 3,
       failureTolerance: 1,
     });
-    expect(statusFacts(status)).toEqual([fact]);
-    expect(joiningFact(4, told(35, [9_000]))).toEqual({ ...fact, missing: [2] });
-    expect(joiningFact(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, missing: [4] });
+    expect(diagnoseCluster(status)).toEqual([fact]);
+    expect(diagnoseJoining(4, told(35, [9_000]))).toEqual({ ...fact, missing: [2] });
+    expect(diagnoseJoining(4, told(35, [0, 0, 9_000]))).toEqual({ ...fact, missing: [4] });
     // Outside it says little.
-    expect(joiningFact(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
-    expect(joiningFact(3, told(35))).toBeNull();
+    expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
+    expect(diagnoseJoining(3, told(35))).toBeNull();
     // No entry has a number between the log that a cluster was founded on and its own.
     const parent = { clusterId: "", index: 57, term: 2, chain: 0, earlier: [] };
     const child = { ...told(35), parent, commitIndex: 1_000_000_003 };
-    expect(joiningFact(4, child)).toEqual({ ...fact, of: 60 });
+    expect(diagnoseJoining(4, child)).toEqual({ ...fact, of: 60 });
     expect(merge(child).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
     const trimmed = {
