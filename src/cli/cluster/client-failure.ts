@@ -16,7 +16,7 @@ import { CommandError, exitCodeOf } from "../exit-codes.ts";
 import {
   tryInspect,
   readInitialVoters,
-  type NodeHere,
+  type LocalNode,
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
@@ -74,7 +74,7 @@ export function explainClientError(
 
 /** Those of the cluster that was asked for. The nodes of `--local` are found without their name
  *  while they run, so whoever typed none may mean them. */
-function nodesOfCluster(allNodes: readonly NodeHere[], clusterName: string): readonly NodeHere[] {
+function nodesOfCluster(allNodes: readonly LocalNode[], clusterName: string): readonly LocalNode[] {
   const nodes = allNodes.filter(({ cluster }) => cluster === clusterName);
   if (nodes.length > 0 || clusterName !== DEFAULT_CLUSTER) return nodes;
   return allNodes.filter(({ cluster }) => cluster === LOCAL_CLUSTER);
@@ -83,7 +83,7 @@ function nodesOfCluster(allNodes: readonly NodeHere[], clusterName: string): rea
 /** What they hold and how they are started; all are of one cluster. One that was never founded with
  *  others holds nothing, and nobody misses it. */
 export function summarizeLocalNodes(
-  nodes: readonly NodeHere[],
+  nodes: readonly LocalNode[],
   hints: Hints,
 ): readonly LocalNodeSummary[] {
   const initialVoters = nodes

@@ -11,7 +11,7 @@ import {
   waitForNodeExit,
   readLockState,
   readLocalIdentity,
-  type NodeHere,
+  type LocalNode,
   signalNode,
 } from "../host/local-nodes.ts";
 import type { ClientSession } from "./with-client.ts";
@@ -20,7 +20,7 @@ interface StopNodeOptions {
   readonly session: ClientSession;
   readonly status: ClusterStatus | null;
   /** The nodes of the cluster that run on this machine. */
-  readonly localNodes: readonly NodeHere[];
+  readonly localNodes: readonly LocalNode[];
   readonly context: CommandContext;
 }
 

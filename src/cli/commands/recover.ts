@@ -36,7 +36,7 @@ import { successorNotes } from "../help/successor-notes.ts";
 import {
   tryInspect,
   lockDataDirectory,
-  type NodeHere,
+  type LocalNode,
   listDefaultNodesChecked,
   findLocalNodes,
   filterRunningNodes,
@@ -92,7 +92,7 @@ export const recoverCommand: RaftCommand = {
 };
 
 interface Holder {
-  readonly node: NodeHere;
+  readonly node: LocalNode;
   readonly identity: Identity;
   readonly data: Inspection;
 }
@@ -172,7 +172,7 @@ function holdersHere(
   status: ClusterStatus | null,
   { machine, executable }: CommandContext,
 ): readonly Holder[] {
-  const inUse = (usual: readonly NodeHere[]): readonly NodeHere[] => {
+  const inUse = (usual: readonly LocalNode[]): readonly LocalNode[] => {
     const told = status?.reports.flatMap((report) => report.dataDir ?? []);
     const running = filterRunningNodes(findLocalNodes(machine, told), cluster);
     return running.filter(({ directory }) => !usual.some((node) => node.directory === directory));
@@ -313,7 +313,7 @@ function refuseToLose(
 /** Reads the whole log, of which a start reads only the end. The new cluster takes no copy from a
  *  node of the old one, and those compare only where their logs end before they advise a wipe. */
 function checkDamage(
-  node: NodeHere,
+  node: LocalNode,
   takesDamage: boolean,
   { hints }: ClientSession,
   context: CommandContext,

@@ -16,7 +16,7 @@ import { stopNode } from "../cluster/stop-node.ts";
 import { CLIENT_FLAGS, withClient, type ClientSession } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { findLocalNodes, filterRunningNodes, type NodeHere } from "../host/local-nodes.ts";
+import { findLocalNodes, filterRunningNodes, type LocalNode } from "../host/local-nodes.ts";
 import { factLines, votersThere } from "../output/status-table.ts";
 
 /** Nodes of this machine answer within this time, or not at all. */
@@ -146,7 +146,7 @@ export const stopCommand: RaftCommand = {
 function withOtherClusters(
   error: unknown,
   id: NodeId | null,
-  near: readonly NodeHere[],
+  near: readonly LocalNode[],
   { cluster, hints, explain }: ClientSession,
 ): unknown {
   const running = [...new Set(near.map((node) => node.cluster))]
@@ -189,7 +189,7 @@ function hidesNodes(error: RaftError): boolean {
 /** All that run here, or the only one. Throws a UsageError when one is meant, and there are none or
  *  several. */
 function idsMeant(
-  here: readonly NodeHere[],
+  here: readonly LocalNode[],
   cluster: string,
   hints: Hints,
   all: boolean,

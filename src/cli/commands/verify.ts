@@ -16,7 +16,7 @@ import { customFlag } from "../args/options.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import type { RaftCommand } from "../command.ts";
 import { findNodesWithData } from "../host/data-search.ts";
-import type { NodeHere } from "../host/local-nodes.ts";
+import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { isUserDataDirectory, type HostEnvironment } from "../host/paths.ts";
 import { type Column, left, renderTable } from "../output/table.ts";
@@ -73,7 +73,7 @@ export const verifyCommand: RaftCommand = {
 };
 
 /** What a command needs to mean this directory: nothing where it would look anyway. */
-function dataFlag({ cluster, id, directory }: NodeHere, machine: HostEnvironment): string {
+function dataFlag({ cluster, id, directory }: LocalNode, machine: HostEnvironment): string {
   if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
 }
@@ -107,7 +107,7 @@ function entriesOf({ firstIndex, lastIndex, entries }: FileReport): string {
 /** A heading, a table of files, one line for each file that is not whole, and the verdict; of a
  *  node that runs as far as it can be checked. `flag`: names its directory in commands. */
 export function renderReport(
-  { id, cluster, directory, lock: held }: NodeHere,
+  { id, cluster, directory, lock: held }: LocalNode,
   report: DirectoryReport,
   executable: string,
   flag = "",

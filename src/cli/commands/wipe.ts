@@ -21,7 +21,7 @@ import {
   listDefaultNodesChecked,
   filterRunningNodes,
   nodeRunningError,
-  type NodeHere,
+  type LocalNode,
 } from "../host/local-nodes.ts";
 import { absolutePath } from "../host/paths.ts";
 
@@ -90,7 +90,7 @@ export const wipeCommand: RaftCommand = {
 type WipeTarget = NodeId | "all" | null;
 
 /** The node in a typed directory, even when the file that says whose it is cannot be read. */
-function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): NodeHere {
+function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): LocalNode {
   const id = typed === "all" ? null : typed;
   checkAccess(directory, false);
   const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
@@ -110,11 +110,11 @@ function nodeOf(directory: string, typed: WipeTarget, cluster: string | null): N
 /** The only node on this machine that was meant, or all of one cluster. Throws with the choice when
  *  there are none or several. */
 export function chooseNodes(
-  here: readonly NodeHere[],
+  here: readonly LocalNode[],
   cluster: string | null,
   typed: WipeTarget,
   executable: string,
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   const id = typed === "all" ? null : typed;
   const matching = here.filter(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
@@ -140,7 +140,7 @@ export function chooseNodes(
 }
 
 /** What would be lost. */
-function describeNode(node: NodeHere, executable: string): readonly string[] {
+function describeNode(node: LocalNode, executable: string): readonly string[] {
   const data = tryInspect(node.directory);
   const lines = [
     `This will permanently delete the data of node ${node.id} of cluster "${node.cluster}":`,
@@ -167,7 +167,7 @@ function describeNode(node: NodeHere, executable: string): readonly string[] {
   return lines;
 }
 
-function wipe(node: NodeHere, { terminal, clock }: CommandContext): void {
+function wipe(node: LocalNode, { terminal, clock }: CommandContext): void {
   const lock = lockDataDirectory(node.directory, clock);
   try {
     wipeDirectory(node.directory);

@@ -10,7 +10,7 @@ import {
   readLocalNode,
   listDefaultNodesChecked,
   checkTreeAccess,
-  type NodeHere,
+  type LocalNode,
 } from "./local-nodes.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "./paths.ts";
 
@@ -20,7 +20,7 @@ export function findNodesWithData(
   path: string | null,
   cluster: string | null,
   machine: HostEnvironment,
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   const absolute = path === null ? null : absolutePath(machine, path);
   const found =
     absolute === null
@@ -53,7 +53,7 @@ function defaultSearchDirectory(machine: HostEnvironment, cluster: string | null
 }
 
 /** The node in a directory, or those in the directories of a cluster or of all clusters. */
-export function findNodesUnder(directory: string, cluster: string | null, levels = 2): NodeHere[] {
+export function findNodesUnder(directory: string, cluster: string | null, levels = 2): LocalNode[] {
   const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: 1 });
   if (node !== null) return [node];
   if (levels === 0) return [];

@@ -50,7 +50,7 @@ const MAX_SEARCHED_SUBDIRECTORIES = 200;
 /** How often a lock is looked at whose node ends. */
 const EXIT_POLL_INTERVAL_MS = 20;
 
-export interface NodeHere extends NodeOfCluster {
+export interface LocalNode extends NodeOfCluster {
   readonly directory: string;
   /** The same, where it must be typed; null: it is the usual place. */
   readonly dataDir: string | null;
@@ -63,7 +63,7 @@ export type LockState = { readonly holder: LockHolder | null };
 
 /** Returns the nodes in this user's state directory and the services whose data this user may read,
  *  by cluster and ID. Wiped nodes are left out. */
-export function listDefaultNodes(machine: HostEnvironment): readonly NodeHere[] {
+export function listDefaultNodes(machine: HostEnvironment): readonly LocalNode[] {
   const services = listServiceNodes(machine);
   const state = findStateDirectory(machine);
   const userNodes = state === null ? [] : listNodesIn(state, machine, false);
@@ -76,7 +76,7 @@ export function listDefaultNodes(machine: HostEnvironment): readonly NodeHere[] 
 }
 
 /** Returns the nodes that are installed as services, whether or not this user may read them. */
-function listServiceNodes(machine: HostEnvironment): readonly NodeHere[] {
+function listServiceNodes(machine: HostEnvironment): readonly LocalNode[] {
   return machine.serviceRoot === undefined
     ? []
     : listNodesIn(serviceDataDirectory(machine), machine, true);
@@ -87,7 +87,7 @@ function listNodesIn(
   state: string,
   machine: HostEnvironment,
   areServices: boolean,
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   const { join } = platformPath(machine);
   return listDirectories(state)
     .filter((cluster) => parseClusterName(cluster).ok)
@@ -107,7 +107,7 @@ function listNodesIn(
 }
 
 /** Returns true if one of `nodes` keeps its data in `directory`, possibly under another path. */
-function includesDirectory(nodes: readonly NodeHere[], directory: string): boolean {
+function includesDirectory(nodes: readonly LocalNode[], directory: string): boolean {
   return nodes.some((node) => isSameFile(node.directory, directory));
 }
 
@@ -116,10 +116,10 @@ function includesDirectory(nodes: readonly NodeHere[], directory: string): boole
 export function listDefaultNodesChecked(
   machine: HostEnvironment,
   cluster: string | null = null,
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   const nodes = listDefaultNodes(machine);
   const state = findStateDirectory(machine);
-  const isInCluster = (node: NodeHere): boolean => (cluster ?? node.cluster) === node.cluster;
+  const isInCluster = (node: LocalNode): boolean => (cluster ?? node.cluster) === node.cluster;
   if (!nodes.some(isInCluster))
     for (const { directory } of listServiceNodes(machine).filter(isInCluster))
       checkAccess(directory, false);
@@ -154,7 +154,7 @@ export function checkTreeAccess(directory: string, levels: number): void {
 export function findLocalNodes(
   machine: HostEnvironment,
   reportedDirectories: readonly string[] = [],
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   const { join } = platformPath(machine);
   const defaultNodes = listDefaultNodes(machine);
   const { workingDirectory } = machine;
@@ -185,9 +185,9 @@ export function readLockState(directory: string): LockState | null {
 /** The nodes of that cluster that run on this machine, not those that only have their data in a
  *  home that it shares. */
 export function filterRunningNodes(
-  nodes: readonly NodeHere[],
+  nodes: readonly LocalNode[],
   cluster: string,
-): readonly NodeHere[] {
+): readonly LocalNode[] {
   return nodes.filter(
     ({ lock, cluster: nodeCluster }) =>
       nodeCluster === cluster &&
@@ -202,7 +202,7 @@ export function filterRunningNodes(
  *
  * @throws {CommandError} With exit code 4 if this process cannot signal the node.
  */
-export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
+export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
   const lock = readLockState(directory);
   if (lock === null) return;
   const prefix = `cannot stop node ${id}: it does not respond, and`;
@@ -229,7 +229,7 @@ export function signalNode({ id, directory }: NodeHere, kill: boolean): void {
 
 /** Waits until the process that holds a directory has let go of it; false: it did not in time. */
 export async function waitForNodeExit(
-  { lock, directory }: NodeHere,
+  { lock, directory }: LocalNode,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -249,7 +249,7 @@ export async function waitForNodeExit(
 
 /** The nodes of that cluster that are suspended on this machine, and how each is woken. */
 export function describeSuspendedNodes(
-  nodes: readonly NodeHere[],
+  nodes: readonly LocalNode[],
   cluster: string,
 ): ReadonlyMap<NodeId, string> {
   const found = new Map<NodeId, string>();
@@ -281,7 +281,7 @@ export function lockDataDirectory(directory: string, clock: Clock): DirectoryLoc
 /** A CommandError (exit 8) with the sentence that `raft up` says when the directory is taken.
  *  `wanted`: what was to run there, if that is another one. */
 export function directoryInUseError(
-  node: NodeHere,
+  node: LocalNode,
   executable: string,
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
@@ -295,7 +295,11 @@ export function directoryInUseError(
 
 /** Returns the error (exit code 8) for a command that needs the data of a stopped node.
  *  `action` completes "cannot ...", for example "recover". */
-export function nodeRunningError(action: string, node: NodeHere, executable: string): CommandError {
+export function nodeRunningError(
+  action: string,
+  node: LocalNode,
+  executable: string,
+): CommandError {
   const { directory: path, lock, cluster, id } = node;
   const subject = { path, cluster, id, hints: new Hints(executable, clusterFlag(cluster)) };
   return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), 8);
@@ -303,7 +307,7 @@ export function nodeRunningError(action: string, node: NodeHere, executable: str
 
 /** The node of any directory, `fallback` when the file that says whose it is cannot be read;
  *  null when the directory holds nothing of ours. */
-export function readLocalNode(directory: string, fallback: NodeOfCluster): NodeHere | null {
+export function readLocalNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
   const data = tryInspect(directory);
   if (data === null) return null;
   const { cluster, id } = data.identity ?? fallback;
@@ -320,7 +324,7 @@ export function tryInspect(directory: string): Inspection | null {
 /** Where nodes of that cluster (null: of any) were met last, as nodes of this machine remember
  *  it. */
 export function savedPeerAddresses(
-  nodes: readonly NodeHere[],
+  nodes: readonly LocalNode[],
   cluster: string | null,
 ): readonly Address[] {
   const texts = nodes

@@ -11,7 +11,7 @@ import type { ClientSession } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {
   readLocalIdentity,
-  type NodeHere,
+  type LocalNode,
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
@@ -45,7 +45,7 @@ const NO_NETWORK = labeled(
 
 /** Marks the members whose data on this machine was recovered into another cluster. The other
  *  members know that only if they have seen the recovered node running. */
-function withLocalSuccessors(status: ClusterStatus, near: readonly NodeHere[]): ClusterStatus {
+function withLocalSuccessors(status: ClusterStatus, near: readonly LocalNode[]): ClusterStatus {
   const leader = status.reports.find(({ id }) => id === status.leader);
   const logId = leader?.parent?.clusterId ?? leader?.clusterId;
   const rows = status.nodes.map((row) => {
