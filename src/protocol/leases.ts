@@ -1,6 +1,10 @@
-/** Names that a cluster keeps for its users: locks, readers of the log with their places, and jobs
- *  that run once. What a row of that table says, what may be said of one, and the bytes of both:
- *  the same in records, in segment heads and on the wire. Pure. */
+/**
+ * The types and encodings of leases. A lease is the common mechanism of locks, run-once jobs and
+ * consumers.
+ *
+ * Log entries, segment headers and client requests all use these encodings. The rules for changing
+ * a lease are in state/lease-table.ts.
+ */
 
 import {
   choice,
@@ -21,20 +25,27 @@ import {
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 
-/** A table that is full has to fit into the head of a segment. */
+/**
+ * The size limit of a lease name. It is small because a full lease table must fit in a segment
+ * header.
+ */
 const MAX_NAME_BYTES = 64;
 const MAX_USER_HOST_BYTES = 40;
-/** T, unless somebody wants it longer, ms. */
+/** The default time to live of a lease, which is also the minimum. */
 export const DEFAULT_TTL_MS = 5_000;
+/** The longest time to live that a client can request. */
 export const MAX_TTL_MS = 600_000;
 
-/** The key of a run-once job is remembered until this many other jobs have ended after it. */
+/**
+ * The number of finished run-once jobs that the cluster remembers. The key of an older job can run
+ * again.
+ */
 export const MAX_FINISHED_JOBS = 10_000;
 
 /**
- * The outcome that the leader records for an unfinished job to make room for a new one. It is an
- * ordinary `done` record, so nodes of every release apply it alike. Clients never report this
- * duration.
+ * The outcome that the leader records when it ends an unfinished job to make room for a new job.
+ * The leader writes an ordinary `done` entry, so nodes of every release apply it in the same way.
+ * Clients never report this duration.
  */
 export const UNKNOWN_OUTCOME = { exit: 255, tookMs: 2 ** 32 - 1 } as const;
 
@@ -45,18 +56,19 @@ export function hasUnknownOutcome({ done }: Lease): boolean {
 
 const UTF8 = new TextEncoder();
 
+/** The error message for a name that `isLeaseName` rejects. */
 export const LEASE_NAME_RULE =
   "the name of a lock, job or consumer must be 1 to 64 bytes long, without control characters";
 
-/** Whether something may have that name. */
+/** Reports whether `text` is a valid name for a lock, job or consumer. */
 export function isLeaseName(text: string): boolean {
   return text !== "" && isPrintable(text, MAX_NAME_BYTES);
 }
 
-/** "ana@lab-07", as much of it as a row has room for. */
+/** Shortens a "user@host" string to the 40 bytes that a lease can store, and makes it printable. */
 export function truncateUserHost(userHost: string): string {
   const bytes = UTF8.encode(printable(userHost)).subarray(0, MAX_USER_HOST_BYTES);
-  // What is left of a character that was cut goes, too.
+  // With `stream: true`, the decoder drops a multi-byte character that was cut in half.
   return new TextDecoder().decode(bytes, { stream: true });
 }
 
@@ -74,59 +86,90 @@ function validatedText(maxBytes: number, isValid: (text: string) => boolean): Sc
 
 const name = validatedText(MAX_NAME_BYTES, isLeaseName);
 const kind = choice("lock", "once", "consumer");
+/**
+ * The kind of a lease. `"once"` is a run-once job, and `"consumer"` is a lock with a saved offset.
+ */
 export type LeaseKind = ValueOf<typeof kind>;
 
-/** The index of the claim by which somebody has a name: it rises with each. */
+/**
+ * A fencing token, which is the index of the entry that acquired the lease. Each new holder gets a
+ * higher token.
+ */
 const token = integer(1, Number.MAX_SAFE_INTEGER);
 
 const holder = struct({
-  /** 16 random bytes of a process, as 32 hex digits: not of a person, nor of a machine. */
+  /**
+   * The random ID of the holding process, as 32 hex digits. Two processes of one user have
+   * different IDs.
+   */
   process: id16,
   userHost: validatedText(MAX_USER_HOST_BYTES, (text) => isPrintable(text, MAX_USER_HOST_BYTES)),
 });
-/** T: nobody else gets the name before its holder was silent for so long. */
+/**
+ * The time to live. The leader releases a lease only after the holder has not renewed it for this
+ * long.
+ */
 const ttlMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
-/** Of the command: 128 and more for a signal. */
+/**
+ * The exit code of a job's command. A command that was killed by a signal has 128 plus the signal
+ * number.
+ */
 const exit = integer(0, 255);
 const tookMs = u32;
 
-const row = struct({
+const leaseSchema = struct({
   name,
-  /** reader: a lock with a position; once: a job, which nobody gets a second time. */
+  /**
+   * A lock, a consumer (a lock with an offset), or a run-once job (which cannot be acquired again).
+   */
   kind,
-  /** Null: nobody runs this reader. Of a job that is done: who did it. */
+  /**
+   * The current holder, or the process that ran a finished job. Null for a consumer that is not
+   * running.
+   */
   holder: nullable(holder),
   ttlMs,
-  /** Of the last claim. */
+  /** The fencing token of the latest acquisition. */
   token,
-  /** Of a reader: entries up to it are done. */
+  /** The index up to which a consumer has processed the log. Null for locks and jobs. */
   offset: nullable(uint),
-  /** When it was claimed, or since when nobody runs this reader: the leader's wall clock. */
+  /**
+   * The leader's wall-clock time when the lease was acquired, or when an idle consumer was
+   * released.
+   */
   sinceMs: uint,
-  /** Of a job that is done. */
+  /** The exit code and duration of a finished job. Null for any other lease. */
   done: nullable(struct({ exit, tookMs })),
-  /** What only the leader can tell of a name that somebody has; null in the log. */
+  /**
+   * Details about a held lease that only the leader knows. They appear in responses and are null on
+   * disk.
+   */
   live: nullable(
     struct({
-      /** Since it was last asked by the holder, or since its election, ms. */
+      /**
+       * The time since the holder last renewed the lease, or since the leader was elected if that
+       * is later.
+       */
       lastContactMs: uint,
-      /** How many others wait for the name, in the list of all. */
+      /** The number of clients that are waiting for the lease. Set only in a list of all leases. */
       waiting: uint,
     }),
   ),
 });
-export type Lease = ValueOf<typeof row>;
+/** The state of one lock, run-once job or consumer. */
+export type Lease = ValueOf<typeof leaseSchema>;
 
-/** A lock and the token by which somebody has it. */
+/** The schema of `HeldLock`. */
 export const heldLock = struct({ name, token });
+/** The name of a lock and the fencing token with which a client holds it. */
 export type HeldLock = ValueOf<typeof heldLock>;
 
-/** Whether that token has the name of the row. */
-export function isHeldBy(row: Lease | undefined, token: number): row is Lease {
-  return row?.token === token && row.holder !== null && row.done === null;
+/** Reports whether `token` currently holds the lease. A finished job has no current holder. */
+export function isHeldBy(lease: Lease | undefined, token: number): lease is Lease {
+  return lease?.token === token && lease.holder !== null && lease.done === null;
 }
 
-/** What users call each kind of name. */
+/** The noun that messages use for each kind of lease. */
 export const KIND_NOUNS = { lock: "lock", once: "job", consumer: "consumer" } as const;
 
 /** Returns the kind and the name as messages show them: `consumer "mailer"`. */
@@ -134,13 +177,18 @@ export function formatLease({ kind, name }: Pick<Lease, "kind" | "name">): strin
   return `${KIND_NOUNS[kind]} "${name}"`;
 }
 
-/** Says who holds a name now: `lock "vip" is held by ben@lab-08`. */
-export function formatHolder(name: string, row: Lease | undefined): string {
-  const subject = formatLease({ kind: row?.kind ?? "lock", name });
-  return row?.holder ? `${subject} is held by ${row.holder.userHost}` : `${subject} has no holder`;
+/** Returns a sentence about the current holder, such as `lock "vip" is held by ben@lab-08`. */
+export function formatHolder(name: string, lease: Lease | undefined): string {
+  const subject = formatLease({ kind: lease?.kind ?? "lock", name });
+  return lease?.holder
+    ? `${subject} is held by ${lease.holder.userHost}`
+    : `${subject} has no holder`;
 }
 
-/** What may become of a row. The numbers are the kinds of the records that say so. */
+/**
+ * The possible changes to a lease. Each number is also the `RECORD_KIND` of the entry that stores
+ * the change.
+ */
 const CHANGES = {
   acquire: [
     5,
@@ -149,45 +197,64 @@ const CHANGES = {
       kind,
       holder,
       ttlMs,
-      /** Of a new reader; null: it begins behind its claim. */
+      /** The initial offset of a new consumer. If null, the consumer starts after this entry. */
       offset: nullable(uint),
-      /** So much was committed when the name was seen to be free: a late copy of a claim that was
-       *  given up since claims nothing. */
+      /**
+       * The commit index at which the client saw that the lease was free. The request has no effect
+       * if a lease with a higher token has been released, so a delayed duplicate cannot acquire the
+       * lease again.
+       */
       afterIndex: uint,
     },
   ],
-  /** `deletes`: what nobody holds, or a job that was begun, goes with all that is known of it. */
+  /**
+   * Releases a lease. If `deletes` is true, deletes an idle consumer or an unfinished job instead.
+   */
   release: [6, { name, token, deletes: bool }],
+  /** Records the outcome of a run-once job. */
   done: [7, { name, token, exit, tookMs }],
+  /** Saves the index up to which a consumer has processed the log. */
   offset: [8, { name, token, offset: uint }],
 } as const;
 
+/** The schema of `LeaseChange`. */
 export const leaseChange = variants(CHANGES);
+/** A change to a lease, as requested by a client and stored in the log. */
 export type LeaseChange = ValueOf<typeof leaseChange>;
 
-/** What clients ask for. */
+/** The schema of `LeaseRequest`. */
 export const leaseRequest = variants({
-  /** How it is; null: all names. `token`: the asker's, who wants to keep it; 0: it has none. */
+  /**
+   * Reads one lease, or all leases if `name` is null. If `token` holds the lease, the request also
+   * renews it. A client that holds no lease sends 0.
+   */
   get: [0, { name: nullable(name), token: uint }],
-  /** The same for whoever wants what another has: answered when that token is given up, or after
-   *  `waitMs`. It keeps nothing for anybody. */
+  /**
+   * Reads a lease as soon as `token` no longer holds it, or after `waitMs`. Never renews the lease.
+   */
   wait: [1, { name, token, waitMs: uint }],
   ...CHANGES,
 });
+/** A client's request to read, renew, wait for or change a lease. */
 export type LeaseRequest = ValueOf<typeof leaseRequest>;
 
-/** Of rows that lie in a table: hardly any has changed when they are all written again. */
+/**
+ * A cache of encoded leases. Each snapshot encodes the whole lease table, but few leases change
+ * between snapshots.
+ */
 const encodedLeases = new WeakMap<Lease, Uint8Array>();
 
 function encodeLease(value: Lease): Uint8Array {
   const cached = encodedLeases.get(value);
   if (cached !== undefined) return cached;
-  const bytes = encode(row, value).slice();
+  const bytes = encode(leaseSchema, value).slice();
   encodedLeases.set(value, bytes);
   return bytes;
 }
 
-/** One behind the other, each behind its length in 2 bytes. */
+/**
+ * Encodes a list of leases. Each lease is preceded by its length as a 2-byte big-endian integer.
+ */
 export function encodeLeases(leases: readonly Lease[]): Uint8Array {
   const parts = leases.map(encodeLease);
   const bytes = new Uint8Array(parts.reduce((sum, { length }) => sum + 2 + length, 0));
@@ -201,12 +268,13 @@ export function encodeLeases(leases: readonly Lease[]): Uint8Array {
   return bytes;
 }
 
-/** Undefined: these bytes are something else. */
+/** Decodes the output of `encodeLeases`. Returns undefined if the bytes are malformed. */
 export function decodeLeases(bytes: Uint8Array): readonly Lease[] | undefined {
   const leases: Lease[] = [];
   for (let offset = 0; offset < bytes.length;) {
     const end = offset + 2 + bytes[offset]! * 256 + (bytes[offset + 1] ?? 0);
-    const value = end > bytes.length ? "cut" : decode(row, bytes.subarray(offset + 2, end));
+    const value =
+      end > bytes.length ? "truncated" : decode(leaseSchema, bytes.subarray(offset + 2, end));
     if (typeof value === "string") return undefined;
     leases.push(value);
     offset = end;

@@ -1,4 +1,12 @@
-/** The lease table. */
+/**
+ * The table of leases, which are locks, run-once jobs and consumers, and the rules for changing it.
+ *
+ * Each change is one log entry and is undone if that entry is truncated. The rules exist only here:
+ * the leader calls `preview` and appends a change only if it would have an effect.
+ *
+ * The table has no timers. A lease expires when the leader appends a release entry for it
+ * (node/replica/leases.ts).
+ */
 
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
@@ -11,51 +19,63 @@ import {
   MAX_FINISHED_JOBS,
 } from "../protocol/leases.ts";
 
-/** Locks and readers; and as many jobs that are not done. One more is refused, so the leader ends
- *  the longest-silent job before it appends the claim of a new one. */
+/**
+ * The limit on locks and consumers together, and separately the limit on unfinished jobs.
+ *
+ * If the job limit is reached, the leader first ends the job whose holder has been out of contact
+ * for the longest time, and then appends the new job.
+ */
 const MAX_ACTIVE_LEASES = 1_024;
 
-/** What a segment's head has of it. */
+/** The contents of the lease table, as stored in a segment header. */
 export interface LeaseSnapshot {
-  /** Those that are done: the oldest first. */
+  /** The active leases, followed by the finished jobs in the order in which they finished. */
   readonly rows: readonly Lease[];
-  /** The highest token that was given up, or forgotten. */
+  /** The highest fencing token of any lease that was released, deleted or evicted. */
   readonly maxReleasedToken: LogIndex;
 }
 
+/** The snapshot of an empty lease table. */
 export const NO_LEASES: LeaseSnapshot = { rows: [], maxReleasedToken: 0 };
 
-/** How it was before a record. */
+/** The values that the entry at `index` overwrote, which `rollback` restores. */
 interface LeaseUndo {
   readonly index: LogIndex;
   readonly name: string;
   readonly previous: Lease | undefined;
-  /** A job that made room for another one. */
+  /** The finished job that this entry evicted from the table, if any. */
   readonly evicted: Lease | undefined;
   readonly maxReleasedToken: LogIndex;
 }
 
+/** The leases after the last entry of the log, including uncommitted changes. */
 export class LeaseTable {
   private readonly activeByName = new Map<string, Lease>();
-  /** Jobs, in the order of their ends. */
+  /** The finished run-once jobs, in the order in which they finished. */
   private finishedJobs = new Map<string, Lease>();
   private maxReleasedToken: LogIndex;
-  /** Of changes that may be taken back, oldest first. */
+  /** The undo information of the changes that can still be rolled back, oldest first. */
   private undos: LeaseUndo[] = [];
 
-  constructor({ rows, maxReleasedToken: freed }: LeaseSnapshot) {
-    for (const row of rows) this.put(row);
-    this.maxReleasedToken = freed;
+  constructor({ rows, maxReleasedToken }: LeaseSnapshot) {
+    for (const lease of rows) this.put(lease);
+    this.maxReleasedToken = maxReleasedToken;
   }
 
-  /** Locks, readers, and jobs that are not done. */
+  /** The locks, the consumers and the unfinished jobs. */
   get active(): Iterable<Lease> {
     return this.activeByName.values();
   }
 
-  /** `snapshotAt`: by the records up to that index, which is not below what was settled. */
+  /**
+   * Returns the lease with the given name, or undefined if there is none.
+   *
+   * @param upTo - The last index whose change counts, for example the commit index. It must not
+   *   precede the index passed to `settle`.
+   */
   get(name: string, upTo: LogIndex = Infinity): Lease | undefined {
-    // A start takes in a whole segment before it knows what is settled.
+    // Skip the earlier changes by binary search. The list can be long after a restart, because
+    // recovery applies a whole segment before the commit index is known.
     const next = this.undos
       .slice(this.countUndosUpTo(upTo))
       .find((undo) => undo.name === name || undo.evicted?.name === name);
@@ -63,42 +83,50 @@ export class LeaseTable {
     return this.activeByName.get(name) ?? this.finishedJobs.get(name);
   }
 
+  /**
+   * Reports whether `token` holds the lease, considering the entries up to `upTo` (default: all).
+   */
   isHeld({ name, token }: HeldLock, upTo?: LogIndex): boolean {
     return isHeldBy(this.get(name, upTo), token);
   }
 
-  /** True when no further name of that kind is taken. */
+  /** Reports whether the table has reached its limit for leases of the given kind. */
   isFull(kind: Lease["kind"]): boolean {
     if (this.activeByName.size < MAX_ACTIVE_LEASES) return false;
     const isJob = kind === "once";
     return (
-      [...this.active].filter((row) => (row.kind === "once") === isJob).length >= MAX_ACTIVE_LEASES
+      [...this.active].filter((lease) => (lease.kind === "once") === isJob).length >=
+      MAX_ACTIVE_LEASES
     );
   }
 
-  /** What a record at `index` would make of a row; null: it goes. Undefined: it counts for
-   *  nothing. */
+  /**
+   * Computes the effect that `change` would have as the entry at `index`, without applying it.
+   *
+   * @returns The new lease, null if the change deletes the lease, or undefined if it has no effect.
+   */
   preview(change: LeaseChange, index: LogIndex, timeMs: WallMs): Lease | null | undefined {
     if (change.type === "acquire") return this.previewAcquire(change, index, timeMs);
-    const row = this.get(change.name);
-    // A late copy must not touch what belongs to the next one.
-    if (row === undefined || row.token !== change.token || row.done !== null) return undefined;
-    const { kind, holder, offset: position } = row;
+    const lease = this.get(change.name);
+    // Compare the tokens so that a delayed request cannot affect the lease of a later holder.
+    if (lease === undefined || lease.token !== change.token || lease.done !== null)
+      return undefined;
+    const { kind, holder, offset } = lease;
     switch (change.type) {
       case "release": {
         const mustDelete = kind === "once" || holder === null;
         if (change.deletes !== mustDelete) return undefined;
         return kind === "consumer" && !change.deletes
-          ? { ...row, holder: null, sinceMs: timeMs }
+          ? { ...lease, holder: null, sinceMs: timeMs }
           : null;
       }
       case "done": {
         const { exit, tookMs } = change;
-        return kind === "once" ? { ...row, done: { exit, tookMs } } : undefined;
+        return kind === "once" ? { ...lease, done: { exit, tookMs } } : undefined;
       }
       case "offset": {
-        const advances = position !== null && change.offset > position && change.offset < index;
-        return advances && holder !== null ? { ...row, offset: change.offset } : undefined;
+        const advances = offset !== null && change.offset > offset && change.offset < index;
+        return advances && holder !== null ? { ...lease, offset: change.offset } : undefined;
       }
     }
   }
@@ -108,76 +136,82 @@ export class LeaseTable {
     index: LogIndex,
     timeMs: WallMs,
   ): Lease | undefined {
-    const { name, kind, holder, ttlMs, afterIndex: after } = change;
-    const row = this.get(name);
-    const isFree = row === undefined ? !this.isFull(kind) : row.holder === null;
-    if (!isFree || (row?.kind ?? kind) !== kind || after < this.maxReleasedToken) return undefined;
-    const position = row?.offset ?? Math.min(change.offset ?? index, index);
+    const { name, kind, holder, ttlMs, afterIndex } = change;
+    const lease = this.get(name);
+    const isFree = lease === undefined ? !this.isFull(kind) : lease.holder === null;
+    if (!isFree || (lease?.kind ?? kind) !== kind || afterIndex < this.maxReleasedToken)
+      return undefined;
+    const offset = lease?.offset ?? Math.min(change.offset ?? index, index);
     return {
       name,
       kind,
       holder,
       ttlMs,
       token: index,
-      offset: kind === "consumer" ? position : null,
+      offset: kind === "consumer" ? offset : null,
       sinceMs: timeMs,
       done: null,
       live: null,
     };
   }
 
-  /** For a log of which only the records from `index` on are known, and the rows as they were some
-   *  time later: those records then lead to these rows. What is claimed in them they tell
-   *  themselves, but for a reader's position. Readers take their room from the beginning: where the
-   *  table was nearly full, a claim may find none. */
+  /**
+   * Fills the table for a backup that starts at `index` because the earlier entries were trimmed.
+   * Applying the entries from `index` on then reproduces `laterLeases`.
+   *
+   * A lease that was acquired before `index` is added unchanged. Any other lease will be created by
+   * its own entry, but a consumer is added without a holder to preserve its offset. Such consumers
+   * count toward the limit from the start, so in a nearly full table a replayed acquisition can
+   * fail.
+   *
+   * @param laterLeases - The cluster's leases at some time after `index`.
+   */
   seedFromLater(laterLeases: readonly Lease[], index: LogIndex): void {
-    for (const row of laterLeases) {
-      if (row.token < index) this.put({ ...row, live: null });
-      else if (row.kind === "consumer")
-        this.put({ ...row, token: index - 1, holder: null, live: null });
+    for (const lease of laterLeases) {
+      if (lease.token < index) this.put({ ...lease, live: null });
+      else if (lease.kind === "consumer")
+        this.put({ ...lease, token: index - 1, holder: null, live: null });
     }
   }
 
-  /** Takes in the record at `index`. */
+  /** Applies the change in the entry at `index`. An invalid or outdated change has no effect. */
   apply(change: LeaseChange, index: LogIndex, timeMs: WallMs): void {
     const { name } = change;
     const next = this.preview(change, index, timeMs);
     if (next === undefined) return;
-    const { maxReleasedToken: freed } = this;
-    const row = this.activeByName.get(name);
+    const { maxReleasedToken } = this;
+    const lease = this.activeByName.get(name);
     this.activeByName.delete(name);
     if (next !== null) this.put(next);
     const [oldest] = this.finishedJobs.size > MAX_FINISHED_JOBS ? this.finishedJobs.values() : [];
     if (oldest !== undefined) this.finishedJobs.delete(oldest.name);
-    const released = next === null || next.holder === null ? row : oldest;
-    this.maxReleasedToken = Math.max(freed, released?.token ?? 0);
-    this.undos.push({ index, name, previous: row, evicted: oldest, maxReleasedToken: freed });
+    const released = next === null || next.holder === null ? lease : oldest;
+    this.maxReleasedToken = Math.max(maxReleasedToken, released?.token ?? 0);
+    this.undos.push({ index, name, previous: lease, evicted: oldest, maxReleasedToken });
   }
 
-  /** Takes back the records from `index` on. */
+  /** Undoes the changes from `index` on, because the log was truncated. */
   rollback(index: LogIndex): void {
     while ((this.undos.at(-1)?.index ?? 0) >= index) {
-      const {
-        name,
-        previous: row,
-        evicted: forgotten,
-        maxReleasedToken: freed,
-      } = this.undos.pop()!;
+      const { name, previous: lease, evicted, maxReleasedToken } = this.undos.pop()!;
       this.activeByName.delete(name);
       this.finishedJobs.delete(name);
-      if (row !== undefined) this.put(row);
-      if (forgotten !== undefined)
-        this.finishedJobs = new Map([[forgotten.name, forgotten], ...this.finishedJobs]);
-      this.maxReleasedToken = freed;
+      if (lease !== undefined) this.put(lease);
+      if (evicted !== undefined)
+        this.finishedJobs = new Map([[evicted.name, evicted], ...this.finishedJobs]);
+      this.maxReleasedToken = maxReleasedToken;
     }
   }
 
-  /** Nothing at or below `index` will be taken back. */
+  /** Discards the undo information up to `index`, because those entries will never be truncated. */
   settle(index: LogIndex): void {
     if (this.undos.length > 0) this.undos.splice(0, this.countUndosUpTo(index));
   }
 
-  /** All of it, by the records up to `index`. */
+  /**
+   * Returns the table as it was after the entry at `index`, which must not precede the settled
+   * index.
+   */
   snapshotAt(index: LogIndex): LeaseSnapshot {
     const table = new LeaseTable({ rows: this.rows, maxReleasedToken: this.maxReleasedToken });
     table.undos = [...this.undos];
@@ -193,7 +227,7 @@ export class LeaseTable {
     return [...this.activeByName.values(), ...this.finishedJobs.values()];
   }
 
-  private put(row: Lease): void {
-    (row.done === null ? this.activeByName : this.finishedJobs).set(row.name, row);
+  private put(lease: Lease): void {
+    (lease.done === null ? this.activeByName : this.finishedJobs).set(lease.name, lease);
   }
 }

@@ -1,20 +1,34 @@
-/** The session table. */
+/**
+ * The table of client sessions, which stores the last append of each client (thesis §6.3).
+ * duplicate-detection.ts uses it to recognize a retry.
+ *
+ * When the table is full, it evicts the client whose last append is the oldest. The order of
+ * eviction depends only on the log, so all nodes evict the same client at the same index.
+ *
+ * The rows are stored in the encoding of the segment header, and a doubly linked list of slot
+ * numbers orders them by age. Updating a row therefore allocates no new row, and writing a snapshot
+ * is mostly one copy, which is fast enough for the event loop.
+ */
 
 import { assert } from "../base/assert.ts";
 import { readId, writeId } from "../base/ids.ts";
 import type { LogIndex } from "../base/types.ts";
 import { readU64, writeU64 } from "../protocol/bytes.ts";
 
-/** One client's place: the highest sequence in the log and the index of that entry. */
+/** The last entry that one client has appended. */
 export interface ClientSession {
+  /** The client's sequence number for that entry. A client numbers its entries from 1. */
   readonly lastSequence: number;
+  /** The log index of the client's last entry. */
   readonly lastIndex: LogIndex;
 }
 
 /** The number of sessions that the table holds before it evicts one. */
 export const MAX_SESSIONS = 65_536;
 
-/** client id 16, last sequence 8, last index 8. */
+/**
+ * The size of an encoded session: client ID (16 bytes), last sequence number (8), last index (8).
+ */
 export const SESSION_ROW_BYTES = 32;
 
 const NO_SLOT = -1;
@@ -23,48 +37,61 @@ const NO_SLOT = -1;
 export function sessionsBefore(rows: Uint8Array, index: LogIndex): Uint8Array {
   const selected = new Uint8Array(rows.length);
   let end = 0;
-  for (let at = 0; at + SESSION_ROW_BYTES <= rows.length; at += SESSION_ROW_BYTES) {
-    if (readU64(rows, at + 24) >= index) continue;
-    selected.set(rows.subarray(at, at + SESSION_ROW_BYTES), end);
+  for (let offset = 0; offset + SESSION_ROW_BYTES <= rows.length; offset += SESSION_ROW_BYTES) {
+    if (readU64(rows, offset + 24) >= index) continue;
+    selected.set(rows.subarray(offset, offset + SESSION_ROW_BYTES), end);
     end += SESSION_ROW_BYTES;
   }
   return selected.subarray(0, end);
 }
 
-/** What one append did to the table: enough to take it back. */
+/** The information needed to undo one call of `SessionTable.recordAppend`. */
 export interface SessionUndo {
   readonly clientId: string;
+  /** The session before the append, or null if the client was not in the table. */
   readonly previous: ClientSession | null;
-  /** The slot behind which that row was linked. */
+  /** The slot of the next older session before the append, which restores the order of eviction. */
   readonly older: number;
+  /** The session that was evicted to make room for a new client, if any. */
   readonly evicted: { readonly clientId: string; readonly session: ClientSession } | null;
 }
 
+/** A table of client sessions with least-recently-used eviction and support for undo. */
 export class SessionTable {
   private readonly maxSessions: number;
+  /**
+   * The slot of each client ID. A slot is a position in `clientIds`, `rows`, `older` and `newer`.
+   */
   private readonly slots = new Map<string, number>();
   private readonly clientIds: string[] = [];
   private readonly freeSlots: number[] = [];
   private rows = new Uint8Array(16 * SESSION_ROW_BYTES);
+  /** For each slot, the slot of the next older session, or `NO_SLOT`. */
   private older = new Int32Array(16);
+  /** For each slot, the slot of the next newer session, or `NO_SLOT`. */
   private newer = new Int32Array(16);
   private oldest = NO_SLOT;
   private newest = NO_SLOT;
 
-  constructor(capacityMax = MAX_SESSIONS) {
-    this.maxSessions = capacityMax;
+  constructor(maxSessions = MAX_SESSIONS) {
+    this.maxSessions = maxSessions;
   }
 
+  /** The number of sessions in the table. */
   get size(): number {
     return this.slots.size;
   }
 
+  /** Returns a client's session, or undefined if the client is new or has been evicted. */
   get(clientId: string): ClientSession | undefined {
     const slot = this.slots.get(clientId);
     return slot === undefined ? undefined : this.rowAt(slot);
   }
 
-  /** Notes an append; a new client in a full table forgets the oldest one. */
+  /**
+   * Records a client's append. If the client is new and the table is full, evicts the oldest
+   * session.
+   */
   recordAppend(clientId: string, lastSequence: number, lastIndex: LogIndex): SessionUndo {
     const slot = this.slots.get(clientId);
     if (slot !== undefined) {
@@ -79,7 +106,7 @@ export class SessionTable {
     return { clientId, previous: null, older: NO_SLOT, evicted };
   }
 
-  /** Takes back the latest `recordAppend` that has not been taken back yet. */
+  /** Undoes the most recent call of `recordAppend` that has not been undone yet. */
   undo(undo: SessionUndo): void {
     const slot = this.slots.get(undo.clientId);
     assert(slot !== undefined, `cannot roll back unknown session ${undo.clientId}`);
@@ -90,29 +117,35 @@ export class SessionTable {
       this.freeSlots.push(slot);
     } else this.put(slot, undo.previous.lastSequence, undo.previous.lastIndex, undo.older);
     if (undo.evicted === null) return;
-    const { clientId, session: row } = undo.evicted;
-    this.put(this.allocateSlot(clientId), row.lastSequence, row.lastIndex, NO_SLOT);
+    const { clientId, session } = undo.evicted;
+    this.put(this.allocateSlot(clientId), session.lastSequence, session.lastIndex, NO_SLOT);
   }
 
-  /** All rows, in any order, with `overrides` put in place of what the table holds: null leaves a
-   *  client out. */
+  /**
+   * Encodes the table as rows of `SESSION_ROW_BYTES`, in no particular order. The result is a copy
+   * of at most 2 MiB.
+   *
+   * @param overrides - Sessions to encode instead of the current ones. A null value omits the
+   *   client.
+   */
   encode(overrides: ReadonlyMap<string, ClientSession | null> = new Map()): Uint8Array {
     let end = this.clientIds.length * SESSION_ROW_BYTES;
     const bytes = new Uint8Array(end + overrides.size * SESSION_ROW_BYTES);
     bytes.set(this.rows.subarray(0, end));
     const removedSlots = [...this.freeSlots];
-    for (const [clientId, row] of overrides) {
+    for (const [clientId, session] of overrides) {
       const slot = this.slots.get(clientId);
-      if (row === null) {
+      if (session === null) {
         if (slot !== undefined) removedSlots.push(slot);
         continue;
       }
       const offset = slot === undefined ? end : slot * SESSION_ROW_BYTES;
       writeId(bytes, offset, clientId);
-      writeRowNumbers(bytes, offset, row.lastSequence, row.lastIndex);
+      writeRowNumbers(bytes, offset, session.lastSequence, session.lastIndex);
       if (slot === undefined) end += SESSION_ROW_BYTES;
     }
-    // The last row takes the place of each that is gone; from behind, so that it is none of these.
+    // Fill each hole with the last row. Start with the highest hole, so that a removed row is never
+    // moved into a hole that stays in the result.
     for (const slot of removedSlots.toSorted((a, b) => b - a)) {
       end -= SESSION_ROW_BYTES;
       bytes.copyWithin(slot * SESSION_ROW_BYTES, end, end + SESSION_ROW_BYTES);
@@ -120,31 +153,37 @@ export class SessionTable {
     return bytes.subarray(0, end);
   }
 
-  /** Fills an empty table from a head's rows, in any order. */
+  /**
+   * Fills an empty table from the output of `encode`. The last indexes determine the order of
+   * eviction.
+   */
   load(rows: Uint8Array): void {
     assert(this.slots.size === 0, "cannot load sessions into a table that is not empty");
-    const order: { readonly at: number; readonly index: number }[] = [];
-    for (let at = 0; at + SESSION_ROW_BYTES <= rows.length; at += SESSION_ROW_BYTES) {
-      order.push({ at, index: readU64(rows, at + 24) });
+    const order: { readonly offset: number; readonly index: number }[] = [];
+    for (let offset = 0; offset + SESSION_ROW_BYTES <= rows.length; offset += SESSION_ROW_BYTES) {
+      order.push({ offset, index: readU64(rows, offset + 24) });
     }
     order.sort((a, b) => a.index - b.index);
-    for (const { at, index } of order)
-      this.recordAppend(readId(rows, at), readU64(rows, at + 16), index);
+    for (const { offset, index } of order)
+      this.recordAppend(readId(rows, offset), readU64(rows, offset + 16), index);
   }
 
   private rowAt(slot: number): ClientSession {
-    const at = slot * SESSION_ROW_BYTES;
-    return { lastSequence: readU64(this.rows, at + 16), lastIndex: readU64(this.rows, at + 24) };
+    const offset = slot * SESSION_ROW_BYTES;
+    return {
+      lastSequence: readU64(this.rows, offset + 16),
+      lastIndex: readU64(this.rows, offset + 24),
+    };
   }
 
   private evictOldest(): { readonly clientId: string; readonly session: ClientSession } {
     const slot = this.oldest;
     const clientId = this.clientIds[slot] ?? "";
-    const row = this.rowAt(slot);
+    const session = this.rowAt(slot);
     this.unlink(slot);
     this.slots.delete(clientId);
     this.freeSlots.push(slot);
-    return { clientId, session: row };
+    return { clientId, session };
   }
 
   private allocateSlot(clientId: string): number {
@@ -163,16 +202,19 @@ export class SessionTable {
     this.newer = copyInto(new Int32Array(capacity), this.newer);
   }
 
-  /** Writes a row and links it as the one just newer than `after` (NONE: as the oldest). */
+  /**
+   * Writes a session and links it directly after the slot `after`, or as the oldest if that is
+   * `NO_SLOT`.
+   */
   private put(slot: number, lastSequence: number, lastIndex: LogIndex, after: number): void {
     writeRowNumbers(this.rows, slot * SESSION_ROW_BYTES, lastSequence, lastIndex);
-    const before = after === NO_SLOT ? this.oldest : (this.newer[after] ?? NO_SLOT);
+    const next = after === NO_SLOT ? this.oldest : (this.newer[after] ?? NO_SLOT);
     this.older[slot] = after;
-    this.newer[slot] = before;
+    this.newer[slot] = next;
     if (after === NO_SLOT) this.oldest = slot;
     else this.newer[after] = slot;
-    if (before === NO_SLOT) this.newest = slot;
-    else this.older[before] = slot;
+    if (next === NO_SLOT) this.newest = slot;
+    else this.older[next] = slot;
   }
 
   private unlink(slot: number): void {

@@ -1,4 +1,4 @@
-/** The summary. */
+/** The fixed-size part of the replicated state, and how each record changes it. */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import {
@@ -9,58 +9,71 @@ import {
 import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
-/** What a prefix of the log says, as far as it does not grow. */
+/**
+ * The values that summarize a prefix of the log. Their size does not depend on the length of the
+ * log.
+ */
 export interface LogSummary {
-  /** The last entry that is a user's; 0: none. For --if-last. */
+  /**
+   * The index of the last client entry, or 0 if there is none. `--if-last` compares with this
+   * index.
+   */
   readonly lastClientIndex: LogIndex;
-  /** The highest index at which a client was forgotten: a session that began before is refused. */
+  /**
+   * The last index of the most recently evicted client session, or 0 if none has been evicted. The
+   * leader rejects an unknown session that started before this index.
+   */
   readonly evictedUpTo: LogIndex;
-  /** The newest record that lets entries go; index 0: none. */
+  /** The latest trim entry. */
   readonly trim: TrimState;
-  /** The newest rule of keeping; index 0: none. */
+  /** The latest retention policy. */
   readonly retention: RetentionState;
-  /** Of all records that ever were. */
+  /**
+   * The total size of all records ever appended, including trimmed ones. Equal logs have equal
+   * values.
+   */
   readonly recordBytes: number;
-  /** The largest time of a record: a clock that was behind does not lower it. */
+  /** The highest timestamp of any record. A leader with a slow clock does not decrease it. */
   readonly newestTimeMs: WallMs;
-  /** What an executable has to know to go on behind it (format.ts). */
+  /**
+   * The format version that an executable must support to continue this log (protocol/format.ts).
+   */
   readonly format: number;
 }
 
-/** A record that may be rolled back, and the summary behind it: one object, for each costs. */
+/**
+ * The summary after one record, together with the information needed to undo that record. Both
+ * share one object to save an allocation per append.
+ */
 export interface AppliedRecord extends LogSummary {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** Null: no client's. */
+  /** The change to the session table, or null if the record is an internal entry. */
   readonly sessionUndo: SessionUndo | null;
 }
 
-/** Nothing else of an undo, which would stay in memory with it. */
+/**
+ * Copies only the summary fields, so that the rest of an `AppliedRecord` can be garbage collected.
+ */
 export function copySummary(summary: LogSummary): LogSummary {
-  const {
-    lastClientIndex: lastClientIndex,
-    evictedUpTo: evictedUpTo,
-    trim,
-    retention: keep,
-    recordBytes,
-    newestTimeMs,
-    format,
-  } = summary;
+  const { lastClientIndex, evictedUpTo, trim, retention, recordBytes, newestTimeMs, format } =
+    summary;
   return {
-    lastClientIndex: lastClientIndex,
-    evictedUpTo: evictedUpTo,
+    lastClientIndex,
+    evictedUpTo,
     trim,
-    retention: keep,
+    retention,
     recordBytes,
     newestTimeMs,
     format,
   };
 }
 
+/** Returns the summary after a record, given the summary before that record. */
 export function summarizeRecord(
   before: LogSummary,
   header: RecordHeader,
-  { firstEntry, keep, format }: ControlCommand,
+  { firstEntry, keep: policy, format }: ControlCommand,
   sessionUndo: SessionUndo | null,
 ): AppliedRecord {
   const index = header.firstIndex;
@@ -73,7 +86,7 @@ export function summarizeRecord(
     lastClientIndex: sessionUndo === null ? before.lastClientIndex : header.lastIndex,
     evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
     trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
-    retention: keep === undefined ? inherited.retention : { index, rule: keep },
+    retention: policy === undefined ? inherited.retention : { index, rule: policy },
     recordBytes: before.recordBytes + header.bytes,
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: format === undefined ? before.format : Math.max(before.format, format),
