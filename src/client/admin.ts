@@ -21,10 +21,25 @@ import {
   rejectionOf,
 } from "./failures.ts";
 import { LeaseClientBase } from "./leases.ts";
-import type { ClientOptions, JoinOptions, CallOptions } from "./options.ts";
+import {
+  type ClientOptions,
+  type JoinOptions,
+  type CallOptions,
+  CALL_OPTION_RULES,
+  JOIN_OPTION_RULES,
+} from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
 import { isComplete, diagnoseJoining, mergeStatus } from "./status.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo } from "./types.ts";
+import {
+  checkArgument,
+  checkOptions,
+  integerBetween,
+  orValue,
+  required,
+  RULES,
+  type Rules,
+} from "./validation.ts";
 
 /** Nothing has come of a joining for so long: nobody looks on any more. */
 export const JOIN_STALL_TIMEOUT_MS = 60_000;
@@ -67,6 +82,13 @@ interface StopOptions extends CallOptions {
   readonly kill?: boolean;
 }
 
+const STOP_OPTION_RULES: Rules<StopOptions> = { ...CALL_OPTION_RULES, kill: RULES.boolean };
+
+const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
+  bytes: required(orValue(integerBetween(1), null)),
+  ageMs: required(orValue(integerBetween(1), null)),
+};
+
 export class AdminClient extends LeaseClientBase {
   /** Shown where a node is stopped. */
   readonly #userHost: string;
@@ -78,6 +100,7 @@ export class AdminClient extends LeaseClientBase {
 
   /** What all reachable nodes say. Rejects with exit code 3 if none does. */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
+    checkOptions(options, CALL_OPTION_RULES);
     const { clock, tracker: finder } = this.calls;
     const startedMs = this.nowMs;
     const deadlineMs = this.deadlineMs(options);
@@ -124,7 +147,8 @@ export class AdminClient extends LeaseClientBase {
 
   /** Who leads, as a hint: the term is the fencing token. Without `wait` a cluster without a leader
    *  is exit code 4. */
-  leader(options: CallOptions & { readonly wait?: boolean } = {}): Promise<LeaderInfo> {
+  async leader(options: CallOptions & { readonly wait?: boolean } = {}): Promise<LeaderInfo> {
+    checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean });
     return this.#findLeader(this.deadlineMs(options), options.wait === true);
   }
 
@@ -189,6 +213,7 @@ export class AdminClient extends LeaseClientBase {
 
   /** Stops the process that leads now; never its successor. */
   async stopLeader(options: StopOptions = {}): Promise<LeaderInfo> {
+    checkOptions(options, STOP_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
     const leader = await this.#findLeader(deadlineMs);
     await this.#stop(leader.id, options, deadlineMs, true);
@@ -196,7 +221,9 @@ export class AdminClient extends LeaseClientBase {
   }
 
   /** Stops the process that runs as node `id` now. */
-  stopNode(id: NodeId, options: StopOptions = {}): Promise<void> {
+  async stopNode(id: NodeId, options: StopOptions = {}): Promise<void> {
+    checkArgument("id", id, RULES.nodeId);
+    checkOptions(options, STOP_OPTION_RULES);
     return this.#stop(id, options, this.deadlineMs(options), false);
   }
 
@@ -221,6 +248,8 @@ export class AdminClient extends LeaseClientBase {
     to: NodeId | null = null,
     options: CallOptions = {},
   ): Promise<LeaderInfo & { readonly wasAlreadyLeader: boolean }> {
+    checkArgument("to", to, orValue(RULES.nodeId, null));
+    checkOptions(options, CALL_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
     const before = await this.#findLeader(deadlineMs);
     if (before.id === to) return { ...before, wasAlreadyLeader: true };
@@ -284,6 +313,7 @@ export class AdminClient extends LeaseClientBase {
 
   /** What the cluster keeps of its log, as its leader knows it. */
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
+    checkOptions(options, CALL_OPTION_RULES);
     const report = await this.#leaderReport(this.deadlineMs(options));
     const { keep, firstIndex, commitIndex, disk } = report;
     const gaps = indexGaps(report.parent);
@@ -302,6 +332,8 @@ export class AdminClient extends LeaseClientBase {
     policy: RetentionPolicy,
     options: CallOptions & { readonly dryRun?: boolean } = {},
   ): Promise<LogIndex> {
+    checkOptions(policy, RETENTION_POLICY_RULES, "policy");
+    checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
     const deadlineMs = this.deadlineMs(options);
     const { keep } = await this.#leaderReport(deadlineMs);
     const after = options.dryRun === true ? null : keep.index;
@@ -311,6 +343,8 @@ export class AdminClient extends LeaseClientBase {
 
   /** Lets all entries before that one go, now and once; it has to be committed. */
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
+    checkArgument("firstEntry", firstEntry, RULES.index);
+    checkOptions(options, CALL_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
     return (await this.calls.request({ type: "trim", firstEntry }, "leader", deadlineMs))
       .firstEntry;
@@ -318,32 +352,41 @@ export class AdminClient extends LeaseClientBase {
 
   /** The configuration in force at the leader. */
   async members(options: CallOptions = {}): Promise<Configuration> {
+    checkOptions(options, CALL_OPTION_RULES);
     return configurationOf(await this.#leaderReport(this.deadlineMs(options)));
   }
 
   /** Lets a node in that waits outside. It copies the log and then becomes a voter by itself, also
    *  when nobody looks on any more; this resolves when it is one. With `learner` it stays a
    *  learner. */
-  addMember(
+  async addMember(
     id: NodeId,
     options: JoinOptions & { readonly learner?: boolean } = {},
   ): Promise<Configuration> {
+    checkArgument("id", id, RULES.nodeId);
+    checkOptions(options, { ...JOIN_OPTION_RULES, learner: RULES.boolean });
     const type = options.learner === true ? "addLearner" : "add";
     return this.#join({ type, id, incarnation: "" }, options);
   }
 
   /** Lets a learner become a voter, as `addMember` does. */
-  promoteMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+  async promoteMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+    checkArgument("id", id, RULES.nodeId);
+    checkOptions(options, JOIN_OPTION_RULES);
     return this.#join({ type: "promote", id }, options);
   }
 
   /** Gives a member's place to the process that now runs under its id with other data: that of a
    *  learner to a learner, any other as `addMember` does. */
-  replaceMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+  async replaceMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
+    checkArgument("id", id, RULES.nodeId);
+    checkOptions(options, JOIN_OPTION_RULES);
     return this.#join({ type: "replace", id, incarnation: "" }, options);
   }
 
-  removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
+  async removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
+    checkArgument("id", id, RULES.nodeId);
+    checkOptions(options, CALL_OPTION_RULES);
     return this.#changeMembership({ type: "remove", id }, this.deadlineMs(options));
   }
 

@@ -11,12 +11,14 @@ import { RaftError } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
 import { groupByCluster } from "./leader-tracker.ts";
 import { type ClientNetwork, type ClientEnvironment, systemEnvironment } from "./network.ts";
-import type {
-  ClientOptions,
-  FollowOptions,
-  LogOptions,
-  SendOptions,
-  PagesOptions,
+import {
+  type ClientOptions,
+  type FollowOptions,
+  type LogOptions,
+  type SendOptions,
+  type PagesOptions,
+  CLIENT_OPTION_RULES,
+  READ_OPTION_RULES,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
 import { entriesOf, FOLLOW_POLL_MS, readLog, readRecords, type RecordsResponse } from "./reader.ts";
@@ -24,6 +26,7 @@ import { RpcClient } from "./rpc.ts";
 import { type Entry, Session, SessionGroup } from "./session.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
+import { checkArgument, checkOptions, orValue, required, RULES } from "./validation.ts";
 
 /** How long beacons are collected for `clusters`. */
 const DISCOVERY_DURATION_MS = 1_500;
@@ -61,6 +64,7 @@ export class RaftClient extends AdminClient {
     options: ClientOptions,
     env: ClientEnvironment = systemEnvironment,
   ): Promise<RaftClient> {
+    checkOptions(options, CLIENT_OPTION_RULES);
     let calls: RpcClient | null = null;
     const wire = await env.openNetwork(options, {
       onConnected: () => calls?.handleConnected(),
@@ -109,8 +113,9 @@ export class RaftClient extends AdminClient {
    * const bytes = await client.entry(42);
    */
   async entry(index: LogIndex): Promise<Uint8Array | null> {
-    // An invalid index would fail the reads that share its request.
-    if (!Number.isSafeInteger(index) || index < 1) return null;
+    checkArgument("index", index, RULES.index);
+    // The leader would reject index 0, which would fail the reads that share its request.
+    if (index === 0) return null;
     return this.#pointReads.read(index);
   }
 
@@ -138,11 +143,13 @@ export class RaftClient extends AdminClient {
    * for await (const entry of client.follow()) apply(entry);
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void> {
+    checkOptions(options, READ_OPTION_RULES);
     return entriesOf(this.pages({ ...options, follow: true }));
   }
 
   /** What `log` gives, or with `follows` what `follow` does, many entries at once. */
   pages(options: PagesOptions = {}): AsyncGenerator<LogPage, void> {
+    checkOptions(options, READ_OPTION_RULES);
     if (options.follow === true) return this.#follow(options);
     return readLog((request) => this.#read(request, options), options);
   }
@@ -182,6 +189,7 @@ export class RaftClient extends AdminClient {
   /** The committed records as of the call, as they lie on disks: for copies of the log. `from` is
    *  the first index of one; the other options that choose entries mean nothing here. */
   records(options: LogOptions = {}): AsyncGenerator<RecordsResponse, void> {
+    checkOptions(options, READ_OPTION_RULES);
     return readRecords((request) => this.#read(request, options), options);
   }
 
@@ -233,6 +241,8 @@ export class RaftClient extends AdminClient {
   /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
    *  is heard. `id`: the node that it is about, null: the leader. */
   async diagnoseDelay(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
+    checkArgument("id", id, orValue(RULES.nodeId, null));
+    checkArgument("waitedMs", waitedMs, RULES.duration);
     const startedMs = this.nowMs - waitedMs;
     if (delayReason(id, this.calls.failureContext(startedMs)) === null) return null;
     this.calls.requestStatusReports();
@@ -256,10 +266,12 @@ export class RaftClient extends AdminClient {
    * @param target - The name and authentication of the clusters; by default this client's own. If
    *   they require a key, this client's key is used.
    */
-  survey<T>(
+  async survey<T>(
     use: (survey: Survey) => Promise<T>,
     target: Pick<DiscoveredCluster, "cluster" | "auth"> = this.calls.tracker.key,
   ): Promise<T> {
+    checkArgument("use", use, RULES.function);
+    checkOptions(target, { cluster: required(RULES.clusterName) }, "target");
     const { cluster, auth } = target;
     const key =
       auth === "open" ? unauthenticatedKey(cluster) : { ...this.calls.tracker.key, cluster };

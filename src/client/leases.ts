@@ -7,20 +7,28 @@ import {
   formatLease,
   formatHolder,
   isHeldBy,
-  isLeaseName,
   KIND_NOUNS,
-  LEASE_NAME_RULE,
   type LeaseRequest,
   type LeaseChange,
   type LeaseKind,
   type Lease,
   truncateUserHost,
   UNKNOWN_OUTCOME,
+  DEFAULT_TTL_MS,
+  MAX_TTL_MS,
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
-import type { CallOptions } from "./options.ts";
+import { type CallOptions, CALL_OPTION_RULES } from "./options.ts";
 import type { RpcOptions, RpcClient } from "./rpc.ts";
+import {
+  checkArgument,
+  checkOptions,
+  integerBetween,
+  required,
+  RULES,
+  type Rules,
+} from "./validation.ts";
 
 const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
@@ -61,6 +69,35 @@ export interface RenewOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The result of a run-once job. */
+export interface JobResult {
+  /** The job's exit code, from 0 to 255. */
+  readonly exit: number;
+  /** The job's running time in milliseconds. */
+  readonly tookMs: number;
+}
+
+const ACQUIRE_OPTION_RULES: Rules<AcquireOptions> = {
+  holderId: required(RULES.id),
+  userHost: required(RULES.string),
+  ttlMs: required(integerBetween(DEFAULT_TTL_MS, MAX_TTL_MS)),
+  offset: RULES.index,
+  waitForToken: RULES.token,
+  timeoutMs: RULES.duration,
+  signal: RULES.signal,
+};
+
+const RENEW_OPTION_RULES: Rules<RenewOptions> = {
+  ttlMs: required(integerBetween(1)),
+  timeoutMs: required(RULES.duration),
+  signal: RULES.signal,
+};
+
+const JOB_RESULT_RULES: Rules<JobResult> = {
+  exit: required(integerBetween(0, 255)),
+  tookMs: required(RULES.duration),
+};
+
 export class LeaseClientBase {
   protected readonly calls: RpcClient;
   readonly #timeoutMs: number;
@@ -82,7 +119,10 @@ export class LeaseClientBase {
   /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
    *  the claim may count or come to count: ask again until somebody has the name. */
   async acquire(name: string, kind: LeaseKind, options: AcquireOptions): Promise<AcquireResult> {
-    if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("kind", kind, RULES.leaseKind);
+    checkOptions(options, ACQUIRE_OPTION_RULES);
+
     const {
       holderId: process,
       ttlMs: ttlMs,
@@ -116,6 +156,9 @@ export class LeaseClientBase {
    *  for less than the period from the moment before this call: ask every tenth of it, and end what
    *  depends on it in time. False: certainly not. Throws when nobody says either in time. */
   async renew(name: string, token: LogIndex, options: RenewOptions): Promise<boolean> {
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("token", token, RULES.token);
+    checkOptions(options, RENEW_OPTION_RULES);
     const { ttlMs: periodMs, signal } = options;
     const pace = { everyMs: periodMs / RENEWAL_ATTEMPTS_PER_TTL, signal };
     const { rows } = await this.#request(
@@ -129,22 +172,27 @@ export class LeaseClientBase {
   /** Gives it back, at once for whoever waits. A position that is owed is written before: it counts
    *  no more afterwards. */
   async release(name: string, token: LogIndex): Promise<void> {
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("token", token, RULES.token);
     // Any answer says that the token has the name no more.
     await this.#request({ type: "release", name, token, deletes: false });
   }
 
   /** Of a reader: the entries up to `position` are done. It never falls. */
-  saveOffset(name: string, token: LogIndex, position: LogIndex): Promise<void> {
-    const change = { type: "offset", name, token, offset: position } as const;
-    return this.#recordProgress(change, (row) => (row.offset ?? 0) >= position);
+  async saveOffset(name: string, token: LogIndex, offset: LogIndex): Promise<void> {
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("token", token, RULES.token);
+    checkArgument("offset", offset, RULES.index);
+    const change = { type: "offset", name, token, offset } as const;
+    return this.#recordProgress(change, (row) => (row.offset ?? 0) >= offset);
   }
 
   /** A job has ended: nobody runs it again while it is among the last 10,000. `exit`: 0 to 255. */
-  completeJob(
-    name: string,
-    token: LogIndex,
-    { exit, tookMs }: { readonly exit: number; readonly tookMs: number },
-  ): Promise<void> {
+  async completeJob(name: string, token: LogIndex, result: JobResult): Promise<void> {
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("token", token, RULES.token);
+    checkOptions(result, JOB_RESULT_RULES, "result");
+    const { exit, tookMs } = result;
     // The record has room for about 49 days.
     const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
@@ -160,13 +208,16 @@ export class LeaseClientBase {
    * const position = (await client.lookup("mailer"))?.position;
    */
   async lease(name: string, options: CallOptions = {}): Promise<Lease | undefined> {
-    if (!isLeaseName(name)) throw new RaftError("INVALID_ARGUMENT", LEASE_NAME_RULE);
+    checkArgument("name", name, RULES.leaseName);
+    checkOptions(options, CALL_OPTION_RULES);
+
     const { rows } = await this.#request({ type: "get", name, token: 0 }, this.deadlineMs(options));
     return rows[0];
   }
 
   /** Everything that is claimed, and readers that nobody runs. */
   async leases(kind?: LeaseKind): Promise<readonly Lease[]> {
+    if (kind !== undefined) checkArgument("kind", kind, RULES.leaseKind);
     const { rows } = await this.#request({ type: "get", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
@@ -174,6 +225,8 @@ export class LeaseClientBase {
   /** Forgets a reader that nobody runs with its position, or a job that was begun and did not
    *  end. */
   async deleteLease(name: string, kind: LeaseKind): Promise<void> {
+    checkArgument("name", name, RULES.leaseName);
+    checkArgument("kind", kind, RULES.leaseKind);
     const deadlineMs = this.deadlineMs();
     const [row] = (await this.#request({ type: "get", name, token: 0 }, deadlineMs)).rows;
     if (row === undefined)

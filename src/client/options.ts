@@ -6,6 +6,15 @@ import type { JoiningFact } from "../diagnostics/diagnostics.ts";
 import type { HeldLock } from "../protocol/leases.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { RaftError } from "./errors.ts";
+import {
+  arrayOf,
+  integerBetween,
+  objectWith,
+  orValue,
+  required,
+  RULES,
+  type Rules,
+} from "./validation.ts";
 
 export interface ClientOptions {
   readonly key: ClusterKey;
@@ -84,3 +93,54 @@ export interface JoinOptions {
 export interface PagesOptions extends FollowOptions {
   readonly follow?: boolean;
 }
+
+/** The validation rules for `CallOptions`. */
+export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
+
+/** The validation rules for `ClientOptions`. */
+export const CLIENT_OPTION_RULES: Rules<ClientOptions> = {
+  key: required(RULES.key),
+  clusterId: RULES.id,
+  reloadKey: RULES.function,
+  peers: RULES.peers,
+  knownAddresses: arrayOf(
+    objectWith("an object with a host and a port", { host: RULES.string, port: RULES.port }),
+  ),
+  timeoutMs: RULES.duration,
+  loopbackOnly: RULES.boolean,
+  multicastPort: RULES.port,
+  userHost: RULES.string,
+};
+
+/** The validation rules for `SendOptions`. */
+export const SEND_OPTION_RULES: Rules<SendOptions> = {
+  ifLast: RULES.index,
+  lock: objectWith("an object with the name and the fencing token of a lease", {
+    name: RULES.leaseName,
+    token: RULES.token,
+  }),
+  requestId: RULES.string,
+  timeoutMs: RULES.duration,
+  signal: RULES.signal,
+};
+
+/** The validation rules for `PagesOptions`, which include `LogOptions` and `FollowOptions`. */
+export const READ_OPTION_RULES: Rules<PagesOptions> = {
+  from: orValue(RULES.index, "oldest"),
+  to: orValue(RULES.index, Infinity),
+  last: integerBetween(0),
+  all: RULES.boolean,
+  node: RULES.nodeId,
+  stale: RULES.boolean,
+  timeoutMs: RULES.duration,
+  signal: RULES.signal,
+  onUnavailable: RULES.function,
+  follow: RULES.boolean,
+};
+
+/** The validation rules for `JoinOptions`. */
+export const JOIN_OPTION_RULES: Rules<JoinOptions> = {
+  timeoutMs: RULES.duration,
+  onProgress: RULES.function,
+  signal: RULES.signal,
+};

@@ -18,11 +18,12 @@ import { toHex } from "../transport/bytes.ts";
 import { type ResponseTo, Call, type Rejection, REJECTION_ACTIONS } from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError, appendError } from "./failures.ts";
-import type { SendOptions } from "./options.ts";
+import { type SendOptions, SEND_OPTION_RULES } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
 import { validateEntries, needsOwnRequest, SendQueue, type Submission } from "./send-queue.ts";
 import type { AppendResult } from "./types.ts";
 import { createAppendRequest, UnknownCalls } from "./unknown-calls.ts";
+import { checkArgument, checkOptions, RULES } from "./validation.ts";
 
 /** The default timeout of an append, in the library, the command line and the HTTP gateway. */
 export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
@@ -70,6 +71,8 @@ export class Session {
     options: SendOptions = NO_OPTIONS,
   ): Promise<AppendResult> {
     return new Promise((resolve, reject) => {
+      checkArgument("entries", entries, RULES.entries);
+      if (options !== NO_OPTIONS) checkOptions(options, SEND_OPTION_RULES);
       const { rpc: calls, timeoutMs } = this.#group;
       calls.throwIfUnusable();
       if (this.#isClosed)

@@ -1,0 +1,175 @@
+/**
+ * Validates the arguments of the library's public functions at run time, because JavaScript callers
+ * have no type checker and types cannot express ranges.
+ *
+ * An invalid argument always results in a `RaftError` with the code `INVALID_ARGUMENT`. Unknown
+ * options are ignored, and an option that is `undefined` counts as omitted.
+ */
+
+import { parsePeer } from "../base/hosts.ts";
+import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
+import { printableJson } from "../base/text.ts";
+import { isLeaseName } from "../protocol/leases.ts";
+import { RaftError } from "./errors.ts";
+
+/** Describes the values that one argument or option accepts. */
+export interface Rule {
+  /** A description of the valid values that completes the phrase "must be …". */
+  readonly expected: string;
+  readonly accepts: (value: unknown) => boolean;
+  /** True for an option that must not be omitted. */
+  readonly isRequired?: boolean;
+}
+
+/** One rule for every property of an options type. */
+export type Rules<Options> = Readonly<Record<keyof Options, Rule>>;
+
+/** The maximum number of characters of an invalid string that an error message quotes. */
+const MAX_QUOTED_LENGTH = 40;
+
+/**
+ * Checks one argument against a rule.
+ *
+ * @param name - The name of the argument, for the error message.
+ * @throws {RaftError} `INVALID_ARGUMENT` if the rule does not accept the value.
+ */
+export function checkArgument(name: string, value: unknown, rule: Rule): void {
+  if (!rule.accepts(value)) throw invalidArgument(name, value, rule);
+}
+
+/**
+ * Checks that `options` is an object and that each of its properties satisfies its rule.
+ *
+ * @param name - The name of the argument, for the error message.
+ * @throws {RaftError} `INVALID_ARGUMENT` if a property is invalid or a required one is missing.
+ */
+export function checkOptions(
+  options: unknown,
+  rules: Readonly<Record<string, Rule>>,
+  name = "options",
+): void {
+  checkArgument(name, options, OBJECT);
+  for (const key in rules) {
+    const rule = rules[key]!;
+    const value = (options as Record<string, unknown>)[key];
+    const isValid = value === undefined ? rule.isRequired !== true : rule.accepts(value);
+    if (!isValid) throw invalidArgument(`${name}.${key}`, value, rule);
+  }
+}
+
+function invalidArgument(name: string, value: unknown, { expected }: Rule): RaftError {
+  const summary = `invalid argument: ${name} must be ${expected}, but is ${formatValue(value)}`;
+  return new RaftError("INVALID_ARGUMENT", summary);
+}
+
+/** Describes a value briefly. Objects are not printed, because they may contain a secret key. */
+function formatValue(value: unknown): string {
+  if (typeof value === "string") return printableJson(value.slice(0, MAX_QUOTED_LENGTH));
+  if (typeof value === "function") return "a function";
+  if (typeof value === "bigint") return `${value}n`;
+  if (Array.isArray(value)) return "an array with other contents";
+  return isObject(value) ? "an object of another type" : String(value);
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** Returns a rule for an option that must be present and satisfy `rule`. */
+export function required(rule: Rule): Rule {
+  return { ...rule, isRequired: true };
+}
+
+/** Returns a rule that accepts the integers from `min` to `max`, inclusive. */
+export function integerBetween(min: number, max = Number.MAX_SAFE_INTEGER): Rule {
+  const isBounded = max < Number.MAX_SAFE_INTEGER;
+  return {
+    expected: isBounded ? `an integer from ${min} to ${max}` : `an integer of at least ${min}`,
+    accepts: (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
+  };
+}
+
+/** Returns a rule that accepts one special value, such as null, and whatever `rule` accepts. */
+export function orValue(rule: Rule, special: string | number | null): Rule {
+  return {
+    expected: `${rule.expected}, or ${formatValue(special)}`,
+    accepts: (value) => value === special || rule.accepts(value),
+  };
+}
+
+/** Returns a rule that accepts an array if `element` accepts all of its elements. */
+export function arrayOf(element: Rule): Rule {
+  return {
+    expected: `an array in which each element is ${element.expected}`,
+    // Unlike `every`, `findIndex` also visits the holes of a sparse array.
+    accepts: (value) =>
+      Array.isArray(value) && value.findIndex((item) => !element.accepts(item)) < 0,
+  };
+}
+
+/** Returns a rule that accepts an object if each of the listed properties satisfies its rule. */
+export function objectWith(expected: string, properties: Readonly<Record<string, Rule>>): Rule {
+  const entries = Object.entries(properties);
+  return {
+    expected,
+    accepts: (value) => isObject(value) && entries.every(([key, rule]) => rule.accepts(value[key])),
+  };
+}
+
+/** Returns a rule that accepts the strings for which `isValid` returns true. */
+export function stringWhere(expected: string, isValid: (text: string) => boolean): Rule {
+  return { expected, accepts: (value) => typeof value === "string" && isValid(value) };
+}
+
+const OBJECT: Rule = { expected: "an object", accepts: isObject };
+
+const BYTES: Rule = { expected: "a Uint8Array", accepts: (value) => value instanceof Uint8Array };
+
+const ENTRY: Rule = {
+  expected: "a string or a Uint8Array",
+  accepts: (value) => typeof value === "string" || value instanceof Uint8Array,
+};
+
+const ENTRY_ARRAY = arrayOf(ENTRY);
+
+const LEASE_NAME = stringWhere("a string of 1 to 64 bytes without control characters", isLeaseName);
+
+const CLUSTER_NAME = stringWhere(
+  'a name of 1 to 32 letters, digits, ".", "_" or "-" that starts with a letter or digit',
+  isClusterName,
+);
+
+/** The rules for the kinds of value that the public API takes. */
+export const RULES = {
+  boolean: { expected: "a boolean", accepts: (value) => typeof value === "boolean" },
+  string: stringWhere("a string", () => true),
+  function: { expected: "a function", accepts: (value) => typeof value === "function" },
+  signal: { expected: "an AbortSignal", accepts: (value) => value instanceof AbortSignal },
+  duration: {
+    expected: "a non-negative number of milliseconds",
+    accepts: (value) => typeof value === "number" && value >= 0,
+  },
+  entries: {
+    expected: "a string, a Uint8Array, or an array of them",
+    accepts: (value) => ENTRY.accepts(value) || ENTRY_ARRAY.accepts(value),
+  },
+  /** A log index, or 0 for the position before the first entry. */
+  index: integerBetween(0),
+  nodeId: integerBetween(1, MAX_NODE_ID),
+  port: integerBetween(0, 65_535),
+  id: stringWhere("32 lowercase hex digits", (text) => /^[0-9a-f]{32}$/.test(text)),
+  clusterName: CLUSTER_NAME,
+  key: objectWith("a key from generateKey, parseKeyFile or unauthenticatedKey", {
+    cluster: CLUSTER_NAME,
+    client: BYTES,
+    staticPublicKey: BYTES,
+  }),
+  peers: arrayOf(
+    stringWhere("HOST, HOST:PORT or ID=HOST:PORT", (text) => parsePeer(text) !== null),
+  ),
+  leaseName: LEASE_NAME,
+  leaseKind: stringWhere('"lock", "once" or "consumer"', (text) =>
+    ["lock", "once", "consumer"].includes(text),
+  ),
+  token: integerBetween(1),
+} as const satisfies Record<string, Rule>;

@@ -1,0 +1,68 @@
+/** Tests that the client rejects invalid arguments with a clear error. */
+
+import { describe, expect, it } from "vitest";
+import { RaftClient } from "../../../src/client/client.ts";
+import { unauthenticatedKey } from "../../../src/transport/key.ts";
+import { connectedWith } from "../../support/client/fake-cluster.ts";
+
+/** Passes a value that the type checker would reject, as a JavaScript caller can. */
+const untyped = (value: unknown): never => value as never;
+
+const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
+
+const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => unknown][] = [
+  ["entries", (client) => client.send(untyped({ a: 1 }))],
+  ["entries", (client) => client.session().send(untyped(["a", 1]))],
+  ["options", (client) => client.send("a", untyped(null))],
+  ["options.ifLast", (client) => client.send("a", { ifLast: -1 })],
+  ["options.lock", (client) => client.send("a", { lock: { name: "vip", token: 0 } })],
+  ["options.from", (client) => client.log({ from: 1.5 })],
+  ["options.signal", (client) => client.follow({ signal: untyped({}) })],
+  ["options.node", (client) => client.pages({ node: 1_000 })],
+  ["index", (client) => client.entry(untyped("7"))],
+  ["options.timeoutMs", (client) => client.status({ timeoutMs: Number.NaN })],
+  ["options.wait", (client) => client.leader({ wait: untyped("yes") })],
+  ["id", (client) => client.stopNode(0)],
+  ["to", (client) => client.transferLeadership(untyped("2"))],
+  ["policy.ageMs", (client) => client.setRetention(untyped({ bytes: 1e6 }))],
+  ["firstEntry", (client) => client.trim(-1)],
+  ["id", (client) => client.addMember(untyped(undefined))],
+  ["id", (client) => client.removeMember(1_000)],
+  ["name", (client) => client.acquire("", "lock", HOLDER)],
+  ["kind", (client) => client.acquire("vip", untyped("mutex"), HOLDER)],
+  ["options.ttlMs", (client) => client.acquire("vip", "lock", { ...HOLDER, ttlMs: 100 })],
+  ["options", (client) => client.renew("vip", 1, untyped(undefined))],
+  ["token", (client) => client.release("vip", 0)],
+  ["offset", (client) => client.saveOffset("mailer", 1, -1)],
+  ["result.exit", (client) => client.completeJob("job", 1, { exit: 256, tookMs: 1 })],
+];
+
+describe("RaftClient", () => {
+  it.each(INVALID_CALLS)("rejects an invalid %s and names the argument", async (argument, call) => {
+    const { client } = await connectedWith("before");
+    await expect(async () => call(client)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      isRetryable: false,
+      message: expect.stringContaining(`invalid argument: ${argument} must be `),
+    });
+  });
+
+  it("says what is expected and what was passed", async () => {
+    const { client } = await connectedWith("before");
+    await expect(client.stopNode(untyped("2"))).rejects.toThrow(
+      'invalid argument: id must be an integer from 1 to 999, but is "2"',
+    );
+  });
+
+  it.each([
+    undefined,
+    {},
+    { key: "secret" },
+    { key: unauthenticatedKey("demo"), peers: "lab-07" },
+    { key: unauthenticatedKey("demo"), peers: ["lab-07:99999"] },
+  ])("does not connect with invalid options (%#)", async (options) => {
+    await expect(RaftClient.connect(untyped(options))).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+    });
+  });
+});
