@@ -1,14 +1,15 @@
-/** What is said on the discovery port, as bytes: a question, or a beacon. Pure.
+/**
+ * Encodes and decodes the two discovery messages: queries and beacons. Performs no I/O.
  *
- *      0        2  3      4            16
- *      +--------+--+------+------------+---------------------------+--------+
- *      | "rB"   |v2| kind | nonce 12   | AES-256-GCM( MessagePack )| tag 16 |
- *      +--------+--+------+------------+---------------------------+--------+
+ *     0      2         3      4          16
+ *     +------+---------+------+----------+--------------------------+--------+
+ *     | "rB" | version | type | nonce 12 | AES-256-GCM(MessagePack) | tag 16 |
+ *     +------+---------+------+----------+--------------------------+--------+
  *
- *  The key is published (it is made of a constant), so the seal keeps damage out and nobody
- *  else: what is decoded may have been made by anybody, and every field is checked. A random
- *  nonce is no danger under a key that everybody knows. The magic differs from that of data
- *  datagrams ("rF"), so both kinds may arrive at one port. */
+ * The encryption key is a public constant, so it only detects corruption. An attacker can forge any
+ * message, and every field must be validated. The magic number differs from that of the transport
+ * ("rF"), so both kinds of datagram can arrive at the same port.
+ */
 
 import { createCipheriv, createDecipheriv, createHash } from "node:crypto";
 import { MAX_MEMBERS } from "../base/limits.ts";
@@ -34,24 +35,32 @@ import {
 import { type Entropy, systemEntropy } from "../os/clock.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 
-/** What a node tells everybody, sealed under a published key (against damage only): readable by
- *  strangers, so that whoever does not find its cluster can say what is there.
+/**
+ * The schema of a beacon. Beacons are readable without the cluster key, so that a process that
+ * cannot find its cluster can report which clusters it did find.
  *
- *  These fields stay as they are whatever becomes of the wire, and later ones come behind them: so
- *  each version can say that the other one is older or newer. */
+ * These fields keep their positions in every protocol version, and new fields are added at the end.
+ * Any release can therefore tell whether another release is older or newer.
+ */
 const beaconSchema = struct(
   {
     cluster: clusterName,
     auth: choice("open", "key"),
-    /** 4 bytes of a hash of the cluster key: tells "same name, other key" apart. */
+    /**
+     * A 32-bit hash of the cluster key, which distinguishes clusters that have the same name but
+     * different keys.
+     */
     keyTag: u32,
     clusterId: nullable(id16),
     wireVersion: integer(0, 255),
     id: nodeId,
     bootId: id16,
-    /** "ana@lab-07" */
+    /** The user and host name of the node's process, such as "ana@lab-07". */
     userHost: text(64),
-    /** The data port. Its host is where the beacon came from: anybody can make beacons. */
+    /**
+     * The node's data port. Receivers take the host from the datagram's source address, so that a
+     * forged beacon cannot name another host.
+     */
     port: integer(1, 65_535),
     state: variants({
       waiting: [0, { for: list(nodeId, MAX_MEMBERS) }],
@@ -59,32 +68,43 @@ const beaconSchema = struct(
       member: [2, { term: uint, leader: nullable(nodeId) }],
       leader: [3, { term: uint }],
     }),
-    /** True when the node is going: forget the hint. */
+    /**
+     * Whether the node is shutting down, in which case receivers remove it from their discovered
+     * nodes.
+     */
     isShuttingDown: bool,
   },
   true,
 );
+/** A node's unauthenticated announcement of its cluster, identity, port and state. */
 export type Beacon = ValueOf<typeof beaconSchema>;
 
-/** "Who is there?" */
+/** The schema of a query, which asks every node that receives it to reply with its beacon. */
 const querySchema = struct({
-  /** 16 random bytes of the asking process: it recognises its own voice. */
+  /** A random ID of the sending process, by which the process recognizes its own queries. */
   senderId: id16,
-  /** The asker's interface that it was sent on. */
+  /** The address of the interface on which the query was sent, or 0.0.0.0 for a unicast query. */
   interface: ipv4,
-  /** By which way it was sent: the own voice heard back tells that this way works. */
+  /**
+   * How the query was sent. A process that receives its own multicast query knows that multicast
+   * works on that interface.
+   */
   method: choice("multicast", "broadcast", "unicast"),
-  /** A node says who it is while it asks; null for a client. */
+  /** The sender's own beacon if the sender is a node, or null if it is a client. */
   beacon: nullable(beaconSchema),
 });
+/** A request to all nodes that receive it to reply with their beacons. */
 export type Query = ValueOf<typeof querySchema>;
+/** The method by which a query is sent: multicast, broadcast or unicast. */
 export type QueryMethod = Query["method"];
 
 type DiscoveryDatagram =
   | { readonly type: "query"; readonly query: Query }
   | { readonly type: "beacon"; readonly beacon: Beacon };
 
-/** Larger ones are dropped unread. */
+/**
+ * The maximum size of a discovery datagram. Larger datagrams are dropped without being decrypted.
+ */
 export const MAX_DISCOVERY_BYTES = 1_024;
 
 const MAGIC_0 = 0x72;
@@ -96,24 +116,33 @@ const TAG_BYTES = 16;
 const CIPHER = "aes-256-gcm";
 const MESSAGE_TYPE = { query: 1, beacon: 2 } as const;
 
-/** Published: it tells damage from beacons, not friends from strangers. */
+/**
+ * The encryption key for all discovery messages. It is public, so it provides no authentication.
+ */
 const PUBLISHED_KEY = createHash("sha256").update("raft discovery 1").digest();
 
-/** True for what this file can decode, by the first bytes only: the node tells discovery and
- *  data apart where both arrive at its data port. */
+/**
+ * Reports whether a datagram starts with the magic number of discovery. A node uses this to
+ * separate discovery messages from transport messages on its data port.
+ */
 export function isDiscoveryDatagram(bytes: Uint8Array): boolean {
   return bytes[0] === MAGIC_0 && bytes[1] === MAGIC_1;
 }
 
+/** Encodes a beacon as a datagram. `entropy` supplies the nonce. */
 export function encodeBeacon(beacon: Beacon, entropy: Entropy = systemEntropy): Uint8Array {
   return encrypt(MESSAGE_TYPE.beacon, encode(beaconSchema, beacon), entropy);
 }
 
+/** Encodes a query as a datagram. `entropy` supplies the nonce. */
 export function encodeQuery(query: Query, entropy: Entropy = systemEntropy): Uint8Array {
   return encrypt(MESSAGE_TYPE.query, encode(querySchema, query), entropy);
 }
 
-/** The value, or the reason to drop the bytes. Never throws. */
+/**
+ * Decodes a discovery datagram. Returns the query or beacon, or the reason for dropping the
+ * datagram. Never throws.
+ */
 export function decodeDiscovery(datagram: Uint8Array): DiscoveryDatagram | string {
   if (!isDiscoveryDatagram(datagram)) return "not discovery";
   if (datagram[2] !== VERSION) return "wrong version";
@@ -157,9 +186,10 @@ function decrypt(datagram: Uint8Array): Uint8Array | null {
   }
 }
 
-/** What another executable is beside this one, by the wire that it speaks. */
+/** The protocol version of another executable, relative to the version of this executable. */
 export type RelativeVersion = "same" | "older" | "newer";
 
+/** Compares the protocol version in a beacon with the version of this executable. */
 export function relativeVersion({ wireVersion }: Beacon): RelativeVersion {
   if (wireVersion === WIRE_VERSION) return "same";
   return wireVersion < WIRE_VERSION ? "older" : "newer";

@@ -1,8 +1,10 @@
-/** Finding nodes: asks by multicast, broadcast and unicast, answers those who ask, and keeps
- *  what was heard.
+/**
+ * Finds nodes by sending queries by multicast, broadcast and unicast, and replies to the queries of
+ * other processes.
  *
- *  Everything here is a hint. A beacon can be made by anybody and be old; an address counts
- *  after a handshake. */
+ * Discovery only suggests addresses. A beacon can be forged or outdated, so an address is trusted
+ * only after a handshake.
+ */
 
 import { type Address, formatAddress, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
@@ -23,68 +25,102 @@ import { expandPeer, parsePeers } from "./peer-addresses.ts";
 import { TokenBucket, HostRateLimiter } from "./rate-limiter.ts";
 import { type Resolve, systemResolve } from "./resolver.ts";
 
-/** What was tried and heard, for error messages ("asked on 10.0.0.7 and 127.0.0.1, by multicast
- *  and broadcast"). */
+/**
+ * What discovery has tried and found so far. Error messages use it to explain why a cluster was not
+ * found.
+ */
 export interface DiscoveryReport {
-  /** Addresses of this machine that were asked on; loopback last. */
+  /** The addresses of the local interfaces on which queries are sent, with loopback last. */
   readonly interfaces: readonly string[];
+  /** The methods by which queries have been sent. "peers" and "remembered" are unicast queries. */
   readonly methods: readonly ("multicast" | "broadcast" | "peers" | "remembered")[];
-  /** Everything heard in the last two minutes, other clusters too; latest per (cluster, key, id,
-   *  process). */
+  /**
+   * The latest beacon of each node process that was discovered in the last two minutes, including
+   * nodes of other clusters.
+   */
   readonly discovered: readonly DiscoveredNode[];
-  /** Interfaces on which this machine does not hear its own multicast (after at least two
-   *  tries). */
+  /**
+   * The interfaces on which at least two of this process's multicast queries did not loop back,
+   * which suggests that a firewall blocks multicast.
+   */
   readonly multicastBlocked: readonly string[];
-  /** Sentences: names that are not known, a discovery port that cannot be opened. */
+  /**
+   * Messages for the user, for example about a host name that cannot be resolved or a discovery
+   * port that cannot be opened.
+   */
   readonly problems: readonly string[];
 }
 
+/** The addresses, callbacks and timers that discovery uses. */
 export interface DiscoveryOptions {
-  /** The address that the data socket listens on: one of this machine's, or 0.0.0.0 for all. */
+  /** The local address that the data socket listens on, or 0.0.0.0 for all interfaces. */
   readonly host: string;
-  /** Typed and remembered addresses; a bare host means ports 7401 to 7409. */
+  /** The values of `--peers`. A host without a port stands for the ports 7401 to 7409. */
   readonly peers: readonly string[];
+  /** The addresses at which nodes were reached earlier. */
   readonly remembered: readonly Address[];
-  /** What this node says of itself now; null for a client (asks only). */
+  /**
+   * Returns this node's current beacon. Null for a client, which sends queries but does not reply
+   * to them.
+   */
   readonly beacon: (() => Beacon) | null;
+  /** Called for each beacon that arrives from another process. */
   readonly onDiscovered: (node: DiscoveredNode) => void;
-  /** An address to dial, once: typed ("host" stands for its ports 7401 to 7409), remembered, or
-   *  found for a typed name, however late. Comes with `query` or after it. */
+  /**
+   * Called once for each address from `peers` or `remembered`, so that the caller can dial it. The
+   * call happens during `query`, or later if a host name must be resolved first.
+   */
   readonly onAddress: (address: Address) => void;
-  /** 7400 unless tests choose another. */
+  /** The discovery port, which is 7400 except in tests. */
   readonly multicastPort: number;
   readonly now: () => MonotonicMs;
   readonly after: (delayMs: number, run: () => void) => () => void;
 }
 
-/** Multicast goes first; whoever was answered in this time has closed or does not mind. */
+/**
+ * The delay between a multicast query and the broadcast query that follows it. A short-lived client
+ * that gets its reply by multicast exits before it has to broadcast.
+ */
 const BROADCAST_DELAY_MS = 100;
-/** While nodes are looked for, a name is looked up again after this time: it may be known by then,
- *  or have another address. */
+/**
+ * The minimum interval between two lookups of a host name. Lookups are repeated because a name may
+ * become resolvable later or change its address.
+ */
 const LOOKUP_INTERVAL_MS = 10_000;
-/** So many names are looked up at a time: each takes a process. */
+/** The maximum number of host name lookups in progress. Each lookup runs in a child process. */
 const MAX_CONCURRENT_LOOKUPS = 8;
-/** Datagrams that are opened: a flood on the discovery port must not hold up the log, which needs
- *  no discovery. */
+/**
+ * The burst size of the rate limit for decoding discovery datagrams. The limit keeps a flood of
+ * them from delaying replication, which does not depend on discovery.
+ */
 const DECODE_BURST = 4_000;
 const DECODE_PER_SECOND = 2_000;
-/** Typed and remembered addresses that are asked, at most; the one known longest makes room. */
+/**
+ * The maximum number of addresses that are queried by unicast. Beyond it, the oldest address is
+ * evicted.
+ */
 export const MAX_UNICAST_ADDRESSES = 640;
 
-/** What discovery needs of its environment besides time; a simulation brings its own. */
+/**
+ * The system services that discovery depends on. The simulator supplies its own implementations.
+ */
 export interface DiscoveryEnvironment {
   readonly entropy: Entropy;
   readonly openLan: (options: LanOptions) => Promise<Lan>;
   readonly resolve: Resolve;
 }
 
+/** The real random source, sockets and host name resolver. */
 export const systemDiscovery: DiscoveryEnvironment = {
   entropy: systemEntropy,
   openLan,
   resolve: systemResolve,
 };
 
-/** Nothing in it throws for what the network does. */
+/**
+ * Discovers nodes and announces this node. Network errors and invalid datagrams never cause an
+ * exception.
+ */
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #env: DiscoveryEnvironment;
@@ -98,7 +134,7 @@ export class Discovery {
     string,
     { readonly isResolved: boolean; readonly nextLookupMs: number }
   >();
-  /** Typed, remembered and resolved ones, by their text. */
+  /** The addresses to query by unicast, keyed by "host:port". */
   readonly #addresses = new Map<string, Address>();
   readonly #methods = new Set<DiscoveryReport["methods"][number]>();
   #lan: Lan | null = null;
@@ -111,8 +147,10 @@ export class Discovery {
     this.#specifiedPeers = parsePeers(options.peers);
   }
 
-  /** Opens the sockets and begins to listen; asks nothing by itself. Peers that cannot be parsed
-   *  are left out and stand in the report's problems (the executable refuses them before). */
+  /**
+   * Opens the sockets and starts listening, but sends no query. Invalid `peers` values are skipped
+   * and listed in the `problems` of the report.
+   */
   static async open(options: DiscoveryOptions, env: DiscoveryEnvironment): Promise<Discovery> {
     const discovery = new Discovery(options, env);
     discovery.#lan = await env.openLan({
@@ -131,7 +169,10 @@ export class Discovery {
     return discovery;
   }
 
-  /** Ask now: multicast, broadcast, unicast to peers; answers come as hints. */
+  /**
+   * Sends a query by multicast and unicast now, and by broadcast shortly afterwards. Replies are
+   * reported through `onDiscovered`.
+   */
   query(): void {
     const lan = this.#lan;
     if (lan === null) return;
@@ -143,8 +184,10 @@ export class Discovery {
     this.#queryKnownAddresses();
   }
 
-  /** Say the beacon now, by multicast: a leader after its no-op commits (as a burst) and every 3
-   *  s; BYE on exit. */
+  /**
+   * Multicasts this node's beacon. A leader calls this after its election and every 3 seconds, and
+   * every node calls it when it shuts down.
+   */
   announce(): void {
     const lan = this.#lan;
     const beacon = this.#options.beacon?.();
@@ -153,8 +196,12 @@ export class Discovery {
     for (const address of lan.interfaces()) lan.multicast(address, datagram, () => {});
   }
 
-  /** A discovery datagram (isDiscoveryDatagram) that arrived at the node's data socket. Returns
-   *  the answer that this socket must send back to `from`, or null. */
+  /**
+   * Handles a discovery datagram, which may have arrived at a discovery socket or at the node's
+   * data socket.
+   *
+   * @returns The reply that the caller must send to `from` on the same socket, or null.
+   */
   receive(datagram: Uint8Array, from: Address): Uint8Array | null {
     if (!this.#decodeLimiter.tryConsume(this.#options.now())) return null;
     const decoded = decodeDiscovery(datagram);
@@ -175,6 +222,7 @@ export class Discovery {
     return encodeBeacon(beacon, this.#env.entropy);
   }
 
+  /** Returns what discovery has tried and found so far. */
   report(): DiscoveryReport {
     const interfaces = this.#lan?.interfaces() ?? [];
     const nowMs = this.#options.now();
@@ -198,6 +246,7 @@ export class Discovery {
     };
   }
 
+  /** Closes the sockets and cancels any pending broadcast. */
   async close(): Promise<void> {
     this.#cancelBroadcast?.();
     const lan = this.#lan;
@@ -244,8 +293,7 @@ export class Discovery {
     }
   }
 
-  /** Unicast to every data port that was typed or is remembered, and to the discovery port of
-   *  its host (one of the nodes there hears that). */
+  /** Sends a unicast query to every address from `--peers` and to every remembered address. */
   #queryKnownAddresses(): void {
     if (this.#specifiedPeers.peers.length > 0) this.#methods.add("peers");
     if (this.#options.remembered.length > 0) this.#methods.add("remembered");
@@ -257,6 +305,10 @@ export class Discovery {
     this.#addAddresses(this.#options.remembered);
   }
 
+  /**
+   * Sends a query to each address, and to the discovery port of its host, where one of the host's
+   * nodes receives it.
+   */
   #queryByUnicast(addresses: readonly Address[]): void {
     const discoveryPorts = addresses.map(({ host }) => ({
       host,
@@ -267,7 +319,9 @@ export class Discovery {
     }
   }
 
-  /** Tells and asks those that are new. */
+  /**
+   * Stores the addresses that are new, reports them through `onAddress`, and sends a query to each.
+   */
   #addAddresses(addresses: readonly Address[]): void {
     const fresh = addresses.filter((address) => !this.#addresses.has(formatAddress(address)));
     for (const address of fresh) {
@@ -278,7 +332,10 @@ export class Discovery {
     this.#queryByUnicast(fresh);
   }
 
-  /** One lookup of a name at a time. An address that it had is kept. */
+  /**
+   * Starts a lookup of a host name, unless one is in progress or finished recently. If the lookup
+   * fails, addresses from earlier lookups stay in use.
+   */
   #maybeResolve(name: string): void {
     const known = this.#lookups.get(name);
     if (known !== undefined && this.#options.now() < known.nextLookupMs) return;
@@ -295,7 +352,8 @@ export class Discovery {
       for (const peer of this.#specifiedPeers.peers)
         if (peer.host === name) this.#addAddresses(expandPeer(peer, host));
     };
-    // Through the clock, as all that comes from outside and may break.
+    // Handle the result in a timer callback, like all other external input, so that an exception
+    // reaches the owner's error handling.
     void this.#env.resolve(name).then((host) => this.#options.after(0, () => handleResult(host)));
   }
 }

@@ -1,27 +1,37 @@
-/** Split from a larger file. */
+/** Detects network interfaces on which multicast is blocked, typically by a firewall. */
 
 import type { MonotonicMs } from "../base/types.ts";
 
-/** One lost datagram proves nothing. */
+/**
+ * The number of multicast queries that must fail to loop back before an interface counts as
+ * blocked. A single query can be lost by chance.
+ */
 const MIN_FAILED_PROBES = 2;
-/** The own voice comes back within this time or not at all; tries closer together count as one. */
+/**
+ * The time within which a process receives its own multicast query, if multicast works. Queries
+ * that are closer together than this count as one probe.
+ */
 const ECHO_TIMEOUT_MS = 250;
 
-/** Whether the own multicast comes back, per interface. */
+/** Tracks, for each interface, whether this process receives its own multicast queries. */
 export class MulticastProbe {
   readonly #unanswered = new Map<string, { probes: number; lastMs: MonotonicMs }>();
 
+  /** Records that a multicast query was sent on the interface `address`. */
   recordSent(address: string, nowMs: MonotonicMs): void {
     const previous = this.#unanswered.get(address);
     if (previous !== undefined && nowMs - previous.lastMs < ECHO_TIMEOUT_MS) return;
     this.#unanswered.set(address, { probes: (previous?.probes ?? 0) + 1, lastMs: nowMs });
   }
 
+  /** Records that this process received its own multicast query from the interface `address`. */
   recordEcho(address: string): void {
     this.#unanswered.delete(address);
   }
 
-  /** Which of these interfaces have stayed silent for at least two tries. */
+  /**
+   * Returns the interfaces among `addresses` on which at least two probes in a row have timed out.
+   */
   blockedInterfaces(addresses: readonly string[], nowMs: MonotonicMs): readonly string[] {
     return addresses.filter((address) => {
       const unanswered = this.#unanswered.get(address);
@@ -32,7 +42,7 @@ export class MulticastProbe {
     });
   }
 
-  /** Interfaces that are gone are forgotten. */
+  /** Discards the state of all interfaces that are not in `addresses`. */
   retainInterfaces(addresses: readonly string[]): void {
     for (const address of this.#unanswered.keys()) {
       if (!addresses.includes(address)) this.#unanswered.delete(address);

@@ -1,15 +1,16 @@
-/** The sockets of discovery: the other one of two files that open sockets.
+/**
+ * Manages the sockets that discovery uses.
  *
- *  - One listening socket on the discovery port, shared by all nodes of a machine (`reuseAddr`),
- *    a member of the group on every interface. Each of them gets every multicast and broadcast
- *    datagram; a unicast datagram to that port reaches only one of them.
- *  - One sending socket per interface, bound to its address, because a socket has one outgoing
- *    interface. Answers come back to it by unicast.
- *  - One more for unicast questions, bound to no interface: the kernel chooses.
+ * - One listening socket is bound to the discovery port and joins the multicast group on every
+ *   interface. All processes on a host share that port (`reuseAddr`). Each of them receives every
+ *   multicast and broadcast datagram, but only one receives a unicast datagram.
+ * - Each interface has its own sending socket, because a socket has only one outgoing multicast
+ *   interface. Replies return to that socket by unicast.
+ * - One more socket sends unicast queries, for which the kernel chooses the interface.
  *
- *  Only IPv4 literals that were enumerated are passed to the kernel (a name joins the wrong
- *  interface silently). Snooping switches without a querier forget a group after some 260 s, so
- *  it is left and joined again. */
+ * Interfaces are always identified by IPv4 address, because a name would silently join the group on
+ * the wrong interface.
+ */
 
 import type { Socket } from "node:dgram";
 import { type Address, isLoopback } from "../base/hosts.ts";
@@ -17,50 +18,73 @@ import type { MonotonicMs } from "../base/types.ts";
 import { ipv4Interfaces } from "../os/host.ts";
 import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
+/** The IPv4 multicast group to which queries and announcements are sent. */
 export const MULTICAST_GROUP = "239.255.82.70";
-/** The kernel takes at most this many memberships a socket. */
+/** The maximum number of interfaces to use. The kernel allows 20 group memberships per socket. */
 const MAX_INTERFACES = 20;
 const MULTICAST_TTL = 1;
 const ANY_ADDRESS = "0.0.0.0";
+/** The interval between checks for network interfaces that have appeared or disappeared. */
 export const SCAN_INTERVAL_MS = 5_000;
+/**
+ * The interval at which the socket leaves and rejoins the multicast group. A switch with IGMP
+ * snooping but no querier forgets a membership after about 260 seconds.
+ */
 export const REJOIN_INTERVAL_MS = 120_000;
 
+/** The addresses, callbacks and timers for the discovery sockets. */
 export interface LanOptions {
-  /** Where the data socket listens: everything leaves from there, so that its source says where the
-   *  node is. 0.0.0.0: from every interface. */
+  /**
+   * The address of the node's data socket, or 0.0.0.0 for all interfaces. Discovery datagrams are
+   * sent from this address, because receivers take their source as the node's address.
+   */
   readonly host: string;
-  /** 7400 unless tests choose another. */
+  /** The discovery port, which is 7400 except in tests. */
   readonly port: number;
-  /** `sendReply` sends to the datagram's source from the socket at which it arrived, if that one
-   *  speaks for `host`. On loopback only what comes from this machine is handed on. */
+  /**
+   * Called for each received datagram. `sendReply` sends a datagram back to its source, from an
+   * address that matches `host`. If `host` is a loopback address, datagrams from other hosts are
+   * ignored.
+   */
   readonly onDatagram: (
     datagram: Uint8Array,
     from: Address,
     sendReply: (reply: Uint8Array) => void,
   ) => void;
-  /** An address that this machine did not have before. */
+  /** Called with the address of each newly usable network interface. */
   readonly onInterface: (address: string) => void;
   readonly now: () => MonotonicMs;
   readonly after: (delayMs: number, run: () => void) => () => void;
 }
 
-/** Sends and hears on every interface. Sending never throws; a refused send is lost like any
- *  datagram. */
+/**
+ * The discovery sockets on all interfaces. Sending never throws: a datagram that the kernel rejects
+ * is treated as lost.
+ */
 export interface Lan {
-  /** Addresses of the interfaces in use now; loopback last. */
+  /** Returns the addresses of the interfaces in use, with loopback last. */
   interfaces(): readonly string[];
-  /** `onSent` when the kernel took it. */
+  /**
+   * Sends a datagram to the multicast group on the interface `address`, and calls `onSent` if the
+   * kernel accepts it.
+   */
   multicast(address: string, datagram: Uint8Array, onSent: () => void): void;
-  /** False on an interface that has no broadcast address. */
+  /**
+   * Broadcasts a datagram on the interface `address`. Returns false if the interface has no
+   * broadcast address.
+   */
   broadcast(address: string, datagram: Uint8Array): boolean;
+  /** Sends a datagram to a single address. */
   unicast(datagram: Uint8Array, to: Address): void;
-  /** Why the discovery port cannot be heard, as a sentence; null when it can. */
+  /** A message that explains why the discovery port could not be opened, or null if it is open. */
   readonly problem: string | null;
   close(): Promise<void>;
 }
 
-/** Opens what can be opened. A discovery port that is taken by another program is a `problem`,
- *  not an error: asking still works. */
+/**
+ * Opens the discovery sockets. If another program holds the discovery port, this sets `problem`
+ * instead of failing, because sending queries still works.
+ */
 export async function openLan(options: LanOptions): Promise<Lan> {
   const lan = new InterfaceSockets(options);
   await lan.open();
@@ -72,7 +96,7 @@ interface NetworkInterface {
   readonly broadcast: string | null;
 }
 
-/** What is used of this machine's interfaces; loopback last. */
+/** Returns the network interfaces to use for a node that listens on `host`, with loopback last. */
 function listInterfaces(host: string): readonly NetworkInterface[] {
   const all = ipv4Interfaces();
   const usesAllInterfaces = host === ANY_ADDRESS;
@@ -90,7 +114,10 @@ function listInterfaces(host: string): readonly NetworkInterface[] {
   );
 }
 
-/** The directed broadcast address, or null where a network of one or two hosts has none. */
+/**
+ * Returns the directed broadcast address of a subnet, or null for a /31 or /32 subnet, which has
+ * none.
+ */
 export function broadcastOf(address: string, netmask: string): string | null {
   const host = address.split(".").map(Number);
   const mask = netmask.split(".").map(Number);
@@ -139,7 +166,8 @@ class InterfaceSockets implements Lan {
     const sender = this.#senders.get(address);
     if (sender === undefined) return;
     const to = { host: MULTICAST_GROUP, port: this.#options.port };
-    // Refused where the address is gone: the machine may have another one.
+    // The send fails if the interface has lost its address. Rescan immediately, because the host
+    // may have a new address.
     sendDatagram(sender.socket, datagram, to, (code) =>
       code === null ? onSent() : this.#scheduleScan(0),
     );
@@ -168,7 +196,10 @@ class InterfaceSockets implements Lan {
     await Promise.all(open.map(closeSocket));
   }
 
-  /** Interfaces come and go: cables, Wi-Fi, sleeping laptops. */
+  /**
+   * Updates the sockets to match the current interfaces, which change when a cable is plugged in,
+   * Wi-Fi reconnects or a laptop wakes up.
+   */
   async #scan(): Promise<void> {
     const { host, now } = this.#options;
     const found = listInterfaces(host);
@@ -210,7 +241,7 @@ class InterfaceSockets implements Lan {
     const socket = await this.#bind(host === ANY_ADDRESS ? nic.address : host, 0, false);
     if (typeof socket === "string") return;
     if (this.#closed || this.#senders.has(nic.address)) return closeSocket(socket);
-    // Where the system refuses one of them, the others still help: without multicast, broadcast.
+    // Continue if the system rejects an option. For example, broadcast can work without multicast.
     tryCall(() => socket.setMulticastTTL(MULTICAST_TTL));
     tryCall(() => socket.setMulticastLoopback(true));
     tryCall(() => socket.setMulticastInterface(nic.address));
@@ -219,7 +250,9 @@ class InterfaceSockets implements Lan {
     this.#options.onInterface(nic.address);
   }
 
-  /** A bound socket, or the system's code. */
+  /**
+   * Creates and binds a socket. Returns the socket, or the system's error code if binding fails.
+   */
   #bind(address: string, port: number, shared: boolean): Promise<Socket | string> {
     const { host, onDatagram } = this.#options;
     const socket = createUdpSocket((datagram, from) => {
@@ -235,10 +268,13 @@ class InterfaceSockets implements Lan {
   }
 }
 
-/** A datagram that is refused is lost like any other. */
+/** Ignores the result of a send, because discovery treats a failed send like a lost datagram. */
 function ignoreResult(): void {}
 
-/** False when the system refuses: interfaces vanish at any moment, and a closed socket throws. */
+/**
+ * Runs a socket operation and returns false if it throws. It can throw at any time, because an
+ * interface may have disappeared or the socket may be closed.
+ */
 function tryCall(run: () => void): boolean {
   try {
     run();

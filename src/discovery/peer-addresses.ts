@@ -1,13 +1,18 @@
-/** Split from a larger file. */
+/** Converts the values of `--peers` into addresses to query. */
 
 import { type Address, parsePeer, PEER_SYNTAX, type PeerSpec, defaultPort } from "../base/hosts.ts";
 
-/** A bare HOST is asked on the data ports of the ids 1 to 9. */
+/** The node IDs whose default ports are tried if a `--peers` value has no port. */
 const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
-/** Typed peers beyond this are an error: it is a command line, not a list of a network. */
+/**
+ * The maximum number of `--peers` values. The option is meant for a few hosts, not for scanning a
+ * network.
+ */
 export const MAX_PEERS = 64;
 
-/** All that are right, and a sentence for each that is not. */
+/**
+ * Parses the values of `--peers`. Returns the valid peers, and a message for each invalid value.
+ */
 export function parsePeers(texts: readonly string[]): {
   readonly peers: readonly PeerSpec[];
   readonly problems: readonly string[];
@@ -22,7 +27,9 @@ export function parsePeers(texts: readonly string[]): {
   return { peers: peers.slice(0, MAX_PEERS), problems };
 }
 
-/** The data ports of a peer on a host that is known by its address. */
+/**
+ * Returns the addresses to try for a peer, given the IPv4 address `host` that its name resolved to.
+ */
 export function expandPeer(peer: PeerSpec, host: string): readonly Address[] {
   const ports = peer.port === null ? BARE_HOST_IDS.map((id) => defaultPort(id)) : [peer.port];
   return ports.map((port) => ({ host, port }));

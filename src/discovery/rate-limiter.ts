@@ -1,22 +1,28 @@
-/** Split from a larger file. */
+/** Rate limits for the work that unauthenticated datagrams can cause. */
 
 import type { MonotonicMs } from "../base/types.ts";
 import { evictOldest } from "./bounded-map.ts";
 
-/** Answers to one host: bursts of a whole lab that starts at once, then this many a second. */
+/**
+ * The number of replies that one host may receive in a burst, for example when many nodes and
+ * clients start at once.
+ */
 const HOST_BURST = 64;
 const HOST_PER_SECOND = 64;
-/** All answers together: a forged source must not make a node an amplifier. */
+/**
+ * The number of replies that all hosts together may receive in a burst. It limits the traffic that
+ * an attacker can cause by forging source addresses.
+ */
 const TOTAL_BURST = 512;
 const TOTAL_PER_SECOND = 512;
 const MAX_TRACKED_HOSTS = 256;
 
-/** Says how often hosts are served: each of them, and all together. */
+/** Limits the rate of an action for each remote host, and for all hosts together. */
 export class HostRateLimiter {
   readonly #hosts = new Map<string, TokenBucket>();
   readonly #total = new TokenBucket(TOTAL_BURST, TOTAL_PER_SECOND);
 
-  /** True, and counted, when this host may be served now. */
+  /** Reports whether the action is allowed for `host` now, and counts it if so. */
   tryConsume(host: string, nowMs: MonotonicMs): boolean {
     const known = this.#hosts.get(host);
     const bucket = known ?? new TokenBucket(HOST_BURST, HOST_PER_SECOND);
@@ -27,7 +33,9 @@ export class HostRateLimiter {
   }
 }
 
-/** So many at once, and so many a second for ever. */
+/**
+ * A token bucket that allows `burst` actions at once and `perSecond` actions per second on average.
+ */
 export class TokenBucket {
   readonly #burst: number;
   readonly #perSecond: number;
@@ -40,7 +48,7 @@ export class TokenBucket {
     this.#tokens = burst;
   }
 
-  /** True, and counted, while there is one left. */
+  /** Removes one token and returns true, or returns false if the bucket is empty. */
   tryConsume(nowMs: MonotonicMs): boolean {
     const elapsedMs = Math.max(0, nowMs - this.#lastRefillMs);
     this.#tokens = Math.min(this.#burst, this.#tokens + (elapsedMs * this.#perSecond) / 1_000);

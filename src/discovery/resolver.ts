@@ -1,27 +1,36 @@
-/** Split from a larger file. */
+/** Resolves host names in a child process. */
 
 import { execFile } from "node:child_process";
 import { isIpv4 } from "../base/hosts.ts";
 
-/** Finds the IPv4 address of a name; null when there is none. May take seconds. */
+/**
+ * A function that resolves a host name to an IPv4 address, or to null if the lookup fails. It may
+ * take several seconds.
+ */
 export type Resolve = (name: string) => Promise<string | null>;
 
-/** A silent name server is asked for no longer than this. */
+/** The time after which a lookup is abandoned if the name server does not respond. */
 const RESOLVE_TIMEOUT_MS = 30_000;
 
-/** Run by this runtime in a process of its own. */
+/** The script that the child process runs to resolve the name in its first argument. */
 const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
   process.stdout.write(address));`;
 
-/** Asks the system, which knows what no name server does: /etc/hosts, mDNS (lab-07.local) and what
- *  else is set up. It may be silent for ten seconds, and in this process each question would hold
- *  one of the few threads in which the log is synced. */
+/**
+ * Resolves a host name with the system's resolver, which also covers /etc/hosts and mDNS names such
+ * as lab-07.local.
+ *
+ * The lookup runs in a child process because it can block for ten seconds. In this process, it
+ * would occupy one of the few threads that also sync the log to disk.
+ */
 export function systemResolve(name: string): Promise<string | null> {
   return new Promise((resolve) => {
     const options = {
-      // A compiled executable runs a script of others only if it is told to be the runtime.
+      // `BUN_BE_BUN` makes the compiled executable act as the Bun runtime, so that it runs the
+      // script.
       env: { ...process.env, BUN_BE_BUN: "1" },
-      // The runtime reads settings from the folder where it is started.
+      // Start in the root directory, because Bun would read configuration files from the working
+      // directory.
       cwd: "/",
       timeout: RESOLVE_TIMEOUT_MS,
     };

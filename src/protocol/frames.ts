@@ -1,4 +1,9 @@
-/** Split from a larger file. */
+/**
+ * Defines the frames that connected processes exchange inside encrypted datagrams.
+ *
+ * A frame is the MessagePack array `[code, field, ...]`, with the fields in the order in which they
+ * appear here. Codes and field positions are the wire format. Never change them; only add new ones.
+ */
 
 import {
   bytes,
@@ -17,24 +22,31 @@ import { type Packed } from "../base/msgpack.ts";
 import type { RaftMessage } from "../raft/messages.ts";
 import { peerInfoSchema } from "./hello.ts";
 
-/** The largest that IPv4 carries. */
+/** The largest UDP payload that IPv4 can carry. */
 export const MAX_DATAGRAM_BYTES = 65_507;
 
-/** The largest frame: an entry of 1 MiB with its outline, a segment head, a large reply. */
+/**
+ * The size limit of a frame. It is large enough for a record with a 1 MiB entry, a segment header,
+ * or a large response.
+ */
 export const MAX_FRAME_BYTES = 4_259_840;
-/** How often a request may be passed on. */
+/** The maximum number of times that nodes may forward a request. */
 export const MAX_HOPS = 8;
 
 const body = bytes(MAX_FRAME_BYTES);
 const datagramBytes = bytes(MAX_DATAGRAM_BYTES);
 
-/** Frames of the transport itself, never seen by the node. */
+/** The frames that the transport handles itself and never delivers to the node or client. */
 const linkFrames = {
-  /** What a peer says about itself, repeated until acknowledged; a higher sequence replaces a lower
-   *  one. */
+  /**
+   * The sender's current description of itself, retransmitted until it is acknowledged. A higher
+   * `sequence` replaces a lower one.
+   */
   peerInfo: [9, { sequence: uint, peerInfo: peerInfoSchema }],
   peerInfoAck: [10, { sequence: uint }],
-  /** Part `part` of a frame of `totalBytes`, cut every `datagramBytes`. */
+  /**
+   * Chunk number `index` of a frame of `totalBytes` bytes that was split every `chunkBytes` bytes.
+   */
   chunk: [
     11,
     {
@@ -45,41 +57,60 @@ const linkFrames = {
       bytes: datagramBytes,
     },
   ],
-  /** All parts below `base` are here, and of those from `base` on the ones with a bit set. Of this
-   *  stream `windowBytes` may be in flight; 0 where nothing has arrived: it has to wait. */
+  /**
+   * An acknowledgment of all chunks below `base`, and of the chunks from `base` on whose bit is set
+   * in `bits`. The sender may have `windowBytes` of the stream in flight. A window of 0 with no
+   * chunk acknowledged means that the sender must wait.
+   */
   chunkAck: [12, { stream: uint, base: u32, windowBytes: u32, bits: datagramBytes }],
 } as const;
 
+/** The frame code of a request. */
 export const REQUEST_CODE = 3;
+/** The frame code of a response. */
 export const RESPONSE_CODE = 4;
 
 const frames = {
-  /** Agreement check: sender's (index, term, chain), sent only about entries it knows committed. */
+  /**
+   * The term and checksum of a committed entry in the sender's log. The receiver compares them with
+   * its own log to detect divergence.
+   */
   logChecksum: [2, { index: uint, term: uint, checksum: u32 }],
+  /** An encoded request (see requests.ts). `hops` is the number of times it has been forwarded. */
   request: [REQUEST_CODE, { requestId: uint, hops: integer(0, MAX_HOPS), body }],
   response: [RESPONSE_CODE, { requestId: uint, body }],
-  /** "You (id, incarnation) are not in the configuration that I have committed": fenced or waiting
-   *  outside. */
+  /**
+   * The sender's committed configuration. It tells a node that is not yet acting as a member
+   * whether it has been added to the cluster.
+   */
   membershipNotice: [5, { clusterId: id16, term: uint, configuration }],
-  /** Records a..b are damaged here: whoever holds them, send them back as "heal". */
+  /** A request for the entries `from` to `to`, which are corrupt in the sender's log. */
   repairRequest: [6, { from: uint, to: uint }],
+  /** The intact records that answer a `repairRequest`, starting at `firstIndex`. */
   repairResponse: [7, { firstIndex: uint, bytes: body }],
+  /** A notice that the sender is shutting down. */
   shutdown: [8, { reason: text(256) }],
-  /** What members have to know of each other's machines: the clock, and the size of the log at
-   *  which the disk has no room any more. */
+  /** The sender's wall clock, and the cumulative log size at which its disk will be full. */
   resourceReport: [13, { wallMs: uint, fullAtBytes: uint }],
-  /** The first entry that a leader keeps. */
+  /** The index of the oldest entry that the leader retains. */
   trimNotice: [14, { firstEntry: uint }],
 } as const;
 
-/** A raft message has code 1 and a number of its own behind it, in one array with its fields. */
+/**
+ * The frame code of all Raft messages. The code of the message type and the message's fields follow
+ * it in the same array.
+ */
 export const RAFT_CODE = 1;
 const termAndRound = { term: uint, round: uint };
 const voteResult = choice("granted", "rejected", "deferred");
+/** The message code of AppendEntries. */
 export const APPEND_CODE = 4;
+/** The message code of the reply to AppendEntries. */
 export const APPEND_REPLY_CODE = 5;
+/** The possible results of AppendEntries. Each is encoded as its position in this list. */
 export const APPEND_RESULTS = ["matched", "conflict", "diverged", "lost data"] as const;
 
+/** The schema of the Raft messages. raft/types.ts documents their fields. */
 export const raftMessages = variants({
   preVote: [0, { ...termAndRound, lastLogIndex: uint, lastLogTerm: uint }],
   preVoteReply: [1, { ...termAndRound, result: voteResult, requestTerm: uint }],
@@ -124,25 +155,40 @@ export const raftMessages = variants({
   lostData: [10, { ...termAndRound, matchIndex: uint }],
 });
 
+/**
+ * A frame that carries a message of the Raft core, with the log data that belongs to the message.
+ */
 export interface RaftFrame {
   readonly type: "raft";
-  /** An append's `records` outline is empty here: the node fills it in from `bytes`. */
+  /**
+   * The Raft message. In a decoded AppendEntries, `records` is empty until the node fills it in
+   * from `bytes`.
+   */
   readonly message: RaftMessage;
-  /** append: chain before the first record. */
+  /** For AppendEntries, the checksum of the record before the first record in `bytes`. */
   readonly prevChecksum?: number;
-  /** append: ready records; installSnapshot: the head. */
+  /** The encoded records of an AppendEntries, or the segment header of an InstallSnapshot. */
   readonly bytes?: Uint8Array;
 }
 
+/** The schema of the frames, other than Raft messages, that are delivered to a node or client. */
 export const applicationFrames = variants(frames);
+/** The schema of all frames other than Raft messages, including the transport's own frames. */
 export const allFrames = variants({ ...frames, ...linkFrames });
 
-/** What travels inside sealed datagrams between met peers. A frame larger than a datagram goes by
- *  chunks and arrives whole. */
+/**
+ * A frame that a node or client sends or receives. The transport splits and reassembles frames that
+ * are larger than a datagram.
+ */
 export type Frame = RaftFrame | ValueOf<typeof applicationFrames>;
+/** Any frame that can appear in a datagram, including the transport's own frames. */
 export type WireFrame = RaftFrame | ValueOf<typeof allFrames>;
+/** A frame that only the transport uses: peer info, a chunk, or an acknowledgment of either. */
 export type LinkFrame = Exclude<WireFrame, Frame>;
-/** An answer may be packed on its way. */
+/**
+ * A frame to be sent. The body of a response may be a `Packed` value, which is encoded directly
+ * into the frame to avoid a copy.
+ */
 export type OutgoingFrame =
   | Frame
   | { readonly type: "response"; readonly requestId: number; readonly body: Uint8Array | Packed };

@@ -1,4 +1,10 @@
-/** Split from a larger file. */
+/**
+ * Defines how a process describes itself to its peers.
+ *
+ * Both sides of a handshake send *peer info*. A node's peer info contains a *hello*, which has its
+ * identity and bootstrap state. The order of the fields is part of the wire format, so new fields
+ * must be added at the end.
+ */
 
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
@@ -26,23 +32,27 @@ import { printable } from "../base/text.ts";
 import type { BootId } from "../base/types.ts";
 
 const MAX_HELLO_ADDRESSES = 4;
-/** Of a directory's path; a longer one is not told. */
+/** The maximum length of the data directory path in a hello. A longer path is omitted. */
 const MAX_DIRECTORY_BYTES = 128;
-/** Founders of the record and those met, together: with more of them there is no room for a
- *  directory beside them in a datagram of 1,200 bytes. */
+/**
+ * The number of members, summed over the two member lists of a hello, above which the data
+ * directory path is omitted. The hello would otherwise not fit into a 1,200-byte datagram.
+ */
 const MAX_MEMBERS_WITH_DIRECTORY = 24;
 
 const timingMs = transform(integer(1, 600_000), (ms) => ms, Math.round);
 
-/** An IPv4 address as one number. */
+/** The schema of an IPv4 address that is encoded as one 32-bit integer. */
 const ipv4AsNumber = transform(
   u32,
   (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
   (host) => host.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0),
 );
 
-/** It is shown in commands that people paste, so only as it is. What cannot be shown is none, and
- *  no reason to drop the rest. */
+/**
+ * The schema of a data directory path. Users paste the path into commands, so a path that cannot be
+ * printed unchanged becomes null. The rest of the hello remains valid.
+ */
 const directory = transform(
   nullable(rawText(4_096)),
   (path) => (isShareablePath(path) ? path : null),
@@ -58,58 +68,74 @@ function isShareablePath(path: string | null): boolean {
 const helloFields = struct(
   {
     id: nodeId,
+    /** The random ID of the node's data directory. */
     incarnation: id16,
-    /** Rises at each start of a directory. */
+    /** The number of times that a node has started on this data directory. */
     bootCount: uint,
     clusterId: nullable(id16),
     bootstrapRecord: nullable(bootstrapRecord),
-    /** When its directory learned of the founding, and the last entry it holds: for people only. */
+    /**
+     * The wall-clock time at which this data directory learned of the bootstrap. It is only
+     * displayed to users.
+     */
     createdAtMs: nullable(uint),
+    /** The index of the last entry in the node's log. It is only displayed to users. */
     lastIndex: uint,
-    /** True once it is a member (signed by all, or admitted). */
+    /**
+     * Whether the node has become a member, by completing the bootstrap or by being added later.
+     */
     isMember: bool,
-    /** Ids that this node was told to found with; sorted. */
+    /** The sorted IDs of the initial voters that the node was configured with. */
     initialVoters: list(nodeId, MAX_MEMBERS),
     timings: struct({ heartbeatMs: timingMs, electionMinMs: timingMs, electionMaxMs: timingMs }),
-    /** Founders that this node has met (each answered with this node's boot id in it). */
+    /** The initial members with which the node has completed a handshake. */
     connectedMembers: list(struct(memberFields), MAX_MEMBERS),
     version: text(32),
+    /** The addresses at which the node says that it can be reached. */
     addresses: list(struct({ host: ipv4AsNumber, port: integer(1, 65_535) }), MAX_HELLO_ADDRESSES),
-    /** "ana@lab-07" */
+    /** The user and host name of the process, such as "ana@lab-07". */
     userHost: text(64),
-    /** How long this process runs. */
+    /** The time since the process started. */
     uptimeMs: transform(uint, (ms) => ms, Math.round),
-    /** Where its data is, so that whoever misses it can say how it is started; null: in the usual
-     *  place. */
+    /**
+     * The path of the data directory, so that other nodes can print the command that restarts this
+     * node. Null for the default directory, or if the path was omitted.
+     */
     dataDir: directory,
-    /** As its directory has them: it waits, and gives no vote, because of one that its cluster has
-     *  not outlived. */
+    /**
+     * The restored or recovered clusters that the node knows to have replaced its cluster. The node
+     * does not vote while there is a successor since which its own cluster has not elected a
+     * leader.
+     */
     successors: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
   },
   true,
 );
 
-/** What a node tells another about itself when they meet; repeated whenever something in it
- *  changes. */
+/**
+ * The description that a node sends to its peers in the handshake, and again whenever it changes.
+ */
 export type NodeHello = ValueOf<typeof helloFields> & {
   readonly bootId: BootId;
   readonly receiveWindowBytes: number;
 };
 
-/** What a process says of itself when it opens or accepts, and again when something in it has
- *  changed. */
+/** The schema of the payload of both encrypted handshake messages, and of the `peerInfo` frame. */
 export const peerInfoSchema = transform(
   struct({
-    /** Random, one for each process. */
+    /** A random ID that the process generates when it starts. */
     bootId: id16,
-    /** Bytes that its kernel's receive buffer really holds. */
+    /** The actual size of the process's receive buffer in the kernel. */
     receiveWindowBytes: u32,
-    /** null: a client. */
+    /** The node's description of itself, or null if the process is a client. */
     hello: nullable(helloFields),
   }),
   ({ hello, ...process }) => ({ ...process, hello: hello && { ...hello, ...process } }),
   ({ hello, ...process }) => ({ ...process, hello: hello && omitDirectoryIfTooLarge(hello) }),
 );
+/**
+ * The description of a node or client: its boot ID, its receive buffer size, and a node's hello.
+ */
 export type PeerInfo = ValueOf<typeof peerInfoSchema>;
 
 function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
@@ -117,7 +143,10 @@ function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
   return memberCount > MAX_MEMBERS_WITH_DIRECTORY ? { ...hello, dataDir: null } : hello;
 }
 
-/** Same but for the time that passes. */
+/**
+ * Reports whether two hellos are equal, ignoring the uptime and the last index, which change
+ * continuously.
+ */
 export function sameHello(a: NodeHello, b: NodeHello): boolean {
   const volatileFields = { uptimeMs: 0, lastIndex: 0 };
   return (

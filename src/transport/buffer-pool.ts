@@ -1,37 +1,51 @@
-/** Memory of the wire, used again at once.
+/**
+ * Reuses the memory of datagrams and large frames.
  *
- *  A fresh buffer of 60,000 bytes costs more than sealing into it: the kernel clears every page
- *  that is touched for the first time, and none of it is in the processor's caches. So
+ * Allocating a new 60,000-byte buffer costs more than encrypting into it, because the kernel must
+ * clear each new page and the memory is not in the CPU cache. This file avoids that cost in two
+ * ways:
  *
- *  - datagrams on their way out, and frames that go or come in several of them, lie in buffers that
- *    are kept here. Only the socket knows when a datagram is gone, so it gives the buffer back; a
- *    transport that never does (a simulated network) gets fresh ones. Large frames are given back
- *    by chunks.ts and endpoint.ts.
- *  - what the runtime allocates itself (a datagram that came in, what the cipher returns) is freed
- *    as soon as it was looked at, and not when the collector finds it.
+ * - Outgoing datagrams and chunked frames use buffers from a pool. The socket releases a datagram's
+ *   buffer, because only the socket knows when it has been sent. The simulated network never
+ *   releases buffers, so it always gets new ones.
+ * - Memory that the runtime allocates, such as a received datagram or the output of a cipher, is
+ *   freed right after use instead of by the garbage collector.
  *
- *  Hence the rule for whoever gets a frame or a datagram: its bytes are lent for the call; who
- *  needs them longer copies them. */
+ * As a result, the bytes of a received frame or datagram are valid only during the callback that
+ * receives them. The callee must copy any bytes that it needs later.
+ */
 
 import { buggify } from "../base/buggify.ts";
 
-/** What a buffer holds: a datagram of a network, the largest there is, and ever larger frames. */
+/**
+ * The sizes of pooled buffers: one for a LAN datagram, one for the largest datagram, and several
+ * for large frames.
+ */
 const BUFFER_SIZES = [2_048, 65_536, 131_072, 262_144, 524_288, 1_048_576, 2_097_152];
-/** Bytes of buffers of each size that are kept for later: a turn may send as many before the first
- *  of them is given back. */
+/**
+ * The maximum total size of the free buffers in each size class. One event loop iteration may send
+ * this much before the socket releases the first buffer.
+ */
 const MAX_POOLED_BYTES_PER_SIZE = 4 << 20;
 
-/** Smaller ones cost more to free than to leave to the collector. */
+/**
+ * The smallest buffer that is freed explicitly. The garbage collector is cheaper for smaller ones.
+ */
 const MIN_FREED_BYTES = 4_096;
-/** The runtime allocates a little more than it gives; what is larger holds something else too. */
+/**
+ * The most that the runtime allocates beyond the requested size. If an `ArrayBuffer` exceeds its
+ * view by more than this, it also holds other data and must not be freed.
+ */
 const MAX_ALLOCATION_SLACK_BYTES = 64;
 
 const freeBuffers = new Map<number, ArrayBufferLike[]>(BUFFER_SIZES.map((size) => [size, []]));
-/** Tells the memory of these buffers from any other. */
+/** The buffers that the pool has handed out. `releaseBuffer` ignores all other memory. */
 const buffersInUse = new WeakSet<ArrayBufferLike>();
 
-/** `bytes` bytes of any content; whoever has them alone may write to them. They are no Buffer,
- *  whose `slice()` would not copy. */
+/**
+ * Returns an uninitialized array of `bytes` bytes for the exclusive use of the caller. It is a
+ * plain `Uint8Array`, because `slice()` on a `Buffer` would not make a copy.
+ */
 export function acquireBuffer(bytes: number): Uint8Array {
   const size = BUFFER_SIZES.find((candidate) => bytes <= candidate);
   if (size === undefined) return new Uint8Array(bytes);
@@ -40,8 +54,10 @@ export function acquireBuffer(bytes: number): Uint8Array {
   return new Uint8Array(buffer, 0, bytes);
 }
 
-/** What was in it was sent or taken in, or never will be: nobody looks at its bytes again. Does
- *  nothing for memory from elsewhere, or when it is given back twice. */
+/**
+ * Returns a buffer to the pool. The caller must not access `bytes` afterwards. Does nothing if the
+ * buffer did not come from the pool or has already been released.
+ */
 export function releaseBuffer(bytes: Uint8Array): void {
   const { buffer } = bytes;
   if (!buffersInUse.delete(buffer)) return;
@@ -50,12 +66,14 @@ export function releaseBuffer(bytes: Uint8Array): void {
   if ((pool.length + 1) * buffer.byteLength <= MAX_POOLED_BYTES_PER_SIZE) pool.push(buffer);
 }
 
-/** Frees what the runtime allocated for `bytes` alone, and nobody else looks at; they are empty
- *  afterwards. */
+/**
+ * Frees the memory of `bytes` immediately, if it is large and has its own `ArrayBuffer`. The caller
+ * must not access `bytes` afterwards, because the array may have become empty.
+ */
 export function freeMemory(bytes: Uint8Array): void {
   if (bytes.length < MIN_FREED_BYTES && !buggify("free small")) return;
   const { buffer } = bytes;
   const ownsBuffer = buffer.byteLength <= bytes.length + MAX_ALLOCATION_SLACK_BYTES;
-  // Node 20, on which the simulator runs too, cannot.
+  // Node.js 20, which also runs the simulator, does not have `ArrayBuffer.transfer`.
   if (ownsBuffer && buffer instanceof ArrayBuffer && "transfer" in buffer) buffer.transfer(0);
 }

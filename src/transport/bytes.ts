@@ -1,18 +1,19 @@
-/** Split from a larger file. */
+/** Conversions between bytes, integers and hexadecimal text for datagrams and keys. */
 
-/** Four bytes, big-endian. */
+/** Reads a big-endian unsigned 32-bit integer. */
 export function readUint32(bytes: Uint8Array, offset = 0): number {
   const low = (bytes[offset + 1]! << 16) | (bytes[offset + 2]! << 8) | bytes[offset + 3]!;
   return bytes[offset]! * 2 ** 24 + low;
 }
 
-/** 32 hex digits to 16 bytes, and any other even number of digits. */
+/** Decodes an even number of hexadecimal digits into bytes. */
 export function fromHex(hex: string): Uint8Array {
   return Uint8Array.from(Buffer.from(hex, "hex"));
 }
 
-/** What arrives is a Buffer, which needs no view to be read. */
+/** Encodes bytes as lowercase hexadecimal digits. */
 export function toHex(bytes: Uint8Array): string {
+  // Received datagrams are already `Buffer` objects, so avoid creating another view of them.
   if (bytes instanceof Buffer) return bytes.toString("hex");
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("hex");
 }

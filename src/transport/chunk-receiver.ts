@@ -1,4 +1,4 @@
-/** Split from a larger file. */
+/** Reassembles large frames from their chunks, and produces the acknowledgments for them. */
 
 import type { MonotonicMs } from "../base/types.ts";
 import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
@@ -15,47 +15,65 @@ import {
 } from "./chunks.ts";
 import type { FlowControl, InboundStream } from "./flow-control.ts";
 
-/** An acknowledgement's base that says "the whole stream", when its size is no longer known. */
+/**
+ * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,
+ * whose chunk count it no longer stores.
+ */
 const ALL_CHUNKS = 0xffff_ffff;
 
 const EMPTY = new Uint8Array(0);
 
+/** The state of a frame whose chunks are still arriving. */
 interface Reassembly extends InboundStream {
-  /** Empty until its turn has come. */
+  /** The buffer for the frame. It is empty until flow control admits the stream. */
   bytes: Uint8Array;
   readonly chunkCount: number;
+  /** A bitmap of the chunks that have arrived. */
   readonly received: Uint8Array;
   receivedCount: number;
+  /** The index of the first chunk that has not arrived. */
   base: number;
-  /** One past the highest part that has arrived. */
+  /** The highest index of any chunk that has arrived, plus one. */
   end: number;
 }
 
-/** The receiving side of one connection. It keeps a bounded number of bytes and forgets what
- *  stalls. Flow control says whose turn it is, and the acknowledgements tell how much may be in
- *  flight. */
+/**
+ * Receives the chunk streams of one connection. Its memory use is bounded, and it discards streams
+ * that stall. Its acknowledgments tell the sender the window that flow control has granted.
+ */
 export class ChunkReceiver {
   readonly #streams = new Map<number, Reassembly>();
   readonly #finished = new Set<number>();
   readonly #toAcknowledge = new Set<number>();
-  /** Shared by all receivers of the endpoint. */
+  /** The flow control that this receiver shares with the endpoint's other connections. */
   readonly #flowControl: FlowControl;
   readonly #onAckPending: () => void;
   #unfinishedBytes = 0;
   #highestFinished = 0;
 
-  /** `onAckPending`: a stream that waited may come in, and its sender has to be told. */
+  /**
+   * Creates the receiver for one connection.
+   *
+   * @param onAckPending - Called when a queued stream is admitted, so that the caller sends the
+   *   acknowledgment that carries the new window.
+   */
   constructor(flowControl: FlowControl, onAckPending: () => void) {
     this.#flowControl = flowControl;
     this.#onAckPending = onAckPending;
   }
 
+  /** Whether `takeAcks` has acknowledgments to emit. */
   get hasPendingAcks(): boolean {
     return this.#toAcknowledge.size > 0;
   }
 
-  /** The whole frame once its last part is here, null before that, or the reason why the part was
-   *  dropped. Its memory may be given back (buffer-pool.ts). */
+  /**
+   * Stores a received chunk.
+   *
+   * @returns The complete frame if this was its last missing chunk, null if there is nothing to
+   *   deliver, or the reason for dropping the chunk. The caller may pass a complete frame to
+   *   `releaseBuffer` after use.
+   */
   handleChunk(chunk: Chunk, nowMs: MonotonicMs): Uint8Array | null | string {
     if (this.#isFinished(chunk.stream)) {
       this.#toAcknowledge.add(chunk.stream);
@@ -86,14 +104,17 @@ export class ChunkReceiver {
     return stream.bytes;
   }
 
-  /** The next part of a frame that a node sends without waiting for any answer, and not the last:
-   *  that one's acknowledgement does for all. No window of a node is below PROBE_BYTES. */
+  /**
+   * Reports whether a chunk needs no acknowledgment because the one for the last chunk will cover
+   * it. This applies to in-order chunks of a small frame from a node, which the node sends without
+   * waiting for acknowledgments.
+   */
   #canSkipAck({ index }: Chunk, { totalBytes, chunkCount: parts, base, end }: Reassembly): boolean {
     const isNext = index === base && index === end && index + 1 < parts;
     return isNext && totalBytes <= MIN_PROBE_WINDOW_BYTES && !this.#flowControl.queuesStreams;
   }
 
-  /** One acknowledgement for each stream heard since the last call. */
+  /** Emits one acknowledgment for each stream that has needed one since the last call. */
   takeAcks(emit: (ack: ChunkAck) => void): void {
     for (const id of this.#toAcknowledge) {
       const stream = this.#streams.get(id);
@@ -111,8 +132,10 @@ export class ChunkReceiver {
     this.#toAcknowledge.clear();
   }
 
-  /** Streams that stalled; with Infinity all, which gives the shared budget back. Returns how
-   *  many. */
+  /**
+   * Discards the streams that have timed out, and returns their number. Pass Infinity to discard
+   * all streams and release their share of the flow control budget.
+   */
   expireStalled(nowMs: MonotonicMs): number {
     let expired = 0;
     for (const [id, stream] of this.#streams) {
@@ -165,8 +188,10 @@ export class ChunkReceiver {
     this.#flowControl.unregister(stream);
   }
 
-  /** Streams are numbered upwards, so whatever is far below the newest finished one is finished or
-   *  given up. */
+  /**
+   * Reports whether a stream has already ended. Stream numbers increase, so an unknown stream far
+   * below the newest finished stream has either finished or been abandoned.
+   */
   #isFinished(id: number): boolean {
     return (
       this.#finished.has(id) ||
@@ -182,7 +207,10 @@ export class ChunkReceiver {
   }
 }
 
-/** The parts from `base` to the highest that has arrived, one bit each. */
+/**
+ * Builds the bitmap for an acknowledgment, with one bit for each chunk from `base` to the highest
+ * chunk received.
+ */
 function ackBitmap(stream: Reassembly): Uint8Array {
   const bits = new Uint8Array(Math.ceil((stream.end - stream.base) / 8));
   for (let index = stream.base; index < stream.end; index++) {

@@ -1,4 +1,13 @@
-/** Split from a larger file. */
+/**
+ * Sends large frames as chunk streams, with retransmission and congestion control.
+ *
+ * Two windows limit the bytes in flight: the congestion window of the connection, and the window
+ * that the receiver grants to each stream. A chunk counts as lost if a later chunk was acknowledged
+ * and a short reordering window has passed (RACK, RFC 8985), or if its retransmission timeout
+ * expires. While no acknowledgments arrive, the sender backs off exponentially.
+ *
+ * Streams are sent in order. If a stream must wait, all later streams wait too.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 import { releaseBuffer } from "./buffer-pool.ts";
@@ -13,124 +22,168 @@ import {
   MAX_UNFINISHED_STREAMS,
 } from "./chunks.ts";
 
-/** A part that others have overtaken is lost after the round trip of the newest one and this share
- *  of it. */
+/**
+ * The extra time, as a fraction of the round-trip time, that a chunk may be reordered before it
+ * counts as lost.
+ */
 const REORDER_WINDOW_RTT_FRACTION = 0.25;
 const MIN_REORDER_WINDOW_MS = 0.5;
-/** A lost part goes out in two copies: on a bad network the last parts of a stream would cost a
- *  retry time each. So do the next parts that leave after one was overtaken, where the frame is
- *  small: all of it waits for one lost part, and the sender for the frame. Silence alone shows no
- *  bad network: the other side may have waited for a processor. */
+/**
+ * The number of chunks that are sent twice after an acknowledgment reveals a loss. On a lossy
+ * network, each lost chunk would otherwise delay its whole frame by a retransmission timeout. A
+ * timeout alone does not trigger this, because the receiver may only have been waiting for a CPU.
+ */
 const DUPLICATED_CHUNKS_AFTER_LOSS = 64;
+/**
+ * The size of the largest frame whose chunks are sent twice as a precaution after a loss.
+ * Retransmitted chunks are sent twice regardless of the frame size.
+ */
 const MAX_DUPLICATED_FRAME_BYTES = 32_768;
-/** The ceiling of the retry time, however long nothing comes back. */
+/** The maximum retransmission timeout, however many timeouts have occurred in a row. */
 const MAX_BACKOFF_MS = 250;
-/** What is in flight at first, and at least however much is lost: two parts or these bytes; and
- *  while nothing comes back. */
+/** The number of bytes that may be in flight on a new connection. */
 const INITIAL_CONGESTION_WINDOW_BYTES = 524_288;
+/** The smallest congestion window after a loss, unless two chunks are larger than this. */
 const MIN_CONGESTION_WINDOW_BYTES = 32_768;
-/** What a loss leaves of what may be in flight, once a round trip. */
+/** The factor by which a loss shrinks the congestion window, at most once per round trip. */
 const LOSS_REDUCTION_FACTOR = 0.7;
-/** What the first retry of a stream sends. */
+/** The number of chunks at the end of a stream that are retransmitted on the first timeout. */
 const TAIL_PROBE_CHUNKS = 2;
-/** A stream that was told to wait asks again after this: the answer may be lost that says go. */
+/**
+ * The interval at which a blocked stream sends one chunk to ask for a window. This is necessary
+ * because the acknowledgment that grants the window can be lost.
+ */
 const WINDOW_PROBE_INTERVAL_MS = 250;
 
 const UNSENT = 0;
-/** To be sent again. */
+/** The state of a chunk that is presumed lost and is waiting for retransmission. */
 const LOST = 1;
 const IN_FLIGHT = 2;
 const ACKED = 3;
 
+/** The state of a large frame that has not been completely acknowledged. */
 interface OutboundStream {
   readonly id: number;
   readonly bytes: Uint8Array;
-  /** The same text: the same frame; a repeat is not sent beside it. null: never the same. */
+  /**
+   * A key that identifies the frame, so that it is not queued a second time while this stream is
+   * unfinished. Null if the frame is never deduplicated.
+   */
   readonly dedupKey: string | null;
-  /** Nobody waits for it: few of its parts leave at once. */
+  /** Whether the stream has low priority, so that only a few of its chunks are sent at a time. */
   readonly isBackground: boolean;
   readonly chunkBytes: number;
   readonly chunkCount: number;
+  /** For each chunk, its state: `UNSENT`, `LOST`, `IN_FLIGHT` or `ACKED`. */
   readonly states: Uint8Array;
   readonly sentAtMs: Float64Array;
-  /** Which sending of this connection it was, counted from 1. */
+  /**
+   * For each chunk, the number of its latest transmission. The transmissions of all chunks on a
+   * connection are numbered from 1.
+   */
   readonly sendNumbers: Float64Array;
-  /** The last sending of a part that has arrived. */
+  /** The highest transmission number among the acknowledged chunks of this stream. */
   latestAckedSend: number;
   ackedCount: number;
-  /** No part below is unsent. */
+  /**
+   * The index at which the search for the next chunk to send starts. All lower chunks are in flight
+   * or acknowledged.
+   */
   nextUnsent: number;
-  /** The first part that has not arrived. */
+  /** The index of the first unacknowledged chunk. */
   base: number;
   lastAckMs: MonotonicMs;
-  /** What may be in flight of it, and what is. */
+  /** The number of bytes of this stream that the receiver allows in flight. */
   windowBytes: number;
   inFlightBytes: number;
-  /** Told to wait: when it asks again. */
+  /** The time at which the stream next asks for a window, if the receiver has told it to wait. */
   blockedUntilMs: MonotonicMs;
 }
 
-/** The sending side of one connection. */
+/** Sends the chunk streams of one connection. Performs no I/O. */
 export class ChunkSender {
   readonly #initialWindowBytes: number;
   readonly #streams = new Map<number, OutboundStream>();
   #lastStream: number;
   #queuedBytes = 0;
   #inFlightBytes = 0;
-  /** What may be in flight now: at most the peer's window, less after losses, for others send to
-   *  the same buffer, and less while nothing comes back. */
+  /**
+   * The number of bytes that may be in flight across all streams. It never exceeds the peer's
+   * receive window, and it shrinks after losses and timeouts, because other senders share the
+   * peer's buffer.
+   */
   #congestionWindowBytes = INITIAL_CONGESTION_WINDOW_BYTES;
-  /** Up to here it grows by what arrives, beyond by a part in a round trip. */
+  /**
+   * The congestion window size at which slow start ends. Below it, the window grows by each
+   * acknowledged byte. Above it, the window grows by one chunk per round trip.
+   */
   #slowStartThresholdBytes = Number.MAX_SAFE_INTEGER;
   #lastLossMs: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Retry times that passed since something came back. */
+  /**
+   * The number of retransmission timeouts since the receiver last acknowledged a chunk or told us
+   * to wait.
+   */
   #consecutiveTimeouts = 0;
   #retransmitAtMs: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** When parts that others have overtaken are lost. */
+  /**
+   * The time at which the next chunk counts as lost because a later chunk has been acknowledged.
+   */
   #reorderDeadlineMs: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** When the stream asks again that was told to wait. */
+  /** The time at which a blocked stream next asks the receiver for a window. */
   #windowProbeAtMs: MonotonicMs = Number.POSITIVE_INFINITY;
   #hasBackground = false;
   #sendCount = 0;
-  /** Up to this sending small frames go out in copies. */
+  /** The transmission number up to which the chunks of small frames are sent twice. */
   #duplicateUntilSend = 0;
-  /** Of the newest part that has arrived. */
+  /** The round-trip time of the most recently sent chunk that has been acknowledged. */
   #rttMs = 0;
 
-  /** `initialWindowBytes`: what may be in flight of a stream that was not answered yet. Streams are
-   *  numbered from above `lastStream`. */
+  /**
+   * Creates the sender for one connection.
+   *
+   * @param initialWindowBytes - The bytes of a stream that may be in flight before its first
+   *   acknowledgment.
+   * @param lastStream - The number above which new streams are numbered.
+   */
   constructor(initialWindowBytes = Number.POSITIVE_INFINITY, lastStream = 0) {
     this.#initialWindowBytes = initialWindowBytes;
     this.#lastStream = lastStream;
   }
 
-  /** The highest number of a stream so far. */
+  /** The highest stream number used so far. */
   get lastStream(): number {
     return this.#lastStream;
   }
 
+  /** Whether any stream is unfinished. */
   get isBusy(): boolean {
     return this.#streams.size > 0;
   }
 
-  /** More of background streams may leave. */
+  /**
+   * Whether a low-priority stream has more chunks ready than the last `emitChunks` call could send.
+   */
   get hasBackground(): boolean {
     return this.#hasBackground;
   }
 
-  /** When `emitChunks` has something to send again. */
+  /** Returns the time at which `emitChunks` must next run, or Infinity if no timer is pending. */
   nextDeadlineMs(): MonotonicMs {
     return Math.min(this.#retransmitAtMs, this.#reorderDeadlineMs, this.#windowProbeAtMs);
   }
 
-  /** Whether a frame of that name has not arrived whole, as far as is known. */
+  /** Reports whether a frame with the given deduplication key still has unacknowledged chunks. */
   has(dedupKey: string): boolean {
     for (const stream of this.#streams.values()) if (stream.dedupKey === dedupKey) return true;
     return false;
   }
 
-  /** Takes a packed frame; the bytes are not copied, must not change, and are given back in the
-   *  end. False: refused, the queue is full. */
+  /**
+   * Queues an encoded frame as a new stream, unless the same frame is already queued. The sender
+   * takes ownership of `bytes` and releases the buffer when it is done.
+   *
+   * @returns False if the frame was dropped because the queue is full.
+   */
   add(
     bytes: Uint8Array,
     dedupKey: string | null,
@@ -173,9 +226,14 @@ export class ChunkSender {
     return true;
   }
 
-  /** Gives the parts that may leave now to `emit`, at most `backgroundChunks` of background streams.
-   *  `baseTimeoutMs`: after so long without an acknowledgement a part counts as lost. Returns how many
-   *  streams were given up. */
+  /**
+   * Detects lost chunks, and passes all chunks that may be sent now to `emit`.
+   *
+   * @param baseTimeoutMs - The retransmission timeout before backoff.
+   * @param windowBytes - The upper limit for the congestion window.
+   * @param backgroundChunks - The maximum number of chunks to emit from low-priority streams.
+   * @returns The number of streams that were abandoned because they timed out.
+   */
   emitChunks(
     nowMs: MonotonicMs,
     baseTimeoutMs: number,
@@ -194,7 +252,8 @@ export class ChunkSender {
     this.#congestionWindowBytes = Math.min(this.#congestionWindowBytes, windowBytes);
     const duplicates: Chunk[] = [];
     this.#emitUnsent(nowMs, timeoutMs, emit, duplicates, backgroundChunks);
-    // Behind everything else, so that what takes the first copy does not take the second.
+    // Send the duplicates last, so that one burst of loss is unlikely to hit both copies of a
+    // chunk.
     for (const chunk of duplicates) emit(chunk);
     return abandoned;
   }
@@ -226,7 +285,8 @@ export class ChunkSender {
           const bytes = chunkAt(stream, index);
           if (!fitsWindow(bytes, this.#inFlightBytes, this.#congestionWindowBytes)) return;
           if (!fitsWindow(bytes, stream.inFlightBytes, stream.windowBytes)) return;
-          // Those behind it wait with it: a follower needs old records before new ones.
+          // Later streams wait for a low-priority stream, because a follower must receive older
+          // records before newer ones.
           if (stream.isBackground && background++ === backgroundChunks) {
             this.#hasBackground = true;
             return;
@@ -255,6 +315,11 @@ export class ChunkSender {
     }
   }
 
+  /**
+   * Handles an acknowledgment: marks chunks as received, updates the windows and detects losses.
+   *
+   * @param rttMs - The smoothed round-trip time of the connection, or 0 if it is unknown.
+   */
   handleAck(ack: ChunkAck, nowMs: MonotonicMs, rttMs: number): void {
     const stream = this.#streams.get(ack.stream);
     if (stream === undefined) return;
@@ -265,7 +330,8 @@ export class ChunkSender {
       if (stream.states[index] === ACKED) continue;
       this.#growWindow(chunkLength(stream, index), stream.chunkBytes);
       const elapsedMs = nowMs - stream.sentAtMs[index]!;
-      // Acknowledged faster than the network can: it was an earlier copy that arrived.
+      // An acknowledgment that arrives in less than half a round trip must be for an earlier
+      // transmission of the chunk, so it is not used for loss detection.
       if (stream.sendNumbers[index]! > stream.latestAckedSend && elapsedMs >= rttMs / 2) {
         stream.latestAckedSend = stream.sendNumbers[index]!;
         this.#rttMs = Math.max(rttMs, elapsedMs);
@@ -285,18 +351,21 @@ export class ChunkSender {
     this.#detectLosses(stream, nowMs);
   }
 
-  /** It is heard and has to wait; what was sent of it was not kept. */
+  /**
+   * Pauses a stream that the receiver has not admitted yet. The receiver discarded the chunks that
+   * were already sent, so they are marked as unsent.
+   */
   #block(stream: OutboundStream, nowMs: MonotonicMs): void {
     for (let index = 0; index < stream.nextUnsent; index++) this.#setState(stream, index, UNSENT);
     stream.nextUnsent = 0;
-    // One part is enough to ask with.
+    // A window of one byte allows exactly one chunk, which is enough to ask for a larger window.
     stream.windowBytes = 1;
     stream.blockedUntilMs = nowMs + WINDOW_PROBE_INTERVAL_MS;
     this.#windowProbeAtMs = stream.blockedUntilMs;
     this.#consecutiveTimeouts = 0;
   }
 
-  /** Notes a part's fate, and with it what is in flight. */
+  /** Sets the state of a chunk and updates the counts of bytes in flight. */
   #setState(stream: OutboundStream, index: number, state: number): void {
     const before = stream.states[index] === IN_FLIGHT ? 1 : 0;
     const bytes = ((state === IN_FLIGHT ? 1 : 0) - before) * chunkLength(stream, index);
@@ -312,7 +381,10 @@ export class ChunkSender {
       : bytes;
   }
 
-  /** Many that send to one buffer find their shares of it, as in TCP. */
+  /**
+   * Shrinks the congestion window after a loss. As in TCP, this makes senders that share a receive
+   * buffer converge on fair shares.
+   */
   #shrinkWindow(chunkBytes: number, nowMs: MonotonicMs): void {
     if (nowMs < this.#lastLossMs + this.#rttMs) return;
     this.#lastLossMs = nowMs;
@@ -324,7 +396,10 @@ export class ChunkSender {
     this.#slowStartThresholdBytes = this.#congestionWindowBytes;
   }
 
-  /** Parts that were sent before one that has arrived are lost, or will be. */
+  /**
+   * Marks a chunk as lost if a later chunk was acknowledged and the reordering window has passed
+   * (RACK, RFC 8985). Sets a timer for chunks that are still within that window.
+   */
   #detectLosses(stream: OutboundStream, nowMs: MonotonicMs): void {
     const timeoutMs =
       this.#rttMs + Math.max(MIN_REORDER_WINDOW_MS, this.#rttMs * REORDER_WINDOW_RTT_FRACTION);
@@ -342,7 +417,8 @@ export class ChunkSender {
   #handleTimeouts(nowMs: MonotonicMs, timeoutMs: number): void {
     let lost = 0;
     for (const stream of this.#streams.values()) {
-      // An acknowledgement may be all that was lost: the answer to the last parts tells.
+      // On the first timeout, retransmit only the last few chunks. Perhaps only an acknowledgment
+      // was lost, and the response to these chunks will show that.
       let remaining = this.#consecutiveTimeouts === 0 ? TAIL_PROBE_CHUNKS : stream.chunkCount;
       const isLost = (index: number) =>
         stream.sentAtMs[index]! + timeoutMs <= nowMs && remaining-- > 0;
@@ -363,7 +439,10 @@ export class ChunkSender {
     );
   }
 
-  /** Parts in flight that are lost may be sent again; asked from the last on. */
+  /**
+   * Marks the in-flight chunks for which `isLost` returns true as lost, and returns their number.
+   * It tests the chunks from last to first.
+   */
   #markLost(stream: OutboundStream, isLost: (index: number) => boolean): number {
     let lost = 0;
     for (let part = stream.chunkCount - 1; part >= stream.base; part--) {
@@ -389,7 +468,8 @@ export class ChunkSender {
     this.#inFlightBytes -= stream.inFlightBytes;
     this.#streams.delete(stream.id);
     this.#queuedBytes -= stream.bytes.length;
-    // Parts of it were sealed in the flush that emitted them.
+    // The buffer can be released, because each chunk was copied into a datagram during the flush
+    // that emitted it.
     releaseBuffer(stream.bytes);
     if (this.isBusy) return;
     this.#hasBackground = false;
@@ -399,7 +479,7 @@ export class ChunkSender {
   }
 }
 
-/** One part always does. */
+/** Reports whether a chunk fits into a window. If nothing is in flight, one chunk always fits. */
 function fitsWindow(bytes: Uint8Array, inFlightBytes: number, windowBytes: number): boolean {
   return inFlightBytes === 0 || inFlightBytes + bytes.length <= windowBytes;
 }

@@ -1,25 +1,39 @@
-/** A frame larger than a datagram travels in parts, each acknowledged by itself, and is handed on
- *  whole. */
+/**
+ * The limits and types that the sender and the receiver of chunk streams share.
+ *
+ * A frame that is larger than a datagram is split into chunks, which form a numbered *stream*. The
+ * receiver acknowledges the chunks individually and delivers the frame when it has all of them.
+ */
 
 import type { LinkFrame } from "../protocol/frames.ts";
 
-/** Unfinished bytes of one connection, in each direction. */
+/** The maximum total size of the unfinished streams of one connection, in each direction. */
 export const MAX_UNFINISHED_BYTES = 8 * 1_048_576;
-/** A stream of which nothing was heard for so long is forgotten. */
+/** The time without any chunk or acknowledgment after which a stream is abandoned. */
 export const STREAM_TIMEOUT_MS = 10_000;
-/** Unfinished streams of one connection, in each direction. */
+/** The maximum number of streams in progress on one connection, in each direction. */
 export const MAX_UNFINISHED_STREAMS = 16;
-/** Finished streams that are still acknowledged when a late part comes. A sender begins no stream
- *  so far above one that is not finished: it would count as finished. */
+/**
+ * The number of recent stream numbers for which the receiver remembers whether they finished. It
+ * treats older streams as finished, so a sender must not run this far ahead of its oldest
+ * unfinished stream.
+ */
 export const FINISHED_STREAM_WINDOW = 64;
+/**
+ * The size to which repeated timeouts can shrink the congestion window. A node can therefore always
+ * send a frame of this size without waiting for an acknowledgment.
+ */
 export const MIN_PROBE_WINDOW_BYTES = 9_600;
 
-/** One part. */
+/** A frame that carries one piece of a larger frame. */
 export type Chunk = Extract<LinkFrame, { type: "chunk" }>;
-/** What has arrived of a stream: everything below a base, and a bitmap from there. */
+/**
+ * A frame that reports which chunks of a stream have arrived: all below `base`, and those marked in
+ * a bitmap that starts at `base`.
+ */
 export type ChunkAck = Extract<LinkFrame, { type: "chunkAck" }>;
 
-/** Whether part `index` of a bitmap is set. */
+/** Reports whether bit `index` of a bitmap is set. Bit 0 is the lowest bit of the first byte. */
 export function hasBit(bits: Uint8Array, index: number): boolean {
   return (bits[index >> 3]! & (1 << (index & 7))) !== 0;
 }

@@ -1,10 +1,13 @@
-/** Every frame, field by field: what processes say to each other once they have met, and of
- *  themselves when they meet.
+/**
+ * Encodes frames and decodes datagram bodies, using the schemas in protocol/frames.ts.
  *
- *      body  = [timeUs, echoUs | null, frame, frame, ...]
- *      frame = [code, field, ...]      in the order written here
+ *     body  = [timeUs, echoUs | null, frame, frame, ...]
+ *     frame = [code, field, ...]
  *
- *  Codes and places are the wire format: never change one, only add. */
+ * Every entry passes through four frames: a request, an AppendEntries, and their two responses.
+ * These four also have handwritten encoders and decoders, which are faster than the generic schema
+ * code and use the same bytes.
+ */
 
 import { type Schema, nullable, DecodeError, u32 } from "../base/schema.ts";
 import { NULL_BYTE, MsgpackReader, unpack, type MsgpackValue } from "../base/msgpack.ts";
@@ -28,8 +31,7 @@ import {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** The four frames that each entry needs, a request, an append and their answers, are written out
- *  here and read in place below: a loop over fields takes longer. */
+/** Converts a frame to the array of values that represents it in MessagePack. */
 export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackValue[] {
   if (frame.type === "request") return [REQUEST_CODE, frame.requestId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.requestId, frame.body];
@@ -64,24 +66,34 @@ function readFrame<F>(value: unknown, schema: Schema<F>): RaftFrame | F | Decode
   return { type: "raft", message, bytes };
 }
 
+/** The decrypted and decoded contents of a data message. */
 export interface DatagramBody {
-  /** The sender's clock, microseconds, modulo 2^32. */
+  /** The sender's monotonic clock in microseconds, modulo 2^32. */
   readonly timeUs: number;
-  /** The last timeUs heard from the receiver plus how long it was held here; null: none heard
-   *  yet. */
+  /**
+   * The latest `timeUs` that the sender got from the receiver, plus the time since it arrived. The
+   * receiver subtracts it from its own clock to get the round-trip time. Null if the sender has no
+   * timestamp yet.
+   */
   readonly echoUs: number | null;
   readonly frames: readonly WireFrame[];
 }
 
 const echo = nullable(u32);
 
-/** The body of a datagram, or the reason to drop it: one bad frame drops them all. Byte strings in
- *  it alias the datagram. */
+/**
+ * Decodes the body of a data message. Byte arrays in the result are views into `bytes`.
+ *
+ * @returns The body, or the reason for dropping it. One invalid frame invalidates the whole body.
+ */
 export function decodeBody(bytes: Uint8Array): DatagramBody | string {
   return decodeBodyFast(bytes) ?? decodeBodyWithSchema(bytes);
 }
 
-/** Of those four frames alone; null: the schema says what it is, or why it is nothing. */
+/**
+ * Decodes a body that contains only requests, responses, AppendEntries and their replies. Returns
+ * null for any other input, which the caller then decodes with the schema.
+ */
 function decodeBodyFast(bytes: Uint8Array): DatagramBody | null {
   const reader = new MsgpackReader(bytes, 0);
   const elementCount = reader.array();
@@ -151,6 +163,7 @@ function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | n
   };
 }
 
+/** Decodes the body of a data message like {@link decodeBody}, but without the fast path. */
 export function decodeBodyWithSchema(bytes: Uint8Array): DatagramBody | string {
   const value = unpack(bytes);
   if (typeof value === "string") return value;
@@ -172,7 +185,10 @@ export function isStartOfAppend(firstChunk: Uint8Array): boolean {
   return reader.array() > 0 && reader.uint() === RAFT_CODE && reader.uint() === APPEND_CODE;
 }
 
-/** A frame that came whole through a chunk stream, or the reason to drop it. */
+/**
+ * Decodes a frame that was reassembled from chunks. Returns the frame, or the reason for dropping
+ * it.
+ */
 export function decodeLargeFrame(bytes: Uint8Array): Frame | string {
   const value = unpack(bytes);
   const frame =

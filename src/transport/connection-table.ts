@@ -1,4 +1,4 @@
-/** Split from a larger file. */
+/** The table of an endpoint's connections, with its size limits and eviction policy. */
 
 import { type Address, isSameAddress } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
@@ -7,24 +7,39 @@ import type { NodeHello } from "../protocol/hello.ts";
 import { Peer } from "./peer.ts";
 import { isNode, type NodeConnection } from "./types.ts";
 
-/** Clients that a node hears at once. */
+/** The maximum number of clients that can be connected to one node. */
 export const MAX_CLIENT_CONNECTIONS = 4_096;
-/** Members are at most 16; the others are strangers, founders of other clusters, earlier boots. */
+/**
+ * The maximum number of connections to nodes. A cluster has at most 16 members; the rest is for
+ * non-members, nodes of other clusters, and processes that have since restarted.
+ */
 export const MAX_NODE_CONNECTIONS = 64;
-/** Heard within this time: nothing replaces it. */
+/**
+ * The time without contact after which another process with the same node ID may replace the active
+ * process for that ID.
+ */
 export const ACTIVE_PEER_TIMEOUT_MS = 2_000;
 
-/** Whether that process of a node is the one that is wanted. */
+/** A filter that selects among several connected processes that use the same node ID. */
 export type NodePredicate = (identity: NodeIdentity, hello: NodeHello) => boolean;
 
-/** Who was met: every process by its boot id, and for each node id the one that counts. */
+/**
+ * Indexes the connected processes by boot ID and by node ID.
+ *
+ * Several processes can use the same node ID, for example after a configuration mistake. One of
+ * them is the *active* process for that ID, which lookups by node ID return.
+ */
 export class ConnectionTable {
+  /** All connected nodes and clients, by boot ID. */
   readonly peers = new Map<BootId, Peer>();
   readonly #activeByNodeId = new Map<NodeId, Peer>();
-  /** All but clients, and those that claim this node's own id. */
+  /** The connected nodes, except processes that use this node's own ID. */
   nodePeers: readonly (Peer & NodeConnection)[] = [];
 
-  /** Who was heard last at that address, of the processes that count for their node ids. */
+  /**
+   * Returns the active node at `address`. If there are several, returns the one with the latest
+   * contact.
+   */
   byAddress(address: Address): Peer | undefined {
     const candidates = [...this.#activeByNodeId.values()].filter(({ current }) =>
       isSameAddress(current.address, address),
@@ -32,8 +47,10 @@ export class ConnectionTable {
     return candidates.toSorted((a, b) => b.lastContactMs - a.lastContactMs)[0];
   }
 
-  /** The process that counts for `id`; if that one does not fit, another one of that id that
-   *  does. */
+  /**
+   * Returns the active process for a node ID. If `matches` rejects that process, returns another
+   * process with the same node ID that it accepts.
+   */
   byNode(id: NodeId, matches?: NodePredicate): Peer | undefined {
     const active = this.#activeByNodeId.get(id);
     if (active === undefined || matches === undefined) return active;
@@ -42,11 +59,18 @@ export class ConnectionTable {
     return isMatch(active) ? active : this.nodePeers.find(isMatch);
   }
 
+  /**
+   * Adds a peer to the table. Call `maybeActivate` to make it the active process for its node ID.
+   */
   add(peer: Peer): void {
     this.peers.set(peer.bootId, peer);
     if (isNode(peer) && !peer.hasDuplicateId) this.nodePeers = [...this.nodePeers, peer];
   }
 
+  /**
+   * Closes and removes a peer. If it was the active process for its node ID, the newest other
+   * process with that ID becomes active.
+   */
   remove(peer: Peer): void {
     this.nodePeers = this.nodePeers.filter((other) => other !== peer);
     peer.closed = true;
@@ -59,8 +83,10 @@ export class ConnectionTable {
     if (next !== undefined) this.#activeByNodeId.set(id, next);
   }
 
-  /** Who must leave before one more of a kind is added: the longest silent of the machine that has
-   *  most of them, or nobody. */
+  /**
+   * Returns the peer to evict before another node or client can be added, or null if the table is
+   * not full. The choice is the longest-idle peer on the host that has the most connections.
+   */
   evictionCandidate(kind: "node" | "client"): Peer | null {
     const limit = kind === "client" ? MAX_CLIENT_CONNECTIONS : MAX_NODE_CONNECTIONS;
     if (this.peers.size < limit) return null;
@@ -71,7 +97,10 @@ export class ConnectionTable {
     return busiestHost.reduce((a, b) => (a.lastContactMs <= b.lastContactMs ? a : b));
   }
 
-  /** Other processes on the same directory. A later one ends the earlier ones. */
+  /**
+   * Returns the other connected processes that ran on the same data directory as the sender of
+   * `hello`.
+   */
   otherBoots(hello: NodeHello): (Peer & { readonly hello: NodeHello })[] {
     return [...this.peers.values()].filter((other): other is Peer & { hello: NodeHello } => {
       if (other.hello?.id !== hello.id || other.bootId === hello.bootId) return false;
@@ -79,14 +108,20 @@ export class ConnectionTable {
     });
   }
 
-  /** Makes it *the* process of its node id, unless another one is alive. */
+  /**
+   * Makes `peer` the active process for its node ID, unless the currently active process was in
+   * contact recently.
+   */
   maybeActivate(peer: Peer, id: NodeId, nowMs: MonotonicMs): void {
     const active = this.#activeByNodeId.get(id);
     if (active === undefined || nowMs - active.lastContactMs >= ACTIVE_PEER_TIMEOUT_MS)
       this.#activeByNodeId.set(id, peer);
   }
 
-  /** Lets a live process take the place of a silent one. */
+  /**
+   * Makes `peer` the active process for its node ID if the active process has become unresponsive
+   * and `peer` was in contact more recently.
+   */
   maybeReplaceActive(peer: Peer, nowMs: MonotonicMs): void {
     const id = peer.hello?.id;
     if (id === undefined || peer.hasDuplicateId) return;

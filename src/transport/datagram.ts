@@ -1,27 +1,40 @@
-/** The five datagrams of WIRE.md as bytes, and the window that opens each only once. */
+/** Encodes, encrypts and decrypts the five message types that WIRE.md specifies. */
 
 import { createCipheriv, createDecipheriv, type KeyObject, timingSafeEqual } from "node:crypto";
 import { freeMemory, acquireBuffer } from "./buffer-pool.ts";
 import { readUint32 } from "./bytes.ts";
 import { MAC_BYTES, computeMac } from "./crypto.ts";
 
-/** What this executable speaks; the header's third byte. It changes with the layout of any frame,
- *  hello or request: what speaks another one is dropped, and counted, before it could be
- *  misread. */
+/**
+ * The protocol version, which is the third byte of every datagram. It must increase whenever the
+ * layout of a frame, hello or request changes incompatibly. A receiver drops datagrams of any other
+ * version, so that it cannot misinterpret them.
+ */
 export const WIRE_VERSION = 3;
+/**
+ * The size of the header of an encrypted datagram: magic, version, type, session index, counter.
+ */
 export const HEADER_BYTES = 16;
+/** The size of the AES-GCM authentication tag at the end of an encrypted datagram. */
 export const TAG_BYTES = 16;
-/** ASK and COOKIE: nobody gets more than was sent in his name. */
+/**
+ * The size of both a cookie request and a cookie reply. The sizes are equal so that an attacker
+ * cannot amplify traffic by forging the source address of a request.
+ */
 const COOKIE_MESSAGE_BYTES = 72;
-/** What ASK and COOKIE have behind magic, version, kind and connection. */
+/** The offset of the content of a cookie request or reply, after magic, version, type and index. */
 const COOKIE_CONTENT_OFFSET = 8;
-/** OPEN has the opener's connection and public key behind its header, then a MAC. */
+/**
+ * The offset of the MAC in a handshake initiation. It follows the header, the initiator's session
+ * index (4 bytes) and the initiator's ephemeral public key (32 bytes).
+ */
 const INITIATION_MAC_OFFSET = HEADER_BYTES + 4 + 32;
 const INITIATION_BODY_OFFSET = INITIATION_MAC_OFFSET + MAC_BYTES;
 const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x46;
 const CIPHER = "aes-256-gcm";
 
+/** The values of the message type, which is the fourth byte of every datagram. */
 export const MESSAGE_TYPE = {
   cookieRequest: 1,
   cookieReply: 2,
@@ -30,22 +43,34 @@ export const MESSAGE_TYPE = {
   data: 5,
 } as const;
 
+/** The unencrypted fields at the start of a datagram. */
 export interface DatagramHeader {
+  /** One of the values of {@link MESSAGE_TYPE}. */
   readonly type: number;
-  /** The receiver's; of an ASK the sender's. */
+  /** The receiver's index for the session. A cookie request carries the sender's index instead. */
   readonly sessionIndex: number;
-  /** Of all sealed datagrams of a process; up to 2^53. */
+  /** The sender's nonce counter, below 2^53. It is 0 for cookie requests and replies. */
   readonly counter: number;
 }
 
-/** What the opener says in clear, and what proves that it may. */
+/** The values that are needed to build a handshake initiation, in addition to its payload. */
 export interface InitiationFields {
+  /** The initiator's session index and ephemeral public key, which are sent unencrypted. */
   readonly cleartext: Uint8Array;
+  /** The responder's cookie. It is an input to the MAC of the initiation. */
   readonly cookie: Uint8Array;
+  /** The key for the MAC: the node key if the initiator has it, and otherwise the client key. */
   readonly roleKey: Uint8Array;
 }
 
-/** `currentIndex`: the other side's number of the connection that leads there and may stay; 0: none. */
+/**
+ * Builds a cookie request, the first message of a handshake.
+ *
+ * @param key - The client key.
+ * @param sessionIndex - The initiator's index for the new session.
+ * @param currentIndex - The responder's index for an existing session that the initiator is willing
+ *   to keep using, or 0 if there is none.
+ */
 export function writeCookieRequest(
   key: Uint8Array,
   sessionIndex: number,
@@ -56,12 +81,14 @@ export function writeCookieRequest(
   return writeCookieMessage(key, MESSAGE_TYPE.cookieRequest, sessionIndex, [content]);
 }
 
-/** The connection that an ASK names. */
+/** Returns the index of the existing session that a cookie request asks about, or 0 for none. */
 export function readCurrentIndex(datagram: Uint8Array): number {
   return readUint32(datagram, COOKIE_CONTENT_OFFSET);
 }
 
-/** An ASK or a COOKIE. */
+/**
+ * Builds a cookie request or cookie reply: pads `content` with zeros and appends a MAC under `key`.
+ */
 export function writeCookieMessage(
   key: Uint8Array,
   type: number,
@@ -75,6 +102,7 @@ export function writeCookieMessage(
   return datagram;
 }
 
+/** Verifies the MAC of a cookie request or cookie reply in constant time. */
 export function verifyCookieMessage(key: Uint8Array, datagram: Uint8Array): boolean {
   return timingSafeEqual(
     computeMac(key, datagram.subarray(0, -MAC_BYTES)),
@@ -82,13 +110,15 @@ export function verifyCookieMessage(key: Uint8Array, datagram: Uint8Array): bool
   );
 }
 
-/** The offered public key, and a copy of the cookie: that is kept longer than a datagram is
- *  lent. */
+/**
+ * Returns the responder's ephemeral public key and the cookie from a cookie reply. The key is a
+ * view into `datagram`. The cookie is a copy, because the initiator needs it for retransmissions.
+ */
 export function readCookieReply(datagram: Uint8Array): readonly [Uint8Array, Uint8Array] {
   return [datagram.subarray(8, 40), new Uint8Array(datagram.subarray(40, 56))];
 }
 
-/** The opener's connection and public key, as they stand in an OPEN. */
+/** Encodes the initiator's session index and ephemeral public key for a handshake initiation. */
 export function writeInitiationCleartext(sessionIndex: number, publicKey: Uint8Array): Uint8Array {
   const cleartext = Buffer.alloc(INITIATION_MAC_OFFSET - HEADER_BYTES);
   writeUint32(cleartext, 0, sessionIndex);
@@ -96,10 +126,15 @@ export function writeInitiationCleartext(sessionIndex: number, publicKey: Uint8A
   return cleartext;
 }
 
+/** Returns a view of the initiator's session index and public key in a handshake initiation. */
 export function readInitiationCleartext(datagram: Uint8Array): Uint8Array {
   return datagram.subarray(HEADER_BYTES, INITIATION_MAC_OFFSET);
 }
 
+/**
+ * Verifies the MAC of a handshake initiation in constant time. The MAC covers the cookie and the
+ * unencrypted fields, but not the ciphertext.
+ */
 export function verifyInitiationMac(
   roleKey: Uint8Array,
   cookie: Uint8Array,
@@ -109,12 +144,17 @@ export function verifyInitiationMac(
   return timingSafeEqual(mac, readInitiationMac(datagram));
 }
 
+/** Returns a view of the MAC in a handshake initiation. */
 export function readInitiationMac(datagram: Uint8Array): Uint8Array {
   return datagram.subarray(INITIATION_MAC_OFFSET, INITIATION_BODY_OFFSET);
 }
 
-/** Makes the datagram in a buffer that nobody else has: the socket owns it until it is sent, and
- *  gives it back then. */
+/**
+ * Builds an encrypted datagram. All bytes before the ciphertext are authenticated as associated
+ * data.
+ *
+ * @returns A buffer from the buffer pool. The socket releases it after sending.
+ */
 export function encryptDatagram(
   key: KeyObject,
   header: DatagramHeader,
@@ -147,7 +187,11 @@ export function encryptDatagram(
   return datagram;
 }
 
-/** The cheap checks, before any crypto: a header, or the reason to drop the datagram. */
+/**
+ * Parses the header and performs the checks that need no cryptography.
+ *
+ * @returns The header, or the reason for dropping the datagram.
+ */
 export function readHeader(datagram: Uint8Array): DatagramHeader | string {
   if (datagram.length < HEADER_BYTES + TAG_BYTES) return "too short";
   if (datagram[0] !== MAGIC_0 || datagram[1] !== MAGIC_1) return "wrong magic number";
@@ -169,7 +213,7 @@ export function readHeader(datagram: Uint8Array): DatagramHeader | string {
   };
 }
 
-/** The body, or null when the seal does not hold. */
+/** Decrypts a datagram. Returns the plaintext, or null if authentication fails. */
 export function decryptDatagram(
   key: KeyObject,
   datagram: Uint8Array,
@@ -201,7 +245,7 @@ function writePrefix(datagram: Uint8Array, type: number, sessionIndex: number): 
   writeUint32(datagram, 4, sessionIndex);
 }
 
-/** The low four bytes of it, big-endian. */
+/** Writes the low 32 bits of `value` in big-endian order. */
 function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value >>> 24;
   bytes[offset + 1] = value >>> 16;
@@ -211,7 +255,10 @@ function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
 
 const nonce = new Uint8Array(12);
 
-/** Four zeros and the counter. The cipher copies it at once. */
+/**
+ * Returns the nonce of a datagram: four zero bytes followed by its counter. All calls share one
+ * array, which is safe because the cipher copies the nonce immediately.
+ */
 function nonceOf(datagram: Uint8Array): Uint8Array {
   for (let i = 0; i < 8; i++) nonce[4 + i] = datagram[8 + i]!;
   return nonce;

@@ -1,8 +1,9 @@
-/** The wire of one process: meets others, opens what comes in, batches and seals what goes out.
+/**
+ * The entry point of the transport: connects a process to its peers and exchanges frames with them.
  *
- *  Pure: time is an argument, datagrams leave through `transmit`. Every turn of its owner ends with
- *  `flush`, which also repeats what is due; `tick` repeats questions and forgets who fell
- *  silent. */
+ * The endpoint performs no I/O. The caller passes in the time and the received datagrams, and
+ * outgoing datagrams leave through the `transmit` option.
+ */
 
 import type { Address } from "../base/hosts.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
@@ -25,36 +26,62 @@ import type {
   TransportCounters,
 } from "./types.ts";
 
-/** Who was silent for so long is forgotten and has to meet again. */
+/** The time without contact after which a connection is closed and needs a new handshake. */
 export const IDLE_TIMEOUT_MS = 60_000;
-/** Heard within this time: it need not be asked. Several heartbeats. */
+/**
+ * The time after the last contact with an address during which `dial` does not contact it again. It
+ * spans several heartbeats.
+ */
 const RECENT_CONTACT_MS = 500;
+/** The interval between checks for idle connections, expired sessions and stalled streams. */
 const SWEEP_INTERVAL_MS = 1_000;
-/** What a turn sends of frames that nobody waits for: of 1,200 bytes it takes a third of a
- *  millisecond. */
+/**
+ * The number of low-priority chunks that one `flushBackground` call sends to each peer. With
+ * 1,200-byte datagrams, this takes about a third of a millisecond.
+ */
 const BACKGROUND_CHUNKS_PER_FLUSH = 16;
-/** Bytes of unfinished large frames of all nodes, and of all clients: they cannot starve nodes. */
+/**
+ * The memory limit for partly received frames. Nodes and clients each have a separate budget of
+ * this size, so that clients cannot starve nodes.
+ */
 const MAX_REASSEMBLY_BYTES = 64 * 1_048_576;
 
+/**
+ * Manages all connections of one node or client.
+ *
+ * The owner must call `flush` at the end of every event loop iteration, and must call `tick` and
+ * `flush` when `nextDeadlineMs()` is reached. Frames may be lost or reordered, but a frame that was
+ * sent once is delivered at most once.
+ */
 export class Endpoint {
+  /** The counts of sent datagrams and of drops, for metrics. */
   readonly counters: TransportCounters = { datagramsOut: 0, bytesOut: 0, dropped: {} };
   readonly #options: EndpointOptions;
   readonly #handshake: Handshake;
   readonly #bootId: BootId;
   readonly #peerOptions: PeerOptions;
-  /** What this node last said of itself; raft frames pass only within it. */
+  /**
+   * The cluster ID in this node's latest hello. Raft frames are exchanged only with nodes that have
+   * the same cluster ID.
+   */
   #clusterId: ClusterId | null = null;
   readonly #table = new ConnectionTable();
-  /** Peers with something to flush, and those with something to repeat later. */
+  /** The peers that the next `flush` must process. */
   readonly #dirty = new Set<Peer>();
+  /** The peers that have a pending timer, for example for a retransmission. */
   readonly #peersWithTimers = new Set<Peer>();
-  /** None of them has anything to repeat before this: thousands of clients are not asked in every
-   *  turn. */
+  /**
+   * A lower bound on the earliest timer of any peer. It saves checking thousands of clients in
+   * every event loop iteration.
+   */
   #nextTimerMs: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** Those with parts that wait for `flushBackground`. */
+  /** The peers that have low-priority chunks waiting for `flushBackground`. */
   readonly #background = new Set<Peer>();
-  /** The highest number that was used in a conversation that ended here. The other side may
-   *  remember it, and would take lower ones for late copies. */
+  /**
+   * The highest stream or peer info number that any closed connection has used. New connections
+   * start above it, because the remote process may remember the old numbers and would ignore lower
+   * ones as duplicates.
+   */
   #highestSequence = 0;
   #nowMs: MonotonicMs = 0;
   #nextSweepMs: MonotonicMs = 0;
@@ -96,14 +123,21 @@ export class Endpoint {
     });
   }
 
-  /** A datagram from the socket. Never throws. */
+  /**
+   * Handles a datagram from the socket. Invalid datagrams are counted and dropped; they never cause
+   * an exception.
+   */
   receive(datagram: Uint8Array, from: Address, nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#handshake.receive(datagram, from, nowMs);
   }
 
-  /** Asks whoever is at that address, unless he is heard or asked already, until he is met or so
-   *  many tries failed: one where only a beacon names it. */
+  /**
+   * Starts a handshake with `address`, unless a node at that address was in contact recently.
+   *
+   * @param maxAttempts - The number of attempts, by default 10. Pass 1 if the address comes from a
+   *   beacon, because beacons can be forged.
+   */
   dial(address: Address, nowMs: MonotonicMs, maxAttempts?: number): void {
     this.#nowMs = nowMs;
     const existing = this.#table.byAddress(address);
@@ -111,13 +145,15 @@ export class Endpoint {
     this.#handshake.initiate(address, nowMs, maxAttempts, existing?.reusableSession(nowMs));
   }
 
-  /** Uses `key` for new connections. Existing ones last until they are renewed. For clients
-   *  only. */
+  /**
+   * Uses `key` for new sessions. Existing sessions continue until they are rekeyed. Only clients
+   * may call this method.
+   */
   setKey(key: ClusterKey): void {
     this.#handshake.setKey(key);
   }
 
-  /** Says it again to every met node, after something in it changed. */
+  /** Sends this node's hello to all connected nodes. Call this whenever the hello has changed. */
   helloChanged(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#peerInfo();
@@ -128,24 +164,36 @@ export class Endpoint {
     }
   }
 
-  /** The live connection to a met node, if any: the one that counts for its id. With `matches` another
-   *  process of that id will do: while two claim it, only one of them counts. */
+  /**
+   * Returns the connection to the node with the given ID, if there is one.
+   *
+   * @param matches - Selects among several processes that use the same node ID. Without it, the
+   *   result is the active process for that ID (see {@link ConnectionTable}).
+   */
   nodeConnection(id: NodeId, matches?: NodePredicate): Connection | undefined {
     return this.#table.byNode(id, matches);
   }
 
-  /** All but those that claim this node's own id. */
+  /** Returns all connections, except those to processes that use this node's own ID. */
   connections(): readonly Connection[] {
     return [...this.#table.peers.values()].filter((peer) => !peer.hasDuplicateId);
   }
 
-  /** Those to nodes: whoever looks for one is not held up by thousands of clients. */
+  /**
+   * Returns the connections to nodes, without scanning the possibly thousands of client
+   * connections.
+   */
   nodes(): readonly NodeConnection[] {
     return this.#table.nodePeers;
   }
 
-  /** Queues a frame; it leaves with the next flush in as few datagrams as possible. `isBackground`:
-   *  where it is larger than a datagram it leaves with `flushBackground`. */
+  /**
+   * Queues a frame for the next `flush`, which packs frames into as few datagrams as possible. Byte
+   * arrays in the frame must not change until then.
+   *
+   * @param isBackground - Gives the frame low priority. If it is larger than a datagram,
+   *   `flushBackground` sends it a few chunks at a time.
+   */
   send(connection: Connection, frame: OutgoingFrame, isBackground = false): void {
     const peer = this.#openPeer(connection);
     if (peer === undefined) return this.#countDrop("not sent: connection closed");
@@ -155,12 +203,15 @@ export class Endpoint {
     this.#dirty.add(peer);
   }
 
-  /** Whether a request is larger than a datagram and has not arrived whole, as far as is known. */
+  /** Reports whether a request that was split into chunks still has unacknowledged chunks. */
   isSending(connection: Connection, requestId: number): boolean {
     return this.#openPeer(connection)?.isSending(requestId) ?? false;
   }
 
-  /** Seals and transmits everything queued. Once per turn. */
+  /**
+   * Encrypts and transmits all queued frames, and the acknowledgments and retransmissions that are
+   * due.
+   */
   flush(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#peerOptions.flowControls.client.turn(nowMs);
@@ -170,8 +221,13 @@ export class Endpoint {
     for (const peer of dirty) this.#flushPeer(peer, 0, nowMs);
   }
 
-  /** Seals and transmits a few datagrams of large frames that nobody waits for, so that a turn
-   *  stays short. True: more of them may leave in the next turn. */
+  /**
+   * Transmits a few chunks of low-priority frames. The number is limited to keep each event loop
+   * iteration short.
+   *
+   * @returns True if more chunks are ready, in which case the caller should run another iteration
+   *   immediately.
+   */
   flushBackground(nowMs: MonotonicMs): boolean {
     const background = [...this.#background];
     this.#background.clear();
@@ -179,6 +235,7 @@ export class Endpoint {
     return this.#background.size > 0;
   }
 
+  /** Retries handshakes and, once a second, removes idle connections and expired sessions. */
   tick(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#handshake.tick(nowMs);
@@ -188,8 +245,12 @@ export class Endpoint {
     this.#handshake.sweep(nowMs);
   }
 
+  /**
+   * Returns the time at which `tick` and `flush` must next run, or Infinity if no timer is pending.
+   */
   nextDeadlineMs(): MonotonicMs {
-    // Whoever was to be answered may have been: an idle node would wake for nothing.
+    // Recompute the earliest timer if there are few peers. The cached time may belong to an
+    // acknowledgment that was already sent, and would then wake an idle node needlessly.
     if (this.#peersWithTimers.size <= MAX_NODE_CONNECTIONS) {
       this.#nextTimerMs = Number.POSITIVE_INFINITY;
       for (const peer of this.#peersWithTimers) this.#trackTimers(peer);
@@ -199,7 +260,7 @@ export class Endpoint {
     return Math.min(this.#handshake.nextDeadlineMs(), sweepMs, this.#nextTimerMs);
   }
 
-  /** Forgets a connection (a replaced or stopped node). */
+  /** Closes a connection locally, for example because the node was replaced or has stopped. */
   disconnect(connection: Connection): void {
     const peer = this.#openPeer(connection);
     if (peer !== undefined) this.#close(peer);
@@ -220,12 +281,13 @@ export class Endpoint {
     else this.#peersWithTimers.delete(peer);
   }
 
-  /** It has something to repeat, or will have. */
+  /** Registers the peer's next deadline, so that `flush` processes the peer at that time. */
   #trackTimers(peer: Peer): void {
     this.#peersWithTimers.add(peer);
     this.#nextTimerMs = Math.min(this.#nextTimerMs, peer.nextDeadlineMs());
   }
 
+  /** Marks the peers whose timers have expired for flushing. */
   #collectDue(nowMs: MonotonicMs): void {
     this.#nextTimerMs = Number.POSITIVE_INFINITY;
     for (const peer of this.#peersWithTimers) {
@@ -235,11 +297,12 @@ export class Endpoint {
     }
   }
 
+  /** Returns the peer that implements `connection`, or undefined if the connection is closed. */
   #openPeer(connection: Connection): Peer | undefined {
     return connection instanceof Peer && !connection.closed ? connection : undefined;
   }
 
-  /** What this process says of itself now. */
+  /** Returns the current description of this process, and updates the cached cluster ID from it. */
   #peerInfo(): PeerInfo {
     const hello = this.#options.hello?.() ?? null;
     this.#clusterId = hello?.clusterId ?? null;
@@ -247,10 +310,14 @@ export class Endpoint {
     return { bootId: this.#bootId, receiveWindowBytes, hello };
   }
 
-  /** A handshake alone moves nothing: data does. */
+  /**
+   * Assigns a new session to its peer, and creates the peer if necessary. An existing peer keeps
+   * sending on its current session until data arrives on the new one (WIRE.md, rule 7).
+   */
   #handleEstablished(session: SecureSession<Peer>, peerInfo: PeerInfo, nowMs: MonotonicMs): void {
     const { hello } = peerInfo;
-    // What a client says of itself leads to no node, and to nobody who may do more.
+    // A client chooses its own boot ID. Prefix it with the client's role, so that a client cannot
+    // take over the connection of a node or of a more privileged client.
     const clientId = `client ${session.parameters.hasNodeKey} ${peerInfo.bootId}`;
     const bootId = hello === null ? clientId : peerInfo.bootId;
     const otherBoots = hello === null ? [] : this.#table.otherBoots(hello);
@@ -293,7 +360,8 @@ export class Endpoint {
     this.#trackTimers(peer);
     if (hello === null) return;
     if (peer.hasDuplicateId) {
-      // The owner may stop at once on hearing this, and the other must hear of it as well.
+      // Flush first, so that the other process also learns of the duplicate ID. This node may shut
+      // down as soon as the callback runs.
       peer.flush(nowMs, 0);
       return this.#options.onDuplicateId(hello, session.address, false);
     }
@@ -311,7 +379,8 @@ export class Endpoint {
     const body = decodeBody(plaintext);
     if (typeof body === "string") return this.#countDrop(body);
     peer.handleTimestamps(body.timeUs, body.echoUs, nowMs);
-    // A node answers whatever is said to it; a client is often gone before.
+    // Nodes acknowledge every datagram that contains frames. Clients do not, because a client often
+    // exits before the acknowledgment would be due.
     const needsAck = body.frames.length > 0 && this.#options.self.kind === "node";
     const hasMigrated = peer.handleData(session, counter, needsAck, nowMs);
     if (needsAck) this.#trackTimers(peer);
@@ -319,9 +388,11 @@ export class Endpoint {
       if (peer.closed) break;
       this.#handleFrame(peer, frame, nowMs);
     }
-    // At once, before data on its way leads back: the other side moves when it hears this.
+    // Reply on the new session immediately, so that the peer also switches to it before its
+    // in-flight data on the old session can arrive.
     if (hasMigrated) this.#flushPeer(peer, 0, nowMs);
-    // What a client has sent the old way may be lost: it need not wait to find that out.
+    // Requests that the client sent on the old session may have been lost. Notify the client now,
+    // so that it need not wait for a timeout.
     if (hasMigrated && this.#options.self.kind === "client" && peer.hello !== null)
       this.#options.onHello(peer, peer.hello, false);
     freeMemory(plaintext);
@@ -352,6 +423,9 @@ export class Endpoint {
     }
   }
 
+  /**
+   * Passes a frame to the owner of the endpoint, if the peer is allowed to send that type of frame.
+   */
   #deliver(peer: Peer, frame: Frame, nowMs: MonotonicMs): void {
     if (peer.hasDuplicateId) return this.#countDrop("duplicate node ID");
     if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
@@ -411,7 +485,7 @@ export class Endpoint {
   }
 }
 
-/** Frames that only nodes of one cluster may say to each other. */
+/** Reports whether a frame may be exchanged only between nodes that have the same cluster ID. */
 function isMemberFrame({ type }: OutgoingFrame): boolean {
   return (
     type !== "request" && type !== "response" && type !== "membershipNotice" && type !== "shutdown"

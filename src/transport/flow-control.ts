@@ -1,89 +1,121 @@
-/** Which large frames may come in now, over all connections of a kind.
+/**
+ * Decides which large frames may be received now, and how many bytes each sender may have in
+ * flight.
  *
- *  All who send share one receive buffer of the kernel, so what is in flight is the receiver's to
- *  say (as in Homa, SIGCOMM 2018): a stream that was let in is told how much of it may be under
- *  way, and the sum stays within a window. Frames of clients take turns besides: one that finds the
- *  window or the owner's room taken waits, in order of arrival, and its bytes stay with the
- *  sender. */
+ * All senders share one kernel receive buffer, so the receiver controls the flow, as in Homa
+ * (SIGCOMM 2018). It grants each admitted stream a window. For clients, the windows together fit
+ * into the receive window. A client's stream waits in a FIFO queue if the window or the node's
+ * memory budget is exhausted, and its bytes stay with the client until it is admitted.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 
-/** What a client sends of a frame before it was let in: one part, or these bytes. A frame that is
- *  not larger is never made to wait, for all of it is here. */
+/**
+ * The most that a client sends of a frame before the node has granted it a window. A frame of at
+ * most this size is never queued, because the client may already have sent all of it.
+ */
 export const MAX_INITIAL_WINDOW_BYTES = 131_072;
-/** Clients' frames that come in, and those that the owner has not finished with, bytes. */
+/** The memory budget for client requests, both those being received and those being processed. */
 const CLIENT_BUDGET_BYTES = 8 * 1_048_576;
-/** A stream is let in where so many of its parts find room in the window. */
+/** The smallest window for an admitted stream, in chunks. A stream waits until that many fit. */
 const MIN_WINDOW_CHUNKS = 4;
-/** A stream that was not heard for so long gives up its turn, and keeps its bytes; so does one that
- *  takes so much longer than it would at a slow rate. */
+/**
+ * The time without a chunk after which an admitted stream no longer counts against the window and
+ * the budget. The chunks that it has already delivered are retained.
+ */
 const GRANT_IDLE_TIMEOUT_MS = 500;
+/**
+ * The slowest expected transfer rate. A slower stream eventually stops counting against the window
+ * and the budget, so that it cannot block other streams.
+ */
 const MIN_RATE_BYTES_PER_MS = 2_000;
-/** Whoever has been the first of those that wait for so long is let in, however much the owner
- *  holds: small requests, which need no turn, may keep it full for ever. */
+/**
+ * The time after which the first stream in the queue is admitted even if the memory budget is
+ * exhausted. Without this limit, small requests, which skip the queue, could starve large ones.
+ */
 const MAX_QUEUE_HEAD_WAIT_MS = 250;
-/** One that waits asks again more often than this. */
+/**
+ * The time without a chunk after which a queued stream is removed. A live sender repeats one chunk
+ * much more often than this.
+ */
 const WAITING_STREAM_TIMEOUT_MS = 1_500;
 
-/** A stream as flow control sees it. */
+/** The properties of a partly received frame that flow control needs. */
 export interface InboundStream {
   readonly totalBytes: number;
   readonly chunkBytes: number;
+  /** The arrival time of the stream's latest chunk. */
   lastChunkMs: MonotonicMs;
-  /** Its turn has come. */
+  /** Called when the stream leaves the queue and may start sending. */
   readonly onAdmitted: () => void;
-  /** It waited, and its sender fell silent. */
+  /** Called when the stream is removed from the queue because its sender has stopped responding. */
   readonly onExpired: () => void;
 }
 
-/** One that was let in. */
+/** The permission of an admitted stream to send. */
 interface Grant {
-  /** In the window and the room; not while its sender is silent, nor once it is late. */
+  /**
+   * Whether the stream counts against the window and the memory budget. An idle or slow stream
+   * stops counting when another stream needs the capacity.
+   */
   isActive: boolean;
-  /** Late from then on. */
+  /** The time after which the stream is considered too slow. */
   readonly expiresMs: MonotonicMs;
 }
 
 interface FlowControlOptions {
-  /** What may be in flight to here, over all streams. */
+  /** The maximum number of bytes in flight to this process, to be shared among the streams. */
   readonly windowBytes: number;
-  /** What unfinished frames may take in memory. */
+  /** The memory limit for all partly received frames. */
   readonly maxBytes: number;
-  /** Bytes that the owner has taken in and not finished with; null: streams need no turn. */
+  /**
+   * Returns the total size of the requests that the node is still processing. Null if streams are
+   * admitted without queuing, as streams from nodes are.
+   */
   readonly pendingRequestBytes: (() => number) | null;
 }
 
+/**
+ * Admits inbound streams and sizes their windows. An endpoint has one instance for all nodes and
+ * one for all clients.
+ */
 export class FlowControl {
   readonly #options: FlowControlOptions;
   readonly #admitted = new Map<InboundStream, Grant>();
-  /** In order of arrival. */
+  /** The streams that are waiting to be admitted, in order of arrival. */
   readonly #waiting = new Set<InboundStream>();
-  /** Of all that have begun. */
+  /** The total size of all admitted streams. */
   #bytes = 0;
-  /** Of those that count. */
+  /** The number of admitted streams that count against the window and the memory budget. */
   #activeStreams = 0;
   #activeBytes = 0;
-  /** The least that those need of the window. */
+  /** The sum of the minimum windows of all active streams. */
   #reservedWindowBytes = 0;
-  /** When the last one was let in, or began to wait alone. */
+  /** The time since which the first stream in the queue has been waiting at the front. */
   #queueHeadSinceMs: MonotonicMs = 0;
 
   constructor(options: FlowControlOptions) {
     this.#options = options;
   }
 
-  /** Unfinished bytes in memory. */
+  /** The total size of the frames that are being received. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Streams of clients wait for their turn; those of nodes do not. */
+  /**
+   * Whether streams may have to wait for admission. This is true for clients and false for nodes.
+   */
   get queuesStreams(): boolean {
     return this.#options.pendingRequestBytes !== null;
   }
 
-  /** A stream's first part is here. "queued": `onAdmitted` is called when its turn has come, which `turn`
-   *  finds out. "rejected": it is not known here. */
+  /**
+   * Registers a stream when its first chunk arrives.
+   *
+   * @returns "admitted" if the stream may send now; "queued" if it must wait for its `onAdmitted`
+   *   callback; "rejected" if it exceeds the memory limit and was not registered.
+   */
   register(stream: InboundStream, nowMs: MonotonicMs): "admitted" | "queued" | "rejected" {
     const skipsQueue =
       this.#options.pendingRequestBytes === null || stream.totalBytes <= MAX_INITIAL_WINDOW_BYTES;
@@ -97,14 +129,14 @@ export class FlowControl {
     return "queued";
   }
 
-  /** Something of it arrived. */
+  /** Records that a chunk of `stream` has arrived, which shows that its sender is not idle. */
   handleChunk(stream: InboundStream, nowMs: MonotonicMs): void {
     stream.lastChunkMs = nowMs;
     const turn = this.#admitted.get(stream);
     if (turn !== undefined && nowMs < turn.expiresMs) this.#setActive(stream, turn, true);
   }
 
-  /** Finished or given up. */
+  /** Removes a stream that has finished or was abandoned, and releases its capacity. */
   unregister(stream: InboundStream): void {
     this.#waiting.delete(stream);
     const turn = this.#admitted.get(stream);
@@ -114,7 +146,7 @@ export class FlowControl {
     this.#bytes -= stream.totalBytes;
   }
 
-  /** What of a stream may be in flight now. */
+  /** Returns the number of bytes of `stream` that may be in flight, or 0 if it is not admitted. */
   windowBytes(stream: InboundStream): number {
     if (!this.#admitted.has(stream)) return 0;
     if (this.#options.pendingRequestBytes === null) return this.#options.windowBytes;
@@ -122,7 +154,9 @@ export class FlowControl {
     return Math.max(share, minWindowBytes(stream));
   }
 
-  /** Lets in whose turn has come. */
+  /**
+   * Admits queued streams in order while there is capacity, and removes those that have timed out.
+   */
   turn(nowMs: MonotonicMs): void {
     for (const stream of this.#waiting) {
       if (nowMs - stream.lastChunkMs >= WAITING_STREAM_TIMEOUT_MS) {
@@ -130,7 +164,7 @@ export class FlowControl {
         stream.onExpired();
       } else if (this.#canAdmit(stream, nowMs)) {
         this.#waiting.delete(stream);
-        // It counts from now on: the sender has to be told first.
+        // Restart the idle timer, because the sender cannot send until it learns of its admission.
         stream.lastChunkMs = nowMs;
         this.#admit(stream, nowMs);
         stream.onAdmitted();
@@ -160,6 +194,10 @@ export class FlowControl {
     return this.#bytes + totalBytes <= this.#options.maxBytes;
   }
 
+  /**
+   * Reports whether `stream` can be admitted, after reclaiming capacity from idle and slow streams
+   * if necessary.
+   */
   #canAdmit(stream: InboundStream, nowMs: MonotonicMs): boolean {
     if (!this.#fitsInMemory(stream)) return false;
     if (this.#hasCapacity(stream, nowMs)) return true;
@@ -170,7 +208,10 @@ export class FlowControl {
     return this.#hasCapacity(stream, nowMs);
   }
 
-  /** One always has: there are frames that are larger than the window. */
+  /**
+   * Reports whether the window and the memory budget have space for `stream`. If nothing else uses
+   * them, any stream fits, because a single frame can be larger than the window.
+   */
   #hasCapacity(stream: InboundStream, nowMs: MonotonicMs): boolean {
     const { windowBytes, pendingRequestBytes } = this.#options;
     if (this.#activeStreams > 0 && this.#reservedWindowBytes + minWindowBytes(stream) > windowBytes)

@@ -1,5 +1,15 @@
-/** The connections of a process and how they are made: the five datagrams of WIRE.md, and its rules
- *  1 to 5. Whom a sessionIndex leads to, and on which of them data goes, is the endpoint's. */
+/**
+ * Runs the handshake and holds the secure sessions that it creates (WIRE.md, rules 1 to 5).
+ *
+ *     initiator                              responder (always a node)
+ *         | ---- cookie request ----------------> |  stores nothing
+ *         | <--- cookie reply ------------------- |
+ *         | ---- handshake initiation ----------> |  creates the session
+ *         | <--- handshake response ------------- |
+ *
+ * The endpoint decides which peer a session belongs to, and the peer decides which of its sessions
+ * carries data.
+ */
 
 import { timingSafeEqual } from "node:crypto";
 import { type Address, formatAddress, isSameAddress } from "../base/hosts.ts";
@@ -37,32 +47,54 @@ import type { Peer } from "./peer.ts";
 import { SecureSession } from "./secure-session.ts";
 import type { EndpointContext } from "./types.ts";
 
-/** A process uses a season for half of this time, and forgets it after all of it. */
+/**
+ * The time until a process discards the ephemeral key pair and cookie secret of a key epoch. The
+ * process uses them for new handshakes during the first half of this time only.
+ */
 const KEY_EPOCH_LIFETIME_MS = 10_000;
+/** The maximum number of addresses with which this process has a handshake in progress. */
 const MAX_PENDING_HANDSHAKES = 256;
+/** The default number of attempts before the initiator abandons a handshake. */
 const MAX_ATTEMPTS = 10;
 const MIN_RETRY_DELAY_MS = 50;
-/** A client whose node has fallen silent is one of thousands, and that node may only be late. */
+/**
+ * The first retry delay when a client checks whether its session with an unresponsive node still
+ * works. The delay is long because the node may only be slow, and thousands of clients may be
+ * checking at the same time.
+ */
 const CLIENT_PROBE_RETRY_DELAY_MS = 400;
 const MAX_RETRY_DELAY_MS = 1_000;
-/** A session beside the one in use, and how many of them a process has at most. */
+/**
+ * The idle time after which a spare session is discarded. A session is spare if it is not the one
+ * on which its peer currently sends data.
+ */
 const SPARE_SESSION_TIMEOUT_MS = 10_000;
+/** The maximum number of sessions with one peer, not counting the session in use. */
 const MAX_SPARE_SESSIONS = 4;
 
+/** The keys, the role and the callbacks of a {@link Handshake}. */
 export interface HandshakeOptions extends EndpointContext {
   readonly key: ClusterKey;
-  /** A client asks, and is not asked. */
+  /**
+   * Whether this process is a node. Only nodes respond to handshakes; clients only initiate them.
+   */
   readonly isNode: boolean;
   readonly entropy: Entropy;
-  /** That process is here, now, at the session's address, and has the key. */
+  /**
+   * Called when a handshake completes. The remote process has then proved that it holds the key and
+   * is running now at the session's address.
+   */
   readonly onEstablished: (
     session: SecureSession<Peer>,
     peerInfo: PeerInfo,
     nowMs: MonotonicMs,
   ) => void;
-  /** It asks whether this side still uses the sessionIndex that it uses: an answer on it says so. */
+  /**
+   * Called when a peer asks, in a cookie request, whether its current session still works. The
+   * callee confirms this by sending a datagram on that session.
+   */
   readonly onProbe: (peer: Peer, nowMs: MonotonicMs) => void;
-  /** What a process that was met says. */
+  /** Called with the decrypted body of each data message from a connected peer. */
   readonly onData: (
     peer: Peer,
     session: SecureSession<Peer>,
@@ -72,44 +104,66 @@ export interface HandshakeOptions extends EndpointContext {
   ) => void;
 }
 
-/** One address that is asked. */
+/** The state of a handshake that this process has initiated with one address. */
 interface PendingHandshake {
+  /** The random index by which this process will identify the new session. */
   readonly localIndex: number;
   readonly address: Address;
   startedMs: MonotonicMs;
-  /** Leads there, and may stay. */
+  /**
+   * The existing session with the same address, which the responder may confirm instead of creating
+   * a new session. Null if a new session is required.
+   */
   currentSession: SecureSession<Peer> | null;
-  /** The same cookie leads to the same keys, however often it comes. */
+  /**
+   * The key epoch that supplies our ephemeral key, or null before the first cookie reply. It stays
+   * fixed, so that a repeated cookie always leads to the same session keys.
+   */
   epoch: KeyEpoch | null;
   attemptsLeft: number;
-  /** So many cookies from other addresses lead to a question there. */
+  /**
+   * The number of cookie replies from other addresses that may still start a handshake with their
+   * source address (WIRE.md, rule 2).
+   */
   redirectsLeft: number;
   retryDelayMs: number;
   nextAttemptMs: MonotonicMs;
-  /** One for each cookie that came, the latest last. Whichever is accepted is the sessionIndex: the
-   *  other side changes its cookies, and may take longer than that to answer. */
+  /**
+   * One candidate session for each distinct cookie received, the newest last. All are retained,
+   * because a busy responder may change its cookie before it responds to an earlier initiation.
+   */
   readonly candidates: {
     readonly session: SecureSession<Peer>;
     readonly initiation: InitiationFields;
   }[];
 }
 
-/** What a process asks and answers with for a while. */
+/** The ephemeral secrets that a process uses for all of its handshakes during a few seconds. */
 interface KeyEpoch {
   readonly ephemeral: KeyPair;
-  /** Shared by it and the nodes' pair, for each of the keys. */
+  /**
+   * For each accepted cluster key, the Diffie-Hellman result of the ephemeral key and the nodes'
+   * static key.
+   */
   readonly staticSecrets: ReadonlyMap<ClusterKey, Uint8Array>;
-  /** Makes its cookies. */
+  /** The random key from which the responder computes its cookies. */
   readonly cookieSecret: Uint8Array;
   readonly createdMs: MonotonicMs;
-  /** Connections that its cookies have opened: each opens one. */
+  /**
+   * The indexes of the sessions that were created with this epoch's cookies. Each cookie may create
+   * only one session.
+   */
   readonly usedIndexes: Set<number>;
-  /** Keys by the MAC of the OPEN that they were made for: a changed copy costs no second time. */
+  /**
+   * A cache of derived session keys, by the MAC of the handshake initiation. It prevents an
+   * attacker from forcing new X25519 operations by replaying an initiation with altered ciphertext.
+   */
   readonly sessionKeys: Map<string, SessionKeys>;
 }
 
+/** Initiates and responds to handshakes, and decrypts incoming datagrams. Performs no I/O. */
 export class Handshake {
-  /** By this side's number. */
+  /** All established sessions, by their local session index. */
   readonly #sessions = new Map<number, SecureSession<Peer>>();
   readonly #options: HandshakeOptions;
   #keys: readonly ClusterKey[];
@@ -122,17 +176,22 @@ export class Handshake {
     this.#keys = acceptedKeys(options.key);
   }
 
-  /** Uses `key` for all further handshakes, and abandons those in progress. */
+  /** Uses `key` for all future handshakes, and abandons the handshakes in progress. */
   setKey(key: ClusterKey): void {
     this.#keys = acceptedKeys(key);
     this.#epochs = [];
     this.#pending.clear();
   }
 
-  /** Asks whoever is at that address so many times, unless it is being asked. `currentSession`: the
-   *  sessionIndex that leads there and may stay. Whoever still has it answers on it, and no other one
-   *  is made: that costs both sides ten times as much, and thousands of clients ask at once when a
-   *  node has stood still. */
+  /**
+   * Starts a handshake with `address`, or extends the handshake that is already in progress.
+   *
+   * @param currentSession - An existing session with `address` that may stay in use. If the
+   *   responder still uses that session, it confirms it and no new session is created. This matters
+   *   because a new session costs ten times as much, and thousands of clients check their sessions
+   *   at once after a node has stalled.
+   * @param maxRedirects - The number of other addresses to try if cookie replies come from them.
+   */
   initiate(
     address: Address,
     nowMs: MonotonicMs,
@@ -155,10 +214,12 @@ export class Handshake {
         : CLIENT_PROBE_RETRY_DELAY_MS;
     Object.assign(handshake, { retryDelayMs, startedMs: nowMs });
     this.#sendAttempt(handshake, nowMs);
-    // A millisecond in a fresh process, while the question is on its way.
+    // Generate the ephemeral key while the cookie request is in flight, because that takes a
+    // millisecond in a process that has just started.
     if (currentSession === null) this.#currentEpoch(nowMs);
   }
 
+  /** Discards expired key epochs, and retries or abandons the handshakes that have timed out. */
   tick(nowMs: MonotonicMs): void {
     const isExpired = ({ createdMs }: KeyEpoch): boolean =>
       nowMs >= createdMs + KEY_EPOCH_LIFETIME_MS;
@@ -173,12 +234,16 @@ export class Handshake {
     }
   }
 
+  /** Returns the time at which `tick` must next run, or Infinity if no handshake is pending. */
   nextDeadlineMs(): MonotonicMs {
     let next = Number.POSITIVE_INFINITY;
     for (const handshake of this.#pending.values()) next = Math.min(next, handshake.nextAttemptMs);
     return next;
   }
 
+  /**
+   * Handles a datagram of any of the five message types. Invalid datagrams are counted and dropped.
+   */
   receive(datagram: Uint8Array, from: Address, nowMs: MonotonicMs): void {
     const { countDrop, onData } = this.#options;
     const header = readHeader(datagram);
@@ -193,20 +258,21 @@ export class Handshake {
     if (session === undefined || peer === null || peer.closed) {
       if (header.type === MESSAGE_TYPE.initiation)
         return this.#handleInitiation(datagram, header, from, nowMs);
-      // What overtakes the ACCEPT is lost, and no copy of it is news afterwards.
+      // Data that arrives before the handshake response is dropped. Decrypt it anyway to record its
+      // counter, so that a later replay of the same datagram is rejected.
       for (const candidate of this.#pending.get(header.sessionIndex)?.candidates ?? [])
         candidate.session.decrypt(datagram, header);
       return countDrop("unknown session");
     }
     const body = session.decrypt(datagram, header);
     if (typeof body === "string") return countDrop(body);
-    // The opener says it again until it has heard that.
+    // The initiator retransmits its initiation until it receives our response, so respond again.
     if (header.type === MESSAGE_TYPE.initiation) return this.sendResponse(session);
     session.lastDataMs = nowMs;
     onData(peer, session, header.counter, body, nowMs);
   }
 
-  /** Answers an OPEN. */
+  /** Sends a handshake response with this process's current peer info. */
   sendResponse(session: SecureSession<Peer>): void {
     this.#options.transmit(
       session.encrypt(MESSAGE_TYPE.response, this.#encodePeerInfo()),
@@ -214,13 +280,15 @@ export class Handshake {
     );
   }
 
-  /** Its other end is nobody to talk to. */
+  /** Removes a session, so that further datagrams on it are dropped. */
   discard(session: SecureSession<Peer>): void {
     this.#sessions.delete(session.parameters.localIndex);
   }
 
-  /** Forgets sessions that are over, or not used any more. Those on which the other still speaks
-   *  stay longest. */
+  /**
+   * Discards expired sessions and unused spare sessions. If a peer has too many spare sessions, the
+   * ones that received data most recently are retained.
+   */
   sweep(nowMs: MonotonicMs): void {
     const spares = new Map<Peer, number>();
     for (const session of [...this.#sessions.values()].toSorted(
@@ -273,7 +341,8 @@ export class Handshake {
     if (handshake === undefined) return countDrop("unsolicited cookie reply");
     const key = this.#keys.find(({ client }) => verifyCookieMessage(client, datagram));
     if (key === undefined) return countDrop("wrong cluster or key");
-    // It has several addresses, or somebody hands on what others said.
+    // The reply came from an unexpected address. Either the responder has several addresses, or an
+    // attacker is relaying its datagrams.
     if (!isSameAddress(from, handshake.address))
       return handshake.redirectsLeft-- > 0
         ? this.initiate(from, nowMs, 1, null, 0)
@@ -299,7 +368,8 @@ export class Handshake {
       ),
       this.#counter,
     );
-    // Whoever has the key is there, however it was found.
+    // A valid cookie reply shows that a key holder is at this address. Allow the full number of
+    // attempts, even if the address came from an unauthenticated beacon.
     if (isFirst)
       Object.assign(handshake, { attemptsLeft: MAX_ATTEMPTS, retryDelayMs: MIN_RETRY_DELAY_MS });
     handshake.candidates.push({ session, initiation: { cleartext, cookie, roleKey } });
@@ -307,7 +377,10 @@ export class Handshake {
     this.#sendInitiation(handshake);
   }
 
-  /** An OPEN for a sessionIndex that is not there yet. */
+  /**
+   * Handles a handshake initiation for a session that does not exist yet. The cheapest checks come
+   * first (WIRE.md, rule 3).
+   */
   #handleInitiation(
     datagram: Uint8Array,
     header: DatagramHeader,
@@ -383,6 +456,7 @@ export class Handshake {
     this.#options.countDrop("decryption failed");
   }
 
+  /** Returns the key epoch for new handshakes, and starts a new epoch if the newest is too old. */
   #currentEpoch(nowMs: MonotonicMs): KeyEpoch {
     const { entropy } = this.#options;
     let [epoch] = this.#epochs;
@@ -407,8 +481,10 @@ export class Handshake {
     return epoch;
   }
 
-  /** The oldest of those that wait for the last answer make room: a flood of beacons hides
-   *  nobody. */
+  /**
+   * Registers a new pending handshake. If the table is full, this evicts the oldest handshake that
+   * has used all its attempts, so that a flood of forged beacons cannot displace real nodes.
+   */
   #addPending(address: Address, handshakes: readonly PendingHandshake[]): PendingHandshake {
     if (handshakes.length >= MAX_PENDING_HANDSHAKES) {
       const isExhausted = ({ attemptsLeft, candidates: opened }: PendingHandshake): boolean =>
@@ -438,13 +514,15 @@ export class Handshake {
     const { transmit } = this.#options;
     const { localIndex: sessionIndex, currentSession, address } = handshake;
     this.#scheduleRetry(handshake, nowMs);
-    // Whoever understands both answers twice, with one cookie.
+    // During a key rotation, send one cookie request for each key. A responder that has both keys
+    // replies twice, with the same cookie.
     for (const { client } of this.#keys)
       transmit(
         writeCookieRequest(client, sessionIndex, currentSession?.parameters.remoteIndex ?? 0),
         address,
       );
-    // The cookie may be that of a process which has ended since, so both are said again.
+    // Retransmit the initiation together with the cookie request, because the cookie that we have
+    // may come from a process that has since exited.
     this.#sendInitiation(handshake);
   }
 
@@ -462,7 +540,10 @@ export class Handshake {
     return encode(peerInfoSchema, this.#options.peerInfo());
   }
 
-  /** The last one waits for the longest way. */
+  /**
+   * Counts one attempt and schedules the next with exponential backoff. After the last attempt, it
+   * waits for the maximum delay so that a slow response can still arrive.
+   */
   #scheduleRetry(handshake: PendingHandshake, nowMs: MonotonicMs): void {
     handshake.attemptsLeft--;
     const waitMs = handshake.attemptsLeft > 0 ? handshake.retryDelayMs : MAX_RETRY_DELAY_MS;
@@ -478,12 +559,18 @@ export class Handshake {
   }
 }
 
-/** Half of it is fixed and half drawn, so that two who started together drift apart. */
+/**
+ * Returns a random delay between 50% and 100% of `delayMs`, so that processes that started together
+ * do not retry together.
+ */
 function withJitter(delayMs: number, entropy: Entropy): number {
   return (delayMs * (256 + entropy(1)[0]!)) / 512;
 }
 
-/** What only whoever hears at that address can know. */
+/**
+ * Computes the cookie for an initiator's address and session index. An initiator that echoes the
+ * cookie proves that it can receive datagrams at that address.
+ */
 function computeCookie(
   { cookieSecret: secret }: KeyEpoch,
   from: Address,

@@ -1,4 +1,4 @@
-/** Split from a larger file. */
+/** Formats and parses the text of key files (WIRE.md, "Key files"). */
 
 import { fromHex, toHex } from "./bytes.ts";
 import {
@@ -12,7 +12,10 @@ import {
 const KEY_FILE_HEADER = "raft key 1";
 const NO_BYTES = new Uint8Array(0);
 
-/** The text of a key file: lines that a person can read and compare. */
+/**
+ * Formats a key as the text of a key file. The keyword `former`, which marks the previous key, is
+ * part of the file format.
+ */
 export function formatKeyFile({
   cluster,
   client,
@@ -29,8 +32,11 @@ export function formatKeyFile({
   return `${KEY_FILE_HEADER}\ncluster ${cluster}\n${secrets}${previousLine}\n`;
 }
 
-/** Reads a key file's text. The reason is a whole clause that follows the file's name and a
- *  colon. */
+/**
+ * Parses the text of a cluster key file or a client key file.
+ *
+ * @returns The key, or a reason that the caller can print after the file name and a colon.
+ */
 export function parseKeyFile(
   text: string,
 ):

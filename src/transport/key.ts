@@ -1,4 +1,4 @@
-/** The cluster's key, its file, and every key that is made of it (WIRE.md, "Keys"). */
+/** The cluster key and the long-term keys that are derived from it (WIRE.md, "Keys"). */
 
 import { isClusterName } from "../base/limits.ts";
 import { printableJson } from "../base/text.ts";
@@ -6,60 +6,82 @@ import type { Entropy } from "../os/clock.ts";
 import { readUint32 } from "./bytes.ts";
 import { hkdf, KEY_BYTES, type KeyPair, keyPairFrom } from "./crypto.ts";
 
-/** What a process knows of its cluster's secret. open: made of the name, it keeps damage out but
- *  not people. Every key has 32 bytes. */
+/** The long-term keys that a process has for its cluster. Every key is 32 bytes long. */
 export interface ClusterKey {
+  /** The name of the cluster. */
   readonly cluster: string;
+  /**
+   * `"key"` if the secret is random. `"open"` if the cluster is unauthenticated: the secret is then
+   * derived from the cluster name, which protects against corruption but not against attackers.
+   */
   readonly auth: "open" | "key";
-  /** Whoever has it may send and read. */
+  /** The client key, which allows a process to append and read entries. */
   readonly client: Uint8Array;
-  /** The public half of the nodes' pair. */
+  /** The public key of the static X25519 key pair that all nodes share. */
   readonly staticPublicKey: Uint8Array;
-  /** Whoever has it may be a node, stop nodes and change the members; null: a client's file. */
+  /**
+   * The secrets that allow a process to act as a node, stop nodes and change the membership. Null
+   * if the key came from a client key file.
+   */
   readonly node: {
+    /** The cluster secret, from which all other keys are derived. */
     readonly secret: Uint8Array;
+    /** The node key, which is the pre-shared key in the handshakes of nodes and administrators. */
     readonly key: Uint8Array;
     readonly staticKeyPair: KeyPair;
   } | null;
-  /** The one before it, understood as well while a running cluster changes its key. */
+  /**
+   * The previous cluster key, which is also accepted during a key rotation. Null at other times.
+   */
   readonly previous: ClusterKey | null;
 }
 
-/** Says what is wrong with a cluster's name, or null. */
+/**
+ * Returns a message that explains why `cluster` is not a valid cluster name, or null if it is
+ * valid.
+ */
 export function validateClusterName(cluster: string): string | null {
   const shown = printableJson(cluster.slice(0, 64));
   const rule = 'use 1 to 32 letters, digits, ".", "_" or "-", and start with a letter or digit';
   return isClusterName(cluster) ? null : `${shown} is not a valid cluster name; ${rule}`;
 }
 
-/** The key that anybody who knows the name can derive: it keeps damage and other clusters out, not
- *  people. */
+/**
+ * Derives the key of an unauthenticated cluster from its name. This key rejects corrupt datagrams
+ * and other clusters, but any attacker who knows the name can derive it.
+ */
 export function unauthenticatedKey(cluster: string): ClusterKey {
   const name = new TextEncoder().encode(cluster);
   return keyFromSecret(cluster, "open", hkdf(name, "open cluster"));
 }
 
-/** A fresh secret for `raft key new`. */
+/** Generates a cluster key from a new random secret. */
 export function generateKey(cluster: string, entropy: Entropy): ClusterKey {
   return keyFromSecret(cluster, "key", entropy(KEY_BYTES));
 }
 
-/** The part of it with which one can send and read: its holder can be no node and stop none. */
+/**
+ * Returns the subset of `key` that allows appends and reads, but not acting as a node or
+ * administering the cluster.
+ */
 export function toClientKey(key: ClusterKey): ClusterKey {
   return { ...key, node: null, previous: null };
 }
 
-/** A new key for a cluster that runs: whoever has this understands both. As long as the former one
- *  is that of an open cluster, the cluster is open. */
+/**
+ * Returns a key that accepts both `key` and `previous`, for rotating the key of a running cluster.
+ * If `previous` is an unauthenticated key, the result is unauthenticated too.
+ */
 export function withPreviousKey(key: ClusterKey, previous: ClusterKey): ClusterKey {
   return { ...key, auth: previous.auth, previous };
 }
 
-/** All that is understood, the one that is tried first in front. */
+/** Returns the keys that a process accepts in a handshake, in the order in which it tries them. */
 export function acceptedKeys(key: ClusterKey): readonly ClusterKey[] {
   return key.previous === null ? [key] : [key, key.previous];
 }
 
+/** Derives all long-term keys from a 32-byte cluster secret. */
 export function keyFromSecret(
   cluster: string,
   auth: ClusterKey["auth"],
@@ -71,18 +93,24 @@ export function keyFromSecret(
   return { cluster, auth, client, staticPublicKey: pair.publicKey, node, previous: null };
 }
 
-/** Four bytes: in beacons they tell "same name, other key" apart. While a key is changed it is that
- *  of the former one, which everybody has. */
+/**
+ * Returns the 32-bit key tag for beacons, which distinguishes clusters that have the same name but
+ * different keys. During a key rotation it is the tag of the previous key, because every node has
+ * that key.
+ */
 export function keyTagOf(key: ClusterKey): number {
   return tagOf((key.previous ?? key).client);
 }
 
-/** Whether a beacon's tag is that of a key that is understood here. */
+/** Reports whether the key tag from a beacon belongs to `key` or to its previous key. */
 export function hasKeyTag(key: ClusterKey, tag: number): boolean {
   return acceptedKeys(key).some(({ client }) => tagOf(client) === tag);
 }
 
-/** Derived once: a node compares all beacons that it has heard with them at every check. */
+/**
+ * The key tag of each client key. Tags are cached because a node compares them with every stored
+ * beacon each time it checks for problems.
+ */
 const tagCache = new WeakMap<Uint8Array, number>();
 
 function tagOf(client: Uint8Array): number {

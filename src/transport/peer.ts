@@ -1,4 +1,7 @@
-/** One process that was met: its queue, its batches, its round trips and its chunk streams. */
+/**
+ * The state of the connection to one remote process: its send queue, chunk streams, round-trip time
+ * and choice of session (WIRE.md, rules 7 to 9).
+ */
 
 import { type Address, isSameAddress } from "../base/hosts.ts";
 import { RttEstimator } from "../base/rtt-estimator.ts";
@@ -15,39 +18,76 @@ import { type FlowControl, MAX_INITIAL_WINDOW_BYTES } from "./flow-control.ts";
 import type { SecureSession } from "./secure-session.ts";
 import type { Connection, EndpointContext, Remote } from "./types.ts";
 
-/** [timeUs, echoUs, ...]: an array head of 3 and two integers of 5 bytes. */
+/**
+ * The maximum size of a datagram body without its frames: an array header of 3 bytes and two
+ * timestamps of 5 bytes each.
+ */
 const BODY_HEADER_BYTES = 13;
-/** Frames of so many bytes leave before their turn ends, so that the other side works on them
- *  meanwhile. */
+/**
+ * The queue size at which frames are sent without waiting for the end of the event loop iteration,
+ * so that the receiver can start processing them.
+ */
 const EARLY_FLUSH_BYTES = 16_384;
-/** A chunk's fields around its bytes: an array head, a code, 9 + 5 + 3 + 5 for its numbers, 3 for
- *  the length. */
+/**
+ * The maximum overhead of a chunk frame: 1 byte each for the array header and the frame code, 9 + 5
+ * + 3 + 5 for its four numbers, and 3 for the length of its data.
+ */
 const CHUNK_HEADER_BYTES = 27;
-/** A kernel counts up to 2.3 times a small datagram's bytes, and acknowledgements need room too. */
+/**
+ * The ratio of a peer's receive buffer to the chunk bytes that may be in flight to it. The kernel
+ * charges up to 2.3 times the size of a small datagram, and acknowledgments need space too.
+ */
 const WINDOW_DIVISOR = 4;
 const MIN_WINDOW_BYTES = 16_384;
-/** What so many senders send before they are answered finds room in a receive buffer. */
+/**
+ * The ratio of a node's receive buffer to a client's initial window. This many clients can start
+ * sending at once without overflowing the buffer.
+ */
 const INITIAL_WINDOW_DIVISOR = 16;
 const MIN_INITIAL_WINDOW_BYTES = 1_024;
-/** The bounds of retry times that adapt to measured round trips. On a LAN a lost part is waited for
- *  as long as the lower one says: two ticks of a timer. */
+/**
+ * The lower bound of the retransmission timeout, which is two timer ticks. On a LAN the round-trip
+ * time is so short that this bound usually applies.
+ */
 const MIN_RETRANSMIT_TIMEOUT_MS = 2;
 const MAX_RETRANSMIT_TIMEOUT_MS = 250;
+/** The retransmission timeout before the round-trip time has been measured. */
 const INITIAL_RETRANSMIT_TIMEOUT_MS = 100;
-/** A round trip longer than this is a clock that was stopped. */
+/**
+ * The longest plausible round-trip time. A longer sample is ignored, because it means that a clock
+ * was stopped.
+ */
 const MAX_RTT_SAMPLE_US = 60_000_000;
-/** What came is answered within this time, with an empty datagram if there is nothing to say. */
+/**
+ * The time within which a node acknowledges a datagram. If the node has no frames to send by then,
+ * it sends a datagram without frames.
+ */
 const MAX_ACK_DELAY_MS = 50;
-/** Something was sent and nothing came back for so long, or for two round trips: it is asked again.
- *  Less than a leader waits for its majority, so that one whose address changed stays. */
+/**
+ * The minimum time without a response after which a node counts as unresponsive and we start a new
+ * handshake. It is shorter than the time for which a leader waits for a quorum, so that a leader
+ * survives an address change.
+ */
 export const UNRESPONSIVE_TIMEOUT_MS = 200;
-/** Where new sessions bring nothing either, the wait doubles up to this. */
+/**
+ * The maximum delay between handshakes. The delay doubles each time a new session also fails to
+ * deliver data.
+ */
 const MAX_HANDSHAKE_BACKOFF_MS = 5_000;
-/** A session is used for so long at most, a minute less than its keys hold; half a minute of it is
- *  drawn, so that many who came together do not renew together. */
+/**
+ * The maximum age of a session before we start a new handshake (WireGuard's `Rekey-After-Time`). It
+ * is one minute less than the lifetime of a session.
+ */
 const REKEY_AFTER_MS = 120_000;
+/**
+ * The range of the random time by which a session is rekeyed early, so that peers that connected
+ * together do not rekey together.
+ */
 const REKEY_JITTER_MS = 30_000;
-/** One that leads elsewhere than the other says that it is: somebody may hand on what he likes. */
+/**
+ * The age at which a session is rekeyed if its address is not one that the node advertises in its
+ * hello. The age is low because such a session may pass through an attacker's relay.
+ */
 const UNADVERTISED_REKEY_AFTER_MS = 30_000;
 const NO_ADDRESSES: readonly Address[] = [];
 const MIN_PEER_INFO_BACKOFF_MS = 50;
@@ -55,39 +95,60 @@ const MAX_PEER_INFO_BACKOFF_MS = 1_000;
 
 type EncodedFrame = readonly MsgpackValue[];
 
+/** The settings and callbacks that all peers of an endpoint share. */
 export interface PeerOptions extends EndpointContext {
-  /** Of the node that this process is; null: it is a client, whose large frames take turns. */
+  /** The ID of the local node, or null if the local process is a client. */
   readonly selfId: NodeId | null;
   readonly maxDatagramBytes: (address: Address) => number;
+  /** The flow control for streams from nodes, and the flow control for streams from clients. */
   readonly flowControls: Readonly<Record<Remote["kind"], FlowControl>>;
-  /** It owes an acknowledgement, and nothing of it has arrived just now. */
+  /**
+   * Called when flow control admits a queued stream of `peer`. The endpoint must then flush the
+   * peer, so that the sender receives its window.
+   */
   readonly onAckPending: (peer: Peer) => void;
 }
 
+/**
+ * Implements a {@link Connection}. A peer can have several secure sessions, and sends data on one
+ * of them.
+ */
 export class Peer implements Connection {
   remote: Remote;
   lastContactMs: MonotonicMs;
   unansweredSinceMs = Number.POSITIVE_INFINITY;
+  /** The peer's key in the connection table: its boot ID, with a prefix if it is a client. */
   readonly bootId: BootId;
-  /** It claims this node's own id: nothing of it is handed on. */
+  /** Whether the peer uses the local node's own ID. Frames from such a peer are never delivered. */
   readonly hasDuplicateId: boolean;
+  /** Whether the peer has been removed from the connection table. */
   closed = false;
-  /** Data goes there: the way the other's latest data came. */
+  /**
+   * The session on which we send data. It follows the session on which the peer's newest data
+   * arrived.
+   */
   current: SecureSession<Peer>;
   #rekeyAtMs: MonotonicMs;
-  /** The highest counter of its data. */
+  /** The highest counter of any data message from the peer, on any session. */
   #highestCounter = 0;
-  /** Something came, and is answered by then. */
+  /** The time by which we must send the peer an acknowledgment, or Infinity if none is pending. */
   #ackDeadlineMs = Number.POSITIVE_INFINITY;
-  /** Not asked again before. */
+  /** The earliest time at which we may start another handshake with the peer. */
   #nextHandshakeMs: MonotonicMs = 0;
   #handshakeBackoffMs = UNRESPONSIVE_TIMEOUT_MS;
-  /** It is asked for another session, and none has been made since. */
+  /**
+   * Whether we have started a handshake to replace the current session and are still waiting for
+   * it.
+   */
   #isReconnecting = false;
-  /** The latest session that was made while nobody needed another one. */
+  /**
+   * The newest session that we initiated but did not need at the time. We try it if the current
+   * session stops working.
+   */
   #spare: SecureSession<Peer> | null = null;
+  /** The size of the peer's kernel receive buffer, as the peer reported it. */
   receiveWindowBytes: number;
-  /** The highest sequence of the other's introductions. */
+  /** The highest sequence number of any peer info frame that the peer has sent us. */
   remotePeerInfoSequence = 0;
   readonly receiver: ChunkReceiver;
   readonly sender: ChunkSender;
@@ -99,10 +160,17 @@ export class Peer implements Connection {
   #queueSizes: number[] = [];
   #queuedBytes = 0;
   readonly #rtt = new RttEstimator();
+  /**
+   * The latest timestamp from the peer, which we echo so that it can measure the round-trip time.
+   */
   #remoteTimeUs: number | null = null;
   #remoteTimeAtMs: MonotonicMs = 0;
 
-  /** `highestSequence`: its streams and introductions are numbered from above this. */
+  /**
+   * Creates the peer for the first session with a remote process.
+   *
+   * @param highestSequence - The number above which our streams and peer info frames are numbered.
+   */
   constructor(
     options: PeerOptions,
     session: SecureSession<Peer>,
@@ -123,27 +191,34 @@ export class Peer implements Connection {
     this.receiver = new ChunkReceiver(flowControls[this.remote.kind], () => onAckPending(this));
     this.sender = new ChunkSender(this.#initialWindowBytes, highestSequence);
     this.#peerInfoSequence = highestSequence + 1;
-    // What this node said of itself when it asked may have changed since.
+    // A node that initiated the handshake sends its peer info again, because its hello may have
+    // changed since it sent the initiation.
     const mayBeOutdated = session.parameters.isInitiator && selfId !== null;
     this.#peerInfoDueMs = mayBeOutdated ? nowMs : Number.POSITIVE_INFINITY;
   }
 
-  /** The highest number of a stream or an introduction so far. */
+  /** The highest number that we have given to a stream or a peer info frame on this connection. */
   get highestSequence(): number {
     return Math.max(this.#peerInfoSequence, this.sender.lastStream);
   }
 
-  /** The hello of a node; null: a client. */
+  /** The peer's latest hello if it is a node, or null if it is a client. */
   get hello(): NodeHello | null {
     return this.remote.kind === "node" ? this.remote.hello : null;
   }
 
-  /** Whether it is a node of that cluster; null is none. */
+  /**
+   * Reports whether the peer is a node with the given cluster ID. Always false if `clusterId` is
+   * null.
+   */
   belongsTo(clusterId: ClusterId | null): boolean {
     return clusterId !== null && this.hello?.clusterId === clusterId;
   }
 
-  /** Queues a frame, or starts a chunk stream. `bytes` in it must not change before the flush. */
+  /**
+   * Queues a frame, or starts a chunk stream if the frame is larger than a datagram. Byte arrays in
+   * the frame must not change before the next flush.
+   */
   enqueue(frame: OutgoingFrame, nowMs: MonotonicMs, isBackground = false): void {
     const { countDrop } = this.#options;
     const encoded = encodeFrame(frame);
@@ -161,30 +236,38 @@ export class Peer implements Connection {
     if (!isQueued) countDrop("send queue full");
   }
 
-  /** The transport's own frames: small, or cut to fit. */
+  /**
+   * Queues one of the transport's own frames, such as a chunk or an acknowledgment. These frames
+   * always fit into a datagram.
+   */
   enqueueLink(frame: LinkFrame): void {
     const encoded = encodeFrame(frame);
     const isChunk = frame.type === "chunk";
     this.#push(encoded, isChunk ? frame.bytes.length + CHUNK_HEADER_BYTES : packedBytes(encoded));
   }
 
-  /** That request is larger than a datagram, and has not arrived whole as far as is known. */
+  /** Reports whether a request that was split into chunks still has unacknowledged chunks. */
   isSending(requestId: number): boolean {
     return this.sender.has(requestDedupKey(requestId));
   }
 
-  /** Says hello again until it is acknowledged. */
+  /**
+   * Schedules our current peer info to be sent, and retransmitted until the peer acknowledges it.
+   */
   resendPeerInfo(nowMs: MonotonicMs): void {
     this.#peerInfoSequence++;
     this.#peerInfoDueMs = nowMs;
     this.#peerInfoBackoffMs = MIN_PEER_INFO_BACKOFF_MS;
   }
 
+  /** Stops retransmitting our peer info if the peer has acknowledged the latest version. */
   handlePeerInfoAck(sequence: number): void {
     if (sequence === this.#peerInfoSequence) this.#peerInfoDueMs = Number.POSITIVE_INFINITY;
   }
 
-  /** When flush has something to repeat. Infinity: never, as things stand. */
+  /**
+   * Returns the time at which the peer must next be flushed, or Infinity if no timer is pending.
+   */
   nextDeadlineMs(): MonotonicMs {
     return Math.min(
       this.#peerInfoDueMs,
@@ -194,29 +277,36 @@ export class Peer implements Connection {
     );
   }
 
-  /** When another session to a node is wanted: nothing comes back, or this one was used for long
-   *  enough. A client is often gone before it could answer. */
+  /**
+   * The time at which we need a new session, because the node is unresponsive or the current
+   * session is due for rekeying. It is Infinity for a client, because clients do not respond to
+   * handshakes.
+   */
   get #newSessionDueMs(): MonotonicMs {
     return this.remote.kind === "client"
       ? Infinity
       : Math.min(this.#unresponsiveAtMs, this.#rekeyAtMs);
   }
 
+  /** The smoothed round-trip time, or null before the first measurement. */
   get rttMs(): number | null {
     return this.#rtt.smoothedMs;
   }
 
-  /** When it has been silent for too long. */
+  /** The time at which the peer counts as unresponsive, unless data from it arrives first. */
   get #unresponsiveAtMs(): MonotonicMs {
     return this.unansweredSinceMs + Math.max(UNRESPONSIVE_TIMEOUT_MS, 2 * (this.rttMs ?? 0));
   }
 
-  /** The session in use, while it may stay. */
+  /** Returns the current session, or null if it is due for rekeying. */
   reusableSession(nowMs: MonotonicMs): SecureSession<Peer> | null {
     return nowMs < this.#rekeyAtMs ? this.current : null;
   }
 
-  /** When `current` has served for long enough. */
+  /**
+   * Returns the time at which `session` must be replaced. The random session index supplies the
+   * jitter.
+   */
   #rekeyTimeOf(session: SecureSession<Peer>): MonotonicMs {
     const { createdMs, localIndex } = session.parameters;
     return (
@@ -227,13 +317,21 @@ export class Peer implements Connection {
     );
   }
 
-  /** Whether that session leads to where the other says that it is. */
+  /**
+   * Reports whether the session's address is one that the node lists in its hello. Always true for
+   * a client.
+   */
   #isAdvertised({ address }: SecureSession<Peer>): boolean {
     return this.hello?.addresses.some((advertised) => isSameAddress(advertised, address)) ?? true;
   }
 
-  /** Where to ask for another session, when it is time: where it is heard, and where it says that
-   *  it is. A beacon may have led to where it is by now before anybody knew that it had moved. */
+  /**
+   * Returns the addresses to start a handshake with, if a new session is due: the current address
+   * and all addresses in the node's hello.
+   *
+   * If the node is unresponsive, this also tries the spare session. Discovery may have created that
+   * session at the node's new address before we noticed that the node had moved.
+   */
   takeHandshakeTargets(nowMs: MonotonicMs): readonly Address[] {
     if (nowMs < Math.max(this.#newSessionDueMs, this.#nextHandshakeMs)) return NO_ADDRESSES;
     this.#nextHandshakeMs = nowMs + UNRESPONSIVE_TIMEOUT_MS;
@@ -244,8 +342,12 @@ export class Peer implements Connection {
     return [this.current.address, ...(this.hello?.addresses ?? NO_ADDRESSES)];
   }
 
-  /** Data came on that session, and goes back the way the latest came. True: on another one than
-   *  before. */
+  /**
+   * Records a data message from the peer. If it is the peer's newest message and arrived on another
+   * session, that session becomes the current session (WIRE.md, rule 7).
+   *
+   * @returns True if the current session changed.
+   */
   handleData(
     session: SecureSession<Peer>,
     counter: number,
@@ -266,12 +368,12 @@ export class Peer implements Connection {
     return true;
   }
 
-  /** It hears something by then, if only an empty datagram. */
+  /** Ensures that the peer is sent a datagram by `timeMs`, even if there are no frames to send. */
   scheduleAck(timeMs: MonotonicMs): void {
     this.#ackDeadlineMs = Math.min(this.#ackDeadlineMs, timeMs);
   }
 
-  /** Takes the clocks of a datagram that was opened. */
+  /** Records the timestamps of a decrypted datagram and updates the round-trip time from them. */
   handleTimestamps(timeUs: number, echoUs: number | null, nowMs: MonotonicMs): void {
     this.lastContactMs = nowMs;
     this.#remoteTimeUs = timeUs;
@@ -282,7 +384,11 @@ export class Peer implements Connection {
     this.#rtt.addSample(sampleUs / 1_000);
   }
 
-  /** Seals and transmits what is queued, due and owed; of background frames so many parts. */
+  /**
+   * Encrypts and transmits the queued frames, pending acknowledgments and due retransmissions.
+   *
+   * @param backgroundChunks - The maximum number of chunks to send from low-priority streams.
+   */
   flush(nowMs: MonotonicMs, backgroundChunks: number): void {
     if (nowMs >= this.#peerInfoDueMs) this.#enqueuePeerInfo(nowMs);
     if (this.receiver.hasPendingAcks) this.receiver.takeAcks((ack) => this.enqueueLink(ack));
@@ -300,12 +406,16 @@ export class Peer implements Connection {
     if (this.#queue.length > 0 || nowMs >= this.#ackDeadlineMs) this.#flushQueue(nowMs);
   }
 
-  /** A new session. Whoever sought one says hello on the first, and on one to where the other says
-   *  that it is as long as the one in use leads elsewhere. */
+  /**
+   * Adds a new session to this peer. If we initiated the session, we try to move the connection to
+   * it in two cases: we were waiting for a new session, or it uses an advertised address while the
+   * current session does not. Otherwise it becomes the spare session.
+   */
   handleNewSession(session: SecureSession<Peer>, nowMs: MonotonicMs): void {
     session.peer = this;
     if (!session.parameters.isInitiator) return;
-    // Anybody can tell when a session is renewed, and have a relay's ready for that moment.
+    // Leave an advertised address for an unadvertised one only if the node is unresponsive. An
+    // attacker can predict when we rekey, and could offer a relayed session at that moment.
     const isWorse = this.#isAdvertised(this.current) && !this.#isAdvertised(session);
     const isWanted =
       this.#isReconnecting && nowMs >= (isWorse ? this.#unresponsiveAtMs : this.#newSessionDueMs);
@@ -320,7 +430,10 @@ export class Peer implements Connection {
     this.#sendPeerInfoOn(session, nowMs);
   }
 
-  /** As data: what gets through moves both sides. */
+  /**
+   * Sends our peer info as a data message on `session`. If the message arrives, the peer replies on
+   * the same session, and both sides switch to it.
+   */
   #sendPeerInfoOn(session: SecureSession<Peer>, nowMs: MonotonicMs): void {
     const body = pack([...this.#timestamps(nowMs), encodeFrame(this.#peerInfoFrame())]);
     this.#transmitData(session, body);
@@ -334,7 +447,10 @@ export class Peer implements Connection {
     );
   }
 
-  /** After so long without an answer something small is sent again. */
+  /**
+   * Returns the time after which an unacknowledged chunk is retransmitted, based on the round-trip
+   * time.
+   */
   retransmitTimeoutMs(): number {
     const timeoutMs = this.#rtt.timeoutMs(4) ?? INITIAL_RETRANSMIT_TIMEOUT_MS;
     return Math.min(MAX_RETRANSMIT_TIMEOUT_MS, Math.max(MIN_RETRANSMIT_TIMEOUT_MS, timeoutMs));
@@ -351,6 +467,10 @@ export class Peer implements Connection {
     this.#peerInfoBackoffMs = Math.min(MAX_PEER_INFO_BACKOFF_MS, this.#peerInfoBackoffMs * 2);
   }
 
+  /**
+   * Packs the queued frames into datagrams and sends them. If the queue is empty, this sends one
+   * datagram without frames as an acknowledgment.
+   */
   #flushQueue(nowMs: MonotonicMs): void {
     const queue = this.#queue;
     const sizes = this.#queueSizes;
@@ -374,6 +494,10 @@ export class Peer implements Connection {
     this.#transmitData(this.current, packBody(body));
   }
 
+  /**
+   * Returns the two timestamps that start a datagram body: our clock and the echo of the peer's
+   * clock.
+   */
   #timestamps(nowMs: MonotonicMs): MsgpackValue[] {
     if (this.#remoteTimeUs === null) return [microseconds(nowMs), null];
     return [
@@ -382,7 +506,10 @@ export class Peer implements Connection {
     ];
   }
 
-  /** What a client sends of a large frame before a node lets it in. Nodes need no leave. */
+  /**
+   * The number of bytes of a large frame that we may send before the receiver grants a window. Only
+   * clients have this limit.
+   */
   get #initialWindowBytes(): number {
     if (this.#options.selfId !== null) return Infinity;
     const share = Math.floor(this.receiveWindowBytes / INITIAL_WINDOW_DIVISOR);
@@ -407,12 +534,18 @@ function remoteOf({ parameters: start }: SecureSession<Peer>, hello: NodeHello |
   return { kind: "node", identity, hello, address };
 }
 
-/** What may be in flight of large frames to a process with that receive window. */
+/**
+ * Returns the number of chunk bytes that may be in flight to a process with the given receive
+ * buffer size.
+ */
 export function bulkWindowBytes(receiveWindowBytes: number): number {
   return Math.max(MIN_WINDOW_BYTES, Math.floor(receiveWindowBytes / WINDOW_DIVISOR));
 }
 
-/** Two streams of one name and length are the same frame said again. */
+/**
+ * Returns a key that identifies retransmissions of a large frame, or null if the frame has none.
+ * Two frames with the same key and the same length are treated as the same frame.
+ */
 function dedupKeyOf(frame: OutgoingFrame): string | null {
   if (frame.type === "repairResponse") return `repair ${frame.firstIndex}`;
   if (frame.type === "request") return requestDedupKey(frame.requestId);
@@ -428,6 +561,7 @@ function requestDedupKey(requestId: number): string {
   return `request ${requestId}`;
 }
 
+/** Converts milliseconds to microseconds modulo 2^32. */
 function microseconds(timeMs: number): number {
   return Math.floor((timeMs * 1_000) % 2 ** 32) >>> 0;
 }

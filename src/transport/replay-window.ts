@@ -1,24 +1,35 @@
-/** Split from a larger file. */
+/** Replay protection with a sliding window of counters, as in WireGuard and RFC 6479. */
 
-/** Datagrams that may arrive late and still count; older ones are dropped. */
+/**
+ * The number of recent counters that the window tracks. A datagram whose counter is at least this
+ * far below the highest counter is dropped.
+ */
 export const REPLAY_WINDOW_SIZE = 4_096;
-/** Of 32 bits: the window begins within one and ends within another. */
+/**
+ * The size of the bitmap in 32-bit words. One extra word is needed because the window usually
+ * starts and ends in the middle of a word.
+ */
 const BITMAP_WORDS = REPLAY_WINDOW_SIZE / 32 + 1;
 
-/** Which counters of one connection have been seen: a bitmap over the last REPLAY_WINDOW. A process
- *  counts for all its connections, so each of them sees many gaps. */
+/**
+ * Records which counters a session has received, in a circular bitmap. Gaps are normal, because the
+ * sender uses one counter for all of its sessions.
+ */
 export class ReplayWindow {
   #highest = 0;
   readonly #seen = new Uint32Array(BITMAP_WORDS);
 
-  /** Before the seal is opened; nothing is recorded yet, because anybody can write a counter. */
+  /**
+   * Reports whether `counter` is new and not too old. This does not record the counter, because an
+   * attacker can put any counter into a datagram that has not been authenticated yet.
+   */
   isFresh(counter: number): boolean {
     if (counter > this.#highest) return true;
     if (counter === 0 || counter + REPLAY_WINDOW_SIZE <= this.#highest) return false;
     return (this.#seen[wordIndex(counter) % BITMAP_WORDS]! & (1 << (counter % 32))) === 0;
   }
 
-  /** After the seal held. */
+  /** Marks `counter` as received. Call this only after the datagram has been authenticated. */
   record(counter: number): void {
     const word = wordIndex(counter);
     const cleared = Math.max(wordIndex(this.#highest), word - BITMAP_WORDS);

@@ -1,4 +1,4 @@
-/** Split from a larger file. */
+/** A secure session: the keys and the replay protection that result from one handshake. */
 
 import type { KeyObject } from "node:crypto";
 import type { Address } from "../base/hosts.ts";
@@ -12,35 +12,51 @@ import {
 } from "./datagram.ts";
 import { ReplayWindow } from "./replay-window.ts";
 
-/** Its keys seal and open nothing more. */
+/**
+ * The age at which a session expires and its keys are discarded (WireGuard's `Reject-After-Time`).
+ */
 const SESSION_LIFETIME_MS = 180_000;
 
 interface SessionParameters {
-  /** True on the side that asked. */
+  /** True if this process initiated the handshake, and false if it was the responder. */
   readonly isInitiator: boolean;
-  /** Both ends' numbers of the connection. */
+  /** The index by which this process identifies the session in incoming datagrams. */
   readonly localIndex: number;
+  /** The index by which the remote process identifies the session. Outgoing datagrams carry it. */
   readonly remoteIndex: number;
-  /** Where this side asked, or where the other proved that it hears. It never changes. */
+  /**
+   * The destination of all outgoing datagrams on the session. It is the address that the initiator
+   * dialed, or the source address that the responder verified with a cookie.
+   */
   readonly address: Address;
-  /** The opener proved that it has the node key. */
+  /** Whether the initiator authenticated with the node key rather than the client key. */
   readonly hasNodeKey: boolean;
   readonly createdMs: MonotonicMs;
 }
 
-/** Counts all that a process seals: no nonce comes twice, and of two datagrams the later is
- *  known. */
+/**
+ * The nonce counter that all sessions of a process share. Sharing it means that no nonce is ever
+ * reused, and that a receiver can order datagrams that arrive on different sessions.
+ */
 interface SendCounter {
   last: number;
 }
 
+/**
+ * Encrypts and decrypts the datagrams of one session, and rejects replayed datagrams.
+ *
+ * @typeParam Peer - The type of the object that represents the remote process.
+ */
 export class SecureSession<Peer = unknown> {
   readonly parameters: SessionParameters;
-  /** null: nobody has been met on it yet. */
+  /** The remote process that the session belongs to, or null until the endpoint has assigned it. */
   peer: Peer | null = null;
-  /** Data came then; 0: none yet. */
+  /** The arrival time of the latest data message on this session, or 0 if there has been none. */
   lastDataMs: MonotonicMs = 0;
-  /** Data went there, and goes elsewhere since. */
+  /**
+   * Whether the connection has moved from this session to another. A retired session never becomes
+   * the current session again (WIRE.md, rule 7).
+   */
   isRetired = false;
   readonly #sendKey: KeyObject;
   readonly #receiveKey: KeyObject;
@@ -53,14 +69,22 @@ export class SecureSession<Peer = unknown> {
     this.#counter = counter;
   }
 
+  /** The destination of the datagrams that are sent on this session. It never changes. */
   get address(): Address {
     return this.parameters.address;
   }
 
+  /** Reports whether the session has reached its maximum lifetime. */
   isExpired(nowMs: MonotonicMs): boolean {
     return nowMs - this.parameters.createdMs >= SESSION_LIFETIME_MS;
   }
 
+  /**
+   * Encrypts `body` with the next counter and returns the complete datagram.
+   *
+   * @param type - One of the values of `MESSAGE_TYPE`.
+   * @param initiation - The additional fields of a handshake initiation; null for other types.
+   */
   encrypt(type: number, body: Uint8Array, initiation: InitiationFields | null = null): Uint8Array {
     const header = {
       type,
@@ -70,7 +94,10 @@ export class SecureSession<Peer = unknown> {
     return encryptDatagram(this.#sendKey, header, body, initiation);
   }
 
-  /** The body, or the reason to drop the datagram. */
+  /**
+   * Decrypts a datagram and records its counter. Returns the plaintext, or the reason for dropping
+   * the datagram if it is replayed or fails authentication.
+   */
   decrypt(datagram: Uint8Array, header: DatagramHeader): Uint8Array | string {
     if (!this.#replayWindow.isFresh(header.counter)) return "replayed";
     const body = decryptDatagram(this.#receiveKey, datagram, header);

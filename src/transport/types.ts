@@ -1,4 +1,4 @@
-/** The wire as the node and the client see it. */
+/** The types through which nodes and clients use the transport. */
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
@@ -7,7 +7,7 @@ import type { Frame } from "../protocol/frames.ts";
 import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
 import type { ClusterKey } from "./key.ts";
 
-/** The other end of a connection. */
+/** The process at the other end of a connection: a node or a client. */
 export type Remote =
   | {
       readonly kind: "node";
@@ -15,84 +15,114 @@ export type Remote =
       readonly hello: NodeHello;
       readonly address: Address;
     }
-  /** `hasNodeKey`: it may stop nodes and change the members. */
+  /** A client. If `hasNodeKey` is true, the client may stop nodes and change the membership. */
   | { readonly kind: "client"; readonly hasNodeKey: boolean; readonly address: Address };
 
-/** One conversation between two processes; dies with either. Opaque to users of the endpoint. */
+/**
+ * An authenticated connection between two processes. It survives rekeying and address changes, but
+ * not the restart of either process.
+ */
 export interface Connection {
   readonly remote: Remote;
+  /** The smoothed round-trip time, or null before the first measurement. */
   readonly rttMs: number | null;
+  /**
+   * The time at which the latest data message arrived, or at which the connection was established.
+   */
   readonly lastContactMs: MonotonicMs;
-  /** Something was sent then, and nothing has come back since; else Infinity. */
+  /**
+   * The time at which we sent the oldest frame since we last received data. Infinity if we are not
+   * waiting for the remote process.
+   */
   readonly unansweredSinceMs: MonotonicMs;
 }
 
+/** The identity, dependencies and callbacks of an endpoint. */
 export interface EndpointOptions {
   readonly key: ClusterKey;
-  /** A client has no node identity. */
+  /** The role of this process, with its identity if it is a node. */
   readonly self:
     | { readonly kind: "node"; readonly identity: NodeIdentity }
     | { readonly kind: "client" };
-  /** Node: what it says of itself now. */
+  /**
+   * Returns this node's current hello, the description that it sends to its peers. Null for a
+   * client.
+   */
   readonly hello: (() => NodeHello) | null;
   readonly entropy: Entropy;
-  /** The largest datagram for that address: about 60,000 on loopback, 1,200 elsewhere, or --mtu. */
+  /**
+   * Returns the size of the largest datagram to send to `address`: about 60,000 bytes on loopback
+   * and 1,200 bytes elsewhere, unless `--mtu` is given.
+   */
   readonly maxDatagramBytes: (address: Address) => number;
-  /** Bytes that the kernel's receive buffer really holds. */
+  /** The actual size of the socket's receive buffer in the kernel. */
   readonly receiveWindowBytes: number;
-  /** Node: bytes of clients' requests that were handed on and are still in memory there; large
-   *  ones wait at the clients while these are many. */
+  /**
+   * Returns the total size of the client requests that this node has received but not finished
+   * processing. While it is high, flow control makes clients delay their large requests.
+   */
   readonly pendingRequestBytes?: () => number;
   readonly transmit: UdpSocket["send"];
-  /** A node was met (both directions proven), or a met node's hello changed; a client is also told
-   *  when one is reached another way. */
+  /**
+   * Called when a connection to a node is established (`isFirst` is true), and when that node's
+   * hello changes. On a client, it is also called when the connection moves to another session.
+   */
   readonly onHello: (connection: Connection, hello: NodeHello, isFirst: boolean) => void;
-  /** In order of arrival. `nowMs`: when its datagram was taken in. The frame's bytes are lent for
-   *  the call: whoever needs them longer copies them (buffer-pool.ts). */
+  /**
+   * Called for each received frame, in order of arrival. Byte arrays in the frame are valid only
+   * during the call, so the callee must copy any that it needs later.
+   */
   readonly onFrame: (connection: Connection, frame: Frame, nowMs: MonotonicMs) => void;
-  /** Somebody who holds the key and claims my own id with another incarnation or boot id. `isUpdate`:
-   *  its hello has changed since, and with it perhaps whose the id is. */
+  /**
+   * Called when another process that holds the key uses this node's ID. It is called again, with
+   * `isUpdate` set, when that process's hello changes, because the change may decide which process
+   * keeps the ID.
+   */
   readonly onDuplicateId: (hello: NodeHello, address: Address, isUpdate: boolean) => void;
 }
 
-/** Counters of what went out; bad datagrams that came in are counted by reason and dropped. */
+/** The traffic counters of an endpoint since its creation. */
 export interface TransportCounters {
   datagramsOut: number;
   bytesOut: number;
+  /** The number of dropped datagrams, frames, streams and connections, by reason. */
   dropped: Record<string, number>;
 }
 
-/** udp-socket.ts: node:dgram with the workarounds. */
+/** A bound UDP socket. udp-socket.ts has the real implementation; the simulator has another. */
 export interface UdpSocket {
   readonly address: Address;
+  /** The receive buffer size that the kernel granted. */
   readonly receiveBufferBytes: number;
   /** Returns the number of received datagrams that were dropped because the process could not keep
    *  up. A simulated socket has no such queue. */
   readonly queueDrops?: () => number;
   /**
-   * Sends a datagram. The caller does not touch the buffer again.
+   * Sends a datagram. The socket takes ownership of the buffer, so the caller must not use it
+   * again.
    *
-   * @param plaintext - The body of a DATA datagram before encryption, valid only during the call.
-   *   It is never sent. The simulated network uses it to name the messages that it drops.
+   * @param plaintext - The body of a data message before encryption, valid only during the call. It
+   *   is never sent. The simulated network uses it to name the messages that it drops.
    */
   send(datagram: Uint8Array, to: Address, plaintext?: Uint8Array): void;
   close(): Promise<void>;
 }
 
-/** One whose other end is a node. */
+/** A connection whose remote process is a node. */
 export type NodeConnection = Connection & {
   readonly remote: Extract<Connection["remote"], { kind: "node" }>;
 };
 
+/** Reports whether the remote process of a connection is a node rather than a client. */
 export function isNode(connection: Connection): connection is NodeConnection {
   return connection.remote.kind === "node";
 }
 
-/** How all parts of an endpoint speak. */
+/** The functions that an endpoint provides to its handshake and to its peers. */
 export interface EndpointContext {
-  /** What this process says of itself now. */
+  /** Returns the current description of this process, which is sent in handshakes. */
   readonly peerInfo: () => PeerInfo;
   readonly transmit: UdpSocket["send"];
-  /** Counts what is not used, by its reason. */
+  /** Adds `count` (by default 1) to the counter of drops for `reason`. */
   readonly countDrop: (reason: string, count?: number) => void;
 }

@@ -1,18 +1,20 @@
-/** The data socket: node:dgram with the workarounds that Bun and Linux need. One of two files that
- *  open sockets.
+/**
+ * Wraps `node:dgram` with the workarounds that Bun and Linux need.
  *
- *  - A dead process on this machine answers with an ICMP error, which fails the *next* send of this
- *    socket, to whatever peer that goes. Such a datagram is sent again from the callback.
- *  - No `reuseAddr`: with it a second socket could take this one's datagrams.
- *  - The kernel cuts a wish for a larger buffer to its own limit (net.core.rmem_max), and
- *    SO_RCVBUFFORCE, which needs root, is not offered here: so what it gave is read back. Windows
- *    come from that figure, which counts the kernel's bookkeeping too: about twice the payload of
- *    small datagrams.
- *  - An address is a literal already: asking the resolver for every datagram would cost as much as
- *    sending it, and it would leave after the turn only.
- *  - Bun hands on datagrams until none is left, and no timer runs meanwhile: no heartbeat leaves.
- *    So after a while the others wait here, as they would in the kernel, until timers have run.
- *  - A full device or no memory: nothing is sent for a moment. The engines send again. */
+ * - Sending to a closed local port causes an ICMP error, which fails the socket's *next* send,
+ *   whatever its destination. We send that datagram again.
+ * - The data socket does not set `reuseAddr`, because a second socket could then receive its
+ *   datagrams.
+ * - The kernel silently limits the buffer size to `net.core.rmem_max`, so we read back the size
+ *   that it granted. That size includes the kernel's overhead, and is about twice the payload for
+ *   small datagrams.
+ * - Addresses are always IPv4 literals, so we bypass the resolver. A lookup would cost as much as
+ *   the send, and would delay the datagram until after the current event loop iteration.
+ * - Bun delivers datagrams until none is left and runs no timers meanwhile, so a flood would stop
+ *   heartbeats. After a time limit, we queue further datagrams until the timers have run.
+ * - If the kernel has no buffer space, we drop outgoing datagrams briefly. The layers above
+ *   retransmit.
+ */
 
 import { type Socket, type SocketOptions, createSocket } from "node:dgram";
 import { type Address, isIpv4 } from "../base/hosts.ts";
@@ -21,25 +23,34 @@ import { systemClock } from "../os/clock.ts";
 import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import type { UdpSocket } from "./types.ts";
 
-/** Asked of the kernel in each direction. */
+/** The size that we request for both the send buffer and the receive buffer of the socket. */
 const REQUESTED_BUFFER_BYTES = 4 * 1_048_576;
-/** A kernel that does not say is taken to have given this. */
+/** The receive buffer size that we assume if the kernel does not report it. */
 const FALLBACK_BUFFER_BYTES = 65_536;
-/** Each resend can meet one more ICMP error of one more dead peer. */
+/**
+ * The maximum number of times to resend a datagram after an ICMP error. Each resend can fail on the
+ * pending error of another dead peer.
+ */
 const MAX_RESENDS = 3;
+/** The time for which outgoing datagrams are dropped after the kernel reports a full buffer. */
 const SEND_PAUSE_MS = 2;
-/** So long are datagrams taken in at a stretch. */
+/** The longest time for which we process received datagrams without letting timers run. */
 const MAX_RECEIVE_BURST_MS = 25;
-/** Whoever sent one that has waited for longer has given it up, or will soon; it holds up newer
- *  ones. */
+/**
+ * The longest time that a received datagram may wait in the queue. An older datagram is dropped,
+ * because its sender has probably timed out and it would delay newer datagrams.
+ */
 const MAX_QUEUE_DELAY_MS = 100;
-/** The clock is looked at after so many. */
+/** The number of received datagrams between two readings of the clock. */
 const DATAGRAMS_PER_CLOCK_CHECK = 8;
-/** More than the kernel holds: what had arrived before a process was starved is not lost here. */
+/**
+ * The size limit of the queue of received datagrams. It exceeds the kernel's buffer, so that the
+ * datagrams that accumulated while the process was stalled all fit.
+ */
 const MAX_QUEUED_BYTES = 4 * REQUESTED_BUFFER_BYTES;
-/** What the smallest one that waits takes of memory. */
+/** The memory that a queued datagram uses in addition to its own bytes. */
 const DATAGRAM_OVERHEAD_BYTES = 512;
-/** Errors of an earlier datagram to somebody else. */
+/** The send errors that were caused by an earlier datagram, possibly to a different address. */
 const DEFERRED_ICMP_ERRORS = new Set([
   "ECONNREFUSED",
   "ECONNRESET",
@@ -49,21 +60,26 @@ const DEFERRED_ICMP_ERRORS = new Set([
 ]);
 const BUFFER_FULL_ERRORS = new Set(["EAGAIN", "EWOULDBLOCK", "ENOBUFS", "ENOMEM"]);
 
+/** The address and the receive callback of a socket. */
 export interface UdpSocketOptions {
-  /** IPv4 literal of an interface of this machine, or 0.0.0.0. */
+  /** The IPv4 address of a local interface, or 0.0.0.0 for all interfaces. */
   readonly host: string;
-  /** 0: a free one. */
+  /** The UDP port, or 0 to let the kernel choose a free port. */
   readonly port: number;
-  /** Called once for each datagram; the bytes are lent for the call. */
+  /** Called for each received datagram. The bytes are valid only during the call. */
   readonly onDatagram: (datagram: Uint8Array, from: Address) => void;
 }
 
+/** The result of {@link openUdpSocket}: the socket, or the reason why it could not be bound. */
 export type OpenUdpResult =
   | { readonly ok: true; readonly socket: UdpSocket }
-  /** code: EADDRINUSE, EADDRNOTAVAIL, EACCES or another of the system's. */
+  /** A failure. `code` is the system's error code, such as EADDRINUSE, EADDRNOTAVAIL or EACCES. */
   | { readonly ok: false; readonly code: string; readonly reason: string };
 
-/** Opens the socket, or says why not: a port in use is a value, not an exception. */
+/**
+ * Opens and binds a UDP socket. If binding fails, for example because the port is in use, the
+ * failure is returned rather than thrown.
+ */
 export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult> {
   const { host, port, onDatagram } = options;
   let queueDrops = 0;
@@ -71,7 +87,8 @@ export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult>
   return new Promise((resolve) => {
     let opened = false;
     socket.on("error", (error) => {
-      // What fails later is lost, as on any network.
+      // Ignore errors after binding. They only mean that a datagram was lost, which the protocol
+      // tolerates.
       if (opened) return;
       const code = socketErrorCode(error);
       resolve({ ok: false, code, reason: `cannot listen on ${host}:${port}: ${code}` });
@@ -90,15 +107,20 @@ interface QueuedDatagram {
   readonly queuedAtMs: MonotonicMs;
 }
 
-/** An IPv4 socket, not bound yet; the bytes are lent for the call. `shared`: others may have its
- *  port too. `onDrop` is called for each datagram that is dropped from the queue. */
+/**
+ * Creates an unbound IPv4 socket that lets timers run even during a flood of datagrams.
+ *
+ * @param onDatagram - Receives each datagram. The bytes are valid only during the call.
+ * @param shared - Whether other sockets may bind the same port.
+ * @param onDrop - Called for each received datagram that is dropped because of overload.
+ */
 export function createUdpSocket(
   onDatagram: (datagram: Uint8Array, from: Address) => void,
   shared = false,
   onDrop: () => void = () => {},
 ): Socket {
   const socket = createSocket({ type: "udp4", reuseAddr: shared, lookup: lookupLiteralOnly });
-  /** What came after the time of this round was over, in order. */
+  /** The datagrams that arrived after the current burst reached its time limit, oldest first. */
   const queue: QueuedDatagram[] = [];
   let queuedBytes = 0;
   let isBurstExhausted = false;
@@ -190,7 +212,12 @@ class DgramSocket implements UdpSocket {
   }
 }
 
-/** Never throws. `done`: null when the kernel took it, else the system's code. */
+/**
+ * Sends a datagram, and resends it if the send fails because of an earlier ICMP error. Never
+ * throws.
+ *
+ * @param done - Receives null if the kernel accepted the datagram, or else the system's error code.
+ */
 export function sendDatagram(
   socket: Socket,
   datagram: Uint8Array,
@@ -210,13 +237,13 @@ export function sendDatagram(
   }
 }
 
-/** Returns the receive buffer that the kernel really gave, bytes. */
+/** Requests large socket buffers, and returns the receive buffer size that the kernel granted. */
 function requestBufferSizes(socket: Socket): number {
   try {
     socket.setRecvBufferSize(REQUESTED_BUFFER_BYTES);
     socket.setSendBufferSize(REQUESTED_BUFFER_BYTES);
   } catch {
-    // A refusal leaves the stock sizes, which are read back below.
+    // If the kernel rejects the request, the socket keeps its default buffer sizes.
   }
   try {
     return socket.getRecvBufferSize();
@@ -225,6 +252,7 @@ function requestBufferSizes(socket: Socket): number {
   }
 }
 
+/** Returns the system's code for a socket error, or "EUNKNOWN" if the error has no code. */
 export function socketErrorCode(error: unknown): string {
   const code =
     typeof error === "object" && error !== null && "code" in error ? error.code : undefined;
