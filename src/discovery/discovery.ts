@@ -227,7 +227,7 @@ export class Discovery {
     const interfaces = this.#lan?.interfaces() ?? [];
     const nowMs = this.#options.now();
     const problem = this.#lan?.problem ?? null;
-    const unresolved = [...this.#lookups].filter(([, { isResolved: isKnown }]) => !isKnown);
+    const unresolved = [...this.#lookups].filter(([, { isResolved }]) => !isResolved);
     return {
       interfaces,
       methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>

@@ -147,7 +147,7 @@ function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
  * Reports whether two hellos are equal, ignoring the uptime and the last index, which change
  * continuously.
  */
-export function sameHello(a: NodeHello, b: NodeHello): boolean {
+export function isSameHello(a: NodeHello, b: NodeHello): boolean {
   const volatileFields = { uptimeMs: 0, lastIndex: 0 };
   return (
     JSON.stringify({ ...a, ...volatileFields }) === JSON.stringify({ ...b, ...volatileFields })

@@ -109,8 +109,8 @@ export class ChunkReceiver {
    * it. This applies to in-order chunks of a small frame from a node, which the node sends without
    * waiting for acknowledgments.
    */
-  #canSkipAck({ index }: Chunk, { totalBytes, chunkCount: parts, base, end }: Reassembly): boolean {
-    const isNext = index === base && index === end && index + 1 < parts;
+  #canSkipAck({ index }: Chunk, { totalBytes, chunkCount, base, end }: Reassembly): boolean {
+    const isNext = index === base && index === end && index + 1 < chunkCount;
     return isNext && totalBytes <= MIN_PROBE_WINDOW_BYTES && !this.#flowControl.queuesStreams;
   }
 

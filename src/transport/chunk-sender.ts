@@ -445,10 +445,10 @@ export class ChunkSender {
    */
   #markLost(stream: OutboundStream, isLost: (index: number) => boolean): number {
     let lost = 0;
-    for (let part = stream.chunkCount - 1; part >= stream.base; part--) {
-      if (stream.states[part] !== IN_FLIGHT || !isLost(part)) continue;
-      this.#setState(stream, part, LOST);
-      stream.nextUnsent = Math.min(stream.nextUnsent, part);
+    for (let index = stream.chunkCount - 1; index >= stream.base; index--) {
+      if (stream.states[index] !== IN_FLIGHT || !isLost(index)) continue;
+      this.#setState(stream, index, LOST);
+      stream.nextUnsent = Math.min(stream.nextUnsent, index);
       lost++;
     }
     return lost;

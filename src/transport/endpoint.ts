@@ -9,7 +9,7 @@ import type { Address } from "../base/hosts.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import { MAINTENANCE_SLACK_MS, randomId } from "../os/clock.ts";
 import type { Frame, OutgoingFrame, WireFrame } from "../protocol/frames.ts";
-import { type PeerInfo, sameHello } from "../protocol/hello.ts";
+import { type PeerInfo, isSameHello } from "../protocol/hello.ts";
 import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import { decodeBody, decodeLargeFrame } from "./codec.ts";
 import { ConnectionTable, type NodePredicate, MAX_NODE_CONNECTIONS } from "./connection-table.ts";
@@ -214,7 +214,7 @@ export class Endpoint {
    */
   flush(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
-    this.#peerOptions.flowControls.client.turn(nowMs);
+    this.#peerOptions.flowControls.client.admitWaiting(nowMs);
     if (nowMs >= this.#nextTimerMs) this.#collectDue(nowMs);
     const dirty = [...this.#dirty];
     this.#dirty.clear();
@@ -453,7 +453,7 @@ export class Endpoint {
     peer.receiveWindowBytes = peerInfo.receiveWindowBytes;
     if (hello === null || previous === null || peer.remote.kind !== "node") return;
     peer.remote = { ...peer.remote, hello };
-    if (sameHello(hello, previous)) return;
+    if (isSameHello(hello, previous)) return;
     if (peer.hasDuplicateId) this.#options.onDuplicateId(hello, peer.remote.address, true);
     else this.#options.onHello(peer, hello, false);
   }

@@ -132,16 +132,16 @@ export class FlowControl {
   /** Records that a chunk of `stream` has arrived, which shows that its sender is not idle. */
   handleChunk(stream: InboundStream, nowMs: MonotonicMs): void {
     stream.lastChunkMs = nowMs;
-    const turn = this.#admitted.get(stream);
-    if (turn !== undefined && nowMs < turn.expiresMs) this.#setActive(stream, turn, true);
+    const grant = this.#admitted.get(stream);
+    if (grant !== undefined && nowMs < grant.expiresMs) this.#setActive(stream, grant, true);
   }
 
   /** Removes a stream that has finished or was abandoned, and releases its capacity. */
   unregister(stream: InboundStream): void {
     this.#waiting.delete(stream);
-    const turn = this.#admitted.get(stream);
-    if (turn === undefined) return;
-    this.#setActive(stream, turn, false);
+    const grant = this.#admitted.get(stream);
+    if (grant === undefined) return;
+    this.#setActive(stream, grant, false);
     this.#admitted.delete(stream);
     this.#bytes -= stream.totalBytes;
   }
@@ -157,7 +157,7 @@ export class FlowControl {
   /**
    * Admits queued streams in order while there is capacity, and removes those that have timed out.
    */
-  turn(nowMs: MonotonicMs): void {
+  admitWaiting(nowMs: MonotonicMs): void {
     for (const stream of this.#waiting) {
       if (nowMs - stream.lastChunkMs >= WAITING_STREAM_TIMEOUT_MS) {
         this.#waiting.delete(stream);
@@ -174,16 +174,16 @@ export class FlowControl {
 
   #admit(stream: InboundStream, nowMs: MonotonicMs): void {
     const expiresMs = nowMs + GRANT_IDLE_TIMEOUT_MS + stream.totalBytes / MIN_RATE_BYTES_PER_MS;
-    const turn = { isActive: false, expiresMs };
+    const grant = { isActive: false, expiresMs };
     this.#queueHeadSinceMs = nowMs;
     this.#bytes += stream.totalBytes;
-    this.#admitted.set(stream, turn);
-    this.#setActive(stream, turn, true);
+    this.#admitted.set(stream, grant);
+    this.#setActive(stream, grant, true);
   }
 
-  #setActive(stream: InboundStream, turn: Grant, isActive: boolean): void {
-    if (turn.isActive === isActive) return;
-    turn.isActive = isActive;
+  #setActive(stream: InboundStream, grant: Grant, isActive: boolean): void {
+    if (grant.isActive === isActive) return;
+    grant.isActive = isActive;
     const sign = isActive ? 1 : -1;
     this.#activeStreams += sign;
     this.#activeBytes += sign * stream.totalBytes;
@@ -201,9 +201,9 @@ export class FlowControl {
   #canAdmit(stream: InboundStream, nowMs: MonotonicMs): boolean {
     if (!this.#fitsInMemory(stream)) return false;
     if (this.#hasCapacity(stream, nowMs)) return true;
-    for (const [other, turn] of this.#admitted) {
+    for (const [other, grant] of this.#admitted) {
       const isIdle = nowMs - other.lastChunkMs >= GRANT_IDLE_TIMEOUT_MS;
-      if (isIdle || nowMs >= turn.expiresMs) this.#setActive(other, turn, false);
+      if (isIdle || nowMs >= grant.expiresMs) this.#setActive(other, grant, false);
     }
     return this.#hasCapacity(stream, nowMs);
   }
@@ -222,6 +222,6 @@ export class FlowControl {
   }
 }
 
-function minWindowBytes({ totalBytes, chunkBytes: partBytes }: InboundStream): number {
-  return Math.min(totalBytes, MIN_WINDOW_CHUNKS * partBytes);
+function minWindowBytes({ totalBytes, chunkBytes }: InboundStream): number {
+  return Math.min(totalBytes, MIN_WINDOW_CHUNKS * chunkBytes);
 }

@@ -390,14 +390,14 @@ export class Handshake {
     const { key, isNode, countDrop } = this.#options;
     if (!isNode || key.node === null) return countDrop("handshake sent to a client");
     const cleartext = readInitiationCleartext(datagram);
-    const remote = readUint32(cleartext);
+    const remoteIndex = readUint32(cleartext);
     const epoch = this.#epochs.find(
       (candidate) =>
-        readUint32(computeCookie(candidate, from, remote)) === header.sessionIndex &&
+        readUint32(computeCookie(candidate, from, remoteIndex)) === header.sessionIndex &&
         nowMs < candidate.createdMs + KEY_EPOCH_LIFETIME_MS,
     );
     if (epoch === undefined) return countDrop("invalid cookie");
-    const cookie = computeCookie(epoch, from, remote);
+    const cookie = computeCookie(epoch, from, remoteIndex);
     const roles = this.#keys.flatMap(({ client, node }) =>
       node === null
         ? []
@@ -426,7 +426,7 @@ export class Handshake {
       {
         isInitiator: false,
         localIndex: header.sessionIndex,
-        remoteIndex: remote,
+        remoteIndex,
         address: from,
         hasNodeKey,
         createdMs: nowMs,
@@ -461,20 +461,17 @@ export class Handshake {
     const { entropy } = this.#options;
     let [epoch] = this.#epochs;
     if (epoch === undefined || nowMs >= epoch.createdMs + KEY_EPOCH_LIFETIME_MS / 2) {
-      const pair = keyPairFrom(entropy(KEY_BYTES));
+      const ephemeral = keyPairFrom(entropy(KEY_BYTES));
       const staticSecrets = new Map(
-        this.#keys.map((key) => [key, sharedSecret(pair, key.staticPublicKey)!]),
+        this.#keys.map((key) => [key, sharedSecret(ephemeral, key.staticPublicKey)!]),
       );
-      const caches = {
-        usedIndexes: new Set<number>(),
-        sessionKeys: new Map<string, SessionKeys>(),
-      };
       epoch = {
-        ephemeral: pair,
+        ephemeral,
         staticSecrets,
         cookieSecret: entropy(KEY_BYTES),
         createdMs: nowMs,
-        ...caches,
+        usedIndexes: new Set(),
+        sessionKeys: new Map(),
       };
       this.#epochs = [epoch, ...this.#epochs];
     }
@@ -487,26 +484,23 @@ export class Handshake {
    */
   #addPending(address: Address, handshakes: readonly PendingHandshake[]): PendingHandshake {
     if (handshakes.length >= MAX_PENDING_HANDSHAKES) {
-      const isExhausted = ({ attemptsLeft, candidates: opened }: PendingHandshake): boolean =>
-        attemptsLeft === 0 && opened.length === 0;
+      const isExhausted = ({ attemptsLeft, candidates }: PendingHandshake): boolean =>
+        attemptsLeft === 0 && candidates.length === 0;
       this.#pending.delete((handshakes.find(isExhausted) ?? handshakes[0]!).localIndex);
     }
-    const sessionIndex = readUint32(this.#options.entropy(4));
-    const retries = {
+    const handshake: PendingHandshake = {
+      localIndex: readUint32(this.#options.entropy(4)),
+      address,
+      startedMs: 0,
+      currentSession: null,
+      epoch: null,
       attemptsLeft: 0,
       redirectsLeft: 0,
       retryDelayMs: MIN_RETRY_DELAY_MS,
-      startedMs: 0,
       nextAttemptMs: 0,
+      candidates: [],
     };
-    const initialState = { currentSession: null, epoch: null, candidates: [] };
-    const handshake: PendingHandshake = {
-      localIndex: sessionIndex,
-      address,
-      ...retries,
-      ...initialState,
-    };
-    this.#pending.set(sessionIndex, handshake);
+    this.#pending.set(handshake.localIndex, handshake);
     return handshake;
   }
 
@@ -526,8 +520,8 @@ export class Handshake {
     this.#sendInitiation(handshake);
   }
 
-  #sendInitiation({ candidates: opened, address }: PendingHandshake): void {
-    const latest = opened.at(-1);
+  #sendInitiation({ candidates, address }: PendingHandshake): void {
+    const latest = candidates.at(-1);
     if (latest === undefined) return;
     const { session, initiation } = latest;
     this.#options.transmit(
@@ -551,10 +545,10 @@ export class Handshake {
     handshake.retryDelayMs = Math.min(handshake.retryDelayMs * 2, MAX_RETRY_DELAY_MS);
   }
 
-  #decodePeerInfo(opened: Uint8Array | string): PeerInfo | null {
-    const cleartext = typeof opened === "string" ? opened : decode(peerInfoSchema, opened);
-    if (typeof cleartext !== "string") return cleartext;
-    this.#options.countDrop(cleartext);
+  #decodePeerInfo(body: Uint8Array | string): PeerInfo | null {
+    const result = typeof body === "string" ? body : decode(peerInfoSchema, body);
+    if (typeof result !== "string") return result;
+    this.#options.countDrop(result);
     return null;
   }
 }

@@ -19,16 +19,16 @@ const NO_BYTES = new Uint8Array(0);
 export function formatKeyFile({
   cluster,
   client,
-  staticPublicKey: nodes,
+  staticPublicKey,
   node,
-  previous: former,
+  previous,
 }: ClusterKey): string {
   const secrets =
     node === null
-      ? `client ${toHex(client)}\nnodes ${toHex(nodes)}`
+      ? `client ${toHex(client)}\nnodes ${toHex(staticPublicKey)}`
       : `secret ${toHex(node.secret)}`;
-  const secret = former?.auth === "open" ? "open" : toHex(former?.node?.secret ?? NO_BYTES);
-  const previousLine = former === null ? "" : `\nformer ${secret}`;
+  const secret = previous?.auth === "open" ? "open" : toHex(previous?.node?.secret ?? NO_BYTES);
+  const previousLine = previous === null ? "" : `\nformer ${secret}`;
   return `${KEY_FILE_HEADER}\ncluster ${cluster}\n${secrets}${previousLine}\n`;
 }
 
@@ -63,10 +63,10 @@ export function parseKeyFile(
   if (problem !== null) return failure(problem);
   const clientMatch = /^client ([0-9a-f]{64})\nnodes ([0-9a-f]{64})$/i.exec(rest.join("\n"));
   if (clientMatch !== null) {
-    const [client, nodes] = [fromHex(clientMatch[1]!), fromHex(clientMatch[2]!)];
+    const [client, staticPublicKey] = [fromHex(clientMatch[1]!), fromHex(clientMatch[2]!)];
     return {
       ok: true,
-      key: { cluster, auth: "key", client, staticPublicKey: nodes, node: null, previous: null },
+      key: { cluster, auth: "key", client, staticPublicKey, node: null, previous: null },
     };
   }
   const secret = /^secret ([0-9a-f]{64})$/i.exec(rest[0] ?? "")?.[1];
@@ -74,14 +74,14 @@ export function parseKeyFile(
     return failure('the third line must be "secret" followed by 64 hexadecimal digits');
   const key = keyFromSecret(cluster, "key", fromHex(secret));
   if (rest.length === 1) return { ok: true, key };
-  const former = /^former (open|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
-  if (former === undefined || rest.length > 2)
+  const previousSecret = /^former (open|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
+  if (previousSecret === undefined || rest.length > 2)
     return failure(
       'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
     );
   const previousKey =
-    former === "open"
+    previousSecret === "open"
       ? unauthenticatedKey(cluster)
-      : keyFromSecret(cluster, "key", fromHex(former));
+      : keyFromSecret(cluster, "key", fromHex(previousSecret));
   return { ok: true, key: withPreviousKey(key, previousKey) };
 }

@@ -527,8 +527,8 @@ export class Peer implements Connection {
   }
 }
 
-function remoteOf({ parameters: start }: SecureSession<Peer>, hello: NodeHello | null): Remote {
-  const { address, hasNodeKey } = start;
+function remoteOf({ parameters }: SecureSession<Peer>, hello: NodeHello | null): Remote {
+  const { address, hasNodeKey } = parameters;
   if (hello === null) return { kind: "client", hasNodeKey, address };
   const identity = { id: hello.id, incarnation: hello.incarnation, bootId: hello.bootId };
   return { kind: "node", identity, hello, address };

@@ -48,12 +48,12 @@ describe("flow control of large frames", () => {
     ]);
     const windows = all.map((one) => flow.windowBytes(one));
     expect(windows).toEqual([100_000, 100_000, 100_000, 100_000, 0, 0, 0]);
-    flow.turn(1);
+    flow.admitWaiting(1);
     expect(begun).toEqual([]);
     flow.unregister(all[2]!);
-    flow.turn(2);
+    flow.admitWaiting(2);
     flow.unregister(all[0]!);
-    flow.turn(3);
+    flow.admitWaiting(3);
     expect(begun).toEqual([5, 6]);
   });
 
@@ -78,10 +78,10 @@ describe("flow control of large frames", () => {
     let held = 7.5 * MIB;
     const { flow, incomer, begun } = stage(() => held);
     expect(flow.register(incomer(1), 0)).toBe("queued");
-    flow.turn(1);
+    flow.admitWaiting(1);
     expect(begun).toEqual([]);
     held = 6.5 * MIB;
-    flow.turn(2);
+    flow.admitWaiting(2);
     expect(begun).toEqual([1]);
     const other = stage(() => 0);
     expect(other.flow.register(other.incomer(1, 20 * MIB), 0)).toBe("admitted");
@@ -104,13 +104,13 @@ describe("flow control of large frames", () => {
   it("lets in the first that waits after a while, however much its owner holds", () => {
     const { flow, incomer, begun } = stage(() => 100 * MIB);
     for (const id of [1, 2]) expect(flow.register(incomer(id), 0)).toBe("queued");
-    flow.turn(249);
+    flow.admitWaiting(249);
     expect(begun).toEqual([]);
-    flow.turn(250);
+    flow.admitWaiting(250);
     expect(begun).toEqual([1]);
-    flow.turn(499);
+    flow.admitWaiting(499);
     expect(begun).toEqual([1]);
-    flow.turn(500);
+    flow.admitWaiting(500);
     expect(begun).toEqual([1, 2]);
   });
 
@@ -122,11 +122,11 @@ describe("flow control of large frames", () => {
     expect(flow.register(fifth, 0)).toBe("queued");
     for (let nowMs = 100; nowMs <= 1_000; nowMs += 100) {
       for (const one of [...slow, fifth]) flow.handleChunk(one, nowMs);
-      flow.turn(nowMs);
+      flow.admitWaiting(nowMs);
     }
     expect(begun).toEqual([]);
     for (const one of [...slow, fifth]) flow.handleChunk(one, 1_100);
-    flow.turn(1_100);
+    flow.admitWaiting(1_100);
     expect(begun).toEqual([5]);
     for (const one of slow) flow.handleChunk(one, 1_200);
     expect(flow.register(sixth, 1_200)).toBe("admitted");
@@ -136,7 +136,7 @@ describe("flow control of large frames", () => {
   it("forgets one that waits and asks no more", () => {
     const { flow, incomer, begun, forgotten } = stage();
     for (let id = 1; id <= 6; id++) flow.register(incomer(id), 0);
-    flow.turn(2_000);
+    flow.admitWaiting(2_000);
     expect(forgotten).toEqual([5, 6]);
     expect(begun).toEqual([]);
   });
