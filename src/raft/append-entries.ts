@@ -1,4 +1,7 @@
-/** AppendEntries as the follower sees it (§5.3, Figure 2 "Receiver implementation"). */
+/**
+ * Implements the follower's side of log replication (§5.3). The numbered steps refer to "Receiver
+ * implementation" for AppendEntries in Figure 2. The leader's side is in replication.ts.
+ */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
@@ -9,13 +12,20 @@ import { becomeFollower } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
 import type { AppendAction } from "./types.ts";
 
-/** What to do with the records of an append, or null: nothing. */
+/**
+ * Handles an AppendEntries message from a leader.
+ *
+ * @param checksumMismatchIndex - An index at which the message and the local log have the same term
+ *   but different checksums, or null if there is none.
+ * @returns The changes that the caller must make to the stored log, or null if there are none.
+ */
 export function handleAppendEntries(
   state: CoreState,
   from: NodeIdentity,
   append: AppendEntries,
   checksumMismatchIndex: LogIndex | null,
 ): AppendAction | null {
+  // Step 1: reject a message from the leader of an older term.
   if (!acceptLeader(state, from, append)) return reject(state, from, append, "conflict", 0);
   if (state.lostRange !== null)
     return reject(state, from, append, "lost data", state.lostRange.lastIndex);
@@ -26,13 +36,16 @@ export function handleAppendEntries(
 
   const { log } = state;
   const localPrevTerm = log.termAt(append.prevLogIndex);
-  // What lies below the base is committed, so the leader has it too.
+  // Step 2: reject the message unless the log has a matching entry at prevLogIndex. A trimmed entry
+  // needs no check, because it is committed and so the leader has the same entry.
   if (append.prevLogIndex >= log.baseIndex && localPrevTerm !== append.prevLogTerm) {
     if (localPrevTerm !== undefined && append.prevLogIndex <= state.commitIndex) {
       return rejectAsDiverged(state, from, append, append.prevLogIndex);
     }
     return reject(state, from, append, "conflict", 0);
   }
+
+  // Steps 3 and 4: delete conflicting entries, and append the entries that are not in the log.
   const firstNew = findFirstNewRecord(state, append.records);
   if (
     firstNew !== null &&
@@ -47,19 +60,24 @@ export function handleAppendEntries(
   const lastNewIndex = lastRecord?.lastIndex ?? append.prevLogIndex;
   const { following } = state;
   following.verifiedIndex = Math.max(following.verifiedIndex, lastNewIndex);
-  // New entries are acknowledged when they are durable; a repeated message is answered at once.
+  // New entries are acknowledged later, when they are synced to disk. A message without new entries
+  // is acknowledged immediately.
   if (action === null) following.isAckDue = true;
-  // Not min(leaderCommit, last index here): what follows the verified entries may be another
-  // leader's.
+  // Step 5: advance the commit index, but not beyond the last entry of this message. Any later
+  // entries in the local log may have come from a different leader.
   commitTo(state, Math.min(append.leaderCommit, lastNewIndex));
   return action;
 }
 
-/** Follows the sender of a leader's message. False when it is of an older term. */
+/**
+ * Recognizes the sender of a message as the current leader, and resets the election timer (§5.2).
+ *
+ * @returns False, without changing anything, if the message has an older term (§5.1).
+ */
 export function acceptLeader(
   state: CoreState,
   from: NodeIdentity,
-  message: { readonly term: number; readonly round: number },
+  message: { readonly term: Term; readonly round: number },
 ): boolean {
   if (message.term < state.hardState.term) return false;
   if (message.term === state.hardState.term && state.following.ackTo !== null) {
@@ -86,9 +104,15 @@ export function acceptLeader(
   return true;
 }
 
-/** A heartbeat verifies nothing: it commits no more than this leader's appends have verified
- *  here. It also asks: a leader names at most what it knows to be here, so one that names less than
- *  was verified has not heard of the rest, and is told again. */
+/**
+ * Handles a heartbeat from a leader.
+ *
+ * A heartbeat has no consistency check, so the follower commits only entries that earlier messages
+ * have shown to match this leader's log.
+ *
+ * The leader caps `leaderCommit` at the follower's matchIndex. If the follower has matched more
+ * entries than that, its acknowledgment may have been lost, so it sends another.
+ */
 export function handleHeartbeat(state: CoreState, from: NodeIdentity, heartbeat: Heartbeat): void {
   if (acceptLeader(state, from, heartbeat)) {
     const { following } = state;
@@ -104,7 +128,10 @@ export function handleHeartbeat(state: CoreState, from: NodeIdentity, heartbeat:
   });
 }
 
-/** The acknowledgement that is due, if any: verified against this leader *and* durable here. */
+/**
+ * Sends a scheduled acknowledgment to the leader. The acknowledgment covers only entries that both
+ * match the leader's log and are synced to the local disk.
+ */
 export function maybeSendAck(state: CoreState): void {
   const { following } = state;
   if (!following.isAckDue || state.hardState.isPending || following.ackTo === null) return;
@@ -125,8 +152,10 @@ export function maybeSendAck(state: CoreState): void {
   });
 }
 
-/** More is durable: the leader hears of it if it covers something verified and not yet
- *  acknowledged. */
+/**
+ * Schedules an acknowledgment if a disk write has synced entries that match the leader's log and
+ * are not acknowledged yet.
+ */
 export function maybeScheduleAck(state: CoreState): void {
   const { following, durability } = state;
   if (Math.min(following.verifiedIndex, durability.durableIndex) > following.ackedIndex) {
@@ -134,36 +163,46 @@ export function maybeScheduleAck(state: CoreState): void {
   }
 }
 
+/** The first record in an AppendEntries message that the local log does not have. */
 interface FirstNewRecord {
-  /** Position in the message of the first record that is not in the log. */
+  /** The position of the record in the message's `records` array. */
   readonly position: number;
-  /** Where the log must be truncated first: an entry of another term stands there (§5.3). */
+  /**
+   * The index at which the local log has an entry of a different term and must be truncated (§5.3).
+   * Null if the record only extends the log.
+   */
   readonly conflictIndex: LogIndex | null;
 }
 
-/** Entries that are here already are skipped, never truncated: an old or doubled append conflicts
- *  with nothing, and what follows its entries may be newer (Figure 2, step 3). */
+/**
+ * Finds the first record that the local log does not have. Returns null if it has all of them.
+ *
+ * Only a conflict in terms leads to truncation (Figure 2, step 3). A late or duplicate message must
+ * not truncate the log, because the entries after its records may be newer.
+ */
 function findFirstNewRecord(
   state: CoreState,
   records: readonly RecordMetadata[],
 ): FirstNewRecord | null {
   const { log } = state;
-  for (const [at, record] of records.entries()) {
+  for (const [position, record] of records.entries()) {
     if (record.lastIndex <= log.baseIndex) continue;
     const term = log.termAt(record.firstIndex);
-    if (term === undefined) return { position: at, conflictIndex: null };
-    if (term !== record.term) return { position: at, conflictIndex: record.firstIndex };
+    if (term === undefined) return { position, conflictIndex: null };
+    if (term !== record.term) return { position, conflictIndex: record.firstIndex };
     if (log.termAt(record.lastIndex) === record.term) continue;
-    // Only a term that was guessed, because damage hides the entry, begins like this and ends not.
+    // The local log has the record's term at its first index but not at its last. That is possible
+    // only if the local terms are estimates, because corrupt entries could not be read.
     assert(
       !state.isMembershipKnown,
       `record ${record.firstIndex}..${record.lastIndex} of term ${record.term} has a different length in the local log`,
     );
-    return { position: at, conflictIndex: record.firstIndex };
+    return { position, conflictIndex: record.firstIndex };
   }
   return null;
 }
 
+/** Truncates conflicting entries and appends the new records (Figure 2, steps 3 and 4). */
 function appendRecords(
   state: CoreState,
   records: readonly RecordMetadata[],
@@ -173,8 +212,8 @@ function appendRecords(
   const truncateFrom = firstNew.conflictIndex;
   if (truncateFrom !== null) truncateLog(state, truncateFrom, records[firstNew.position]!.term);
   const appendFrom = records[firstNew.position]?.firstIndex ?? null;
-  for (let at = firstNew.position; at < records.length; at++) {
-    const record = records[at]!;
+  for (let position = firstNew.position; position < records.length; position++) {
+    const record = records[position]!;
     assert(
       record.firstIndex === log.lastIndex + 1,
       () => `record ${record.firstIndex} would leave a gap in the log`,
@@ -188,7 +227,7 @@ function appendRecords(
   return { truncateFrom, appendFrom, installSnapshot: false };
 }
 
-/** Only a conflict truncates, and never a committed entry. */
+/** Deletes the conflicting entry at `index` and all later entries, including any configurations. */
 function truncateLog(state: CoreState, index: LogIndex, leaderEntryTerm: Term): void {
   assert(
     index > state.commitIndex,
@@ -212,8 +251,11 @@ function truncateLog(state: CoreState, index: LogIndex, leaderEntryTerm: Term): 
   state.outbox.addEvent({ type: "configuration", configuration, reason: "rolled back" });
 }
 
-/** The same place with other contents on committed ground: one of the two logs is wrong, and this
- *  node cannot tell which. It keeps everything, stops voting and appending, and says so. */
+/**
+ * Rejects an AppendEntries message because the two logs differ where Raft guarantees that they are
+ * equal. One of the logs is wrong, and this node cannot tell which. It therefore keeps its log, but
+ * stops voting and appending.
+ */
 function rejectAsDiverged(
   state: CoreState,
   from: NodeIdentity,
@@ -224,13 +266,14 @@ function rejectAsDiverged(
   return reject(state, from, append, "diverged", index);
 }
 
-/** Notes a divergence from `peer` at `index`, once. */
+/** Records that the local log has diverged from the log of `peer`, unless that is already known. */
 export function markDiverged(state: CoreState, peer: NodeId, index: LogIndex): void {
   if (state.divergedAt !== null) return;
   state.divergedAt = index;
   state.outbox.addEvent({ type: "diverged", peer, index });
 }
 
+/** Sends a rejection to the leader, with a hint for finding the point where the logs match. */
 function reject(
   state: CoreState,
   from: NodeIdentity,
@@ -239,8 +282,8 @@ function reject(
   matchIndex: LogIndex,
 ): null {
   const { log, durability } = state;
-  // Entries of terms above prevTerm cannot be the leader's at or below prevIndex; committed ones
-  // agree.
+  // Up to prevLogIndex, the leader has no term above prevLogTerm, so the hint skips local entries
+  // with higher terms. It never skips committed entries, because those always match.
   const hintIndex = Math.max(
     log.lastIndexOfTermAtMost(append.prevLogIndex, append.prevLogTerm),
     Math.min(state.commitIndex, append.prevLogIndex),
@@ -259,7 +302,10 @@ function reject(
   return null;
 }
 
-/** Records without gaps, in terms that rise from prevTerm to the leader's. */
+/**
+ * Checks that the records have consecutive indexes, and that their terms never decrease and lie
+ * between `prevLogTerm` and the leader's term.
+ */
 function isWellFormed(append: AppendEntries): boolean {
   let nextIndex = append.prevLogIndex + 1;
   let term = append.prevLogTerm;

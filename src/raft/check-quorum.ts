@@ -1,4 +1,7 @@
-/** CheckQuorum. */
+/**
+ * Makes a leader step down if it cannot reach a quorum (thesis §6.2; CheckQuorum in etcd) or cannot
+ * write to its disk, so that another node can take over.
+ */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { stalledDiskMs } from "./eligibility.ts";
@@ -7,7 +10,7 @@ import { formatMs, formatNodeIds } from "./reasons.ts";
 import { becomeFollower } from "./roles.ts";
 import type { CoreState, LeaderState } from "./state.ts";
 
-/** Steps down when fewer than a majority answered within an election timeout. */
+/** Makes the leader step down if no quorum has replied within the longest election timeout. */
 export function checkQuorum(state: CoreState, leadership: LeaderState): void {
   if (state.nowMs < quorumDeadlineMs(state, leadership)) return;
   const { electionMaxMs } = state.timings;
@@ -22,7 +25,10 @@ export function checkQuorum(state: CoreState, leadership: LeaderState): void {
   becomeFollower(state, state.hardState.term, null, reason);
 }
 
-/** When this leader steps down if nobody answers any more; Infinity with a majority of one. */
+/**
+ * Returns the time at which the leader must step down unless more replies arrive. Returns Infinity
+ * if the leader is the only voter.
+ */
 export function quorumDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicMs {
   const { self, configurations, timings } = state;
   const majorityMs = majorityValue(configurations.latest, ({ id }) =>
@@ -31,8 +37,10 @@ export function quorumDeadlineMs(state: CoreState, leadership: LeaderState): Mon
   return majorityMs + timings.electionMaxMs;
 }
 
-/** A leader whose disk is stalled can lead nobody for long: its heartbeats would keep the others
- *  waiting while it writes nothing. */
+/**
+ * Makes the leader step down if its disk has stalled. Otherwise its heartbeats would keep the other
+ * nodes from electing a leader that can write.
+ */
 export function checkLocalDisk(state: CoreState): void {
   const stalledMs = stalledDiskMs(state);
   if (stalledMs === null) return;
@@ -40,8 +48,12 @@ export function checkLocalDisk(state: CoreState): void {
   becomeFollower(state, state.hardState.term, null, reason);
 }
 
-/** When each voter of the configuration in force last answered; this node itself always does. A
- *  peer that lost its data may have lost its term and vote too: it counts as silent. */
+/**
+ * Returns the time of each voter's last reply, with Infinity for the leader itself.
+ *
+ * The time does not advance for a voter that lost data, because that voter may also have lost its
+ * term and vote.
+ */
 function voterContactTimes(
   state: CoreState,
   leadership: LeaderState,

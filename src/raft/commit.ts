@@ -1,4 +1,4 @@
-/** When an entry is committed (§5.3, §5.4.2). */
+/** Decides which entries are committed (§5.3, §5.4.2). */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/types.ts";
@@ -6,14 +6,18 @@ import { COMMIT_NOTICE_DELAY_MS } from "./heartbeat.ts";
 import { isVoter, majorityValue } from "./membership.ts";
 import { advanceReads } from "./read-index.ts";
 import { becomeFollower } from "./roles.ts";
-import { type CoreState, isSelfVoter, type LeaderState, send } from "./state.ts";
+import { type CoreState, isSelfVoter, type LeaderState, nextRound, send } from "./state.ts";
 
-/** Moves the leader's commit index up to the highest index that a majority holds durably.
+/**
+ * Advances the leader's commit index to the highest index that a quorum has synced to disk.
  *
- *  Only an entry of the leader's own term may be counted (§5.4.2, Figure 8): an older entry on a
- *  majority can still be overwritten. Older entries are then committed with it, by Log Matching.
- *  The leader's own disk is one voter among others: a majority commits, and entries in its memory
- *  count for nothing. */
+ * The leader counts replicas only for an entry of its own term, because an entry of an earlier term
+ * can be overwritten even after a quorum has stored it (§5.4.2, Figure 8). Earlier entries are
+ * committed along with the leader's entry, by the Log Matching Property.
+ *
+ * The leader's disk counts like that of any other voter. An entry can therefore commit before the
+ * leader has synced it (thesis §10.2.1).
+ */
 export function advanceCommitIndex(state: CoreState, leadership: LeaderState): void {
   const index = majorityIndex(state, leadership);
   if (index <= state.commitIndex || state.log.termAt(index) !== state.hardState.term) return;
@@ -28,7 +32,7 @@ export function advanceCommitIndex(state: CoreState, leadership: LeaderState): v
   maybeStepDownAfterRemoval(state, leadership);
 }
 
-/** Raises the commit index; it never falls, and a configuration at or below it stays. */
+/** Raises the commit index to `index`. Does nothing if the commit index is already that high. */
 export function commitTo(state: CoreState, index: LogIndex): void {
   if (index <= state.commitIndex) return;
   assert(
@@ -44,7 +48,7 @@ export function commitTo(state: CoreState, index: LogIndex): void {
   state.configurations.compact(index);
 }
 
-/** The highest index that a majority of the voters in force holds durably. */
+/** Returns the highest index that a quorum of the latest configuration has synced to disk. */
 function majorityIndex(state: CoreState, leadership: LeaderState): LogIndex {
   return majorityValue(state.configurations.latest, (voter) => {
     if (voter.id === state.self.id) {
@@ -56,16 +60,21 @@ function majorityIndex(state: CoreState, leadership: LeaderState): LogIndex {
   });
 }
 
-/** A leader that is no voter of a committed configuration hands over and follows (§6, thesis
- *  §4.2.2). */
+/**
+ * Makes the leader step down once a configuration in which it is not a voter is committed (§6;
+ * thesis §4.2.2). If a voter has the complete log, the leader first asks that voter to campaign.
+ */
 function maybeStepDownAfterRemoval(state: CoreState, leadership: LeaderState): void {
   const configuration = state.configurations.latest;
   if (configuration.index > state.commitIndex || isSelfVoter(state)) return;
   for (const peer of [...leadership.peers.values()].sort((a, b) => b.matchIndex - a.matchIndex)) {
     if (!isVoter(configuration, peer.id, peer.incarnation)) continue;
     if (peer.matchIndex !== state.log.lastIndex) continue;
-    state.round += 1;
-    send(state, peer.id, { type: "timeoutNow", term: state.hardState.term, round: state.round });
+    send(state, peer.id, {
+      type: "timeoutNow",
+      term: state.hardState.term,
+      round: nextRound(state),
+    });
     break;
   }
   becomeFollower(

@@ -1,4 +1,4 @@
-/** Membership changes as the leader takes them (§6; thesis §4.1 to §4.3). */
+/** Implements the leader's side of membership changes, one voter at a time (thesis §4.1, §4.2). */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/types.ts";
@@ -7,10 +7,14 @@ import { createProgress } from "./progress.ts";
 import { type CoreState, hasCommittedInTerm, type LeaderState } from "./state.ts";
 import type { Configuration, ConfigurationResult, Member, MembershipChange } from "./types.ts";
 
-/** Appends a configuration entry, in force at once, or says why not. One uncommitted configuration
- *  entry at a time, inherited ones included: the own-term commit covers those. Without the own-term
- *  rule two leaders could build on configurations that do not know of each other (dissertation,
- *  single-server erratum). */
+/**
+ * Appends a configuration entry that applies `change`, or returns the reason for rejecting it.
+ *
+ * Only one configuration entry may be uncommitted at a time. A new leader must also commit an entry
+ * of its own term first. Otherwise, two leaders could each change the same configuration, and the
+ * quorums of the two results might not overlap. Ongaro published this rule in 2015 as a correction
+ * to thesis §4.1.
+ */
 export function proposeConfiguration(
   state: CoreState,
   change: MembershipChange,
@@ -29,8 +33,11 @@ export function proposeConfiguration(
   return { ok: true, configuration, term: state.hardState.term };
 }
 
-/** Gives a joining member its vote once it has caught up, whoever leads then. Called by
- *  `takeReady`, so that the node is told of the entry at once. */
+/**
+ * Promotes a joining member to voter if it has caught up with the leader (thesis §4.2.1).
+ *
+ * `Core.takeReady` calls this function, so the caller receives the new entry immediately.
+ */
 export function maybePromote(state: CoreState, leadership: LeaderState): void {
   const { index, members } = state.configurations.latest;
   const caughtUp = members.find(
@@ -45,8 +52,13 @@ export function maybePromote(state: CoreState, leadership: LeaderState): void {
   state.outbox.internalEntry = { ...configuration, term: state.hardState.term };
 }
 
-/** A newcomer copies in rounds: in each what the log held when that began. After one that took
- *  less than an election timeout nobody will have to wait for it for longer (thesis §4.2.1). */
+/**
+ * Checks whether a joining member has caught up, and starts its next catch-up round if it has
+ * finished the current round (thesis §4.2.1).
+ *
+ * In each round, the member copies the entries that the log had when the round started. If a round
+ * takes less than an election timeout, the member is close enough not to delay commits.
+ */
 function hasCaughtUp(state: CoreState, leadership: LeaderState, member: Member): boolean {
   const peer = leadership.peers.get(member.id);
   if (peer === undefined || peer.matchIndex < peer.catchUpRound.targetIndex) return false;
@@ -55,7 +67,7 @@ function hasCaughtUp(state: CoreState, leadership: LeaderState, member: Member):
   return roundDurationMs < state.timings.electionMinMs && isReachable(state, leadership, member);
 }
 
-/** A configuration is in force as soon as it is appended. */
+/** Appends a configuration entry, which takes effect immediately (thesis §4.1). */
 function appendConfiguration(
   state: CoreState,
   leadership: LeaderState,
@@ -71,7 +83,7 @@ function appendConfiguration(
   return configuration;
 }
 
-/** Why the members cannot be changed just now. */
+/** Returns the reason why the leader cannot start a membership change now, or null if it can. */
 function readinessProblem(
   state: CoreState,
   leadership: LeaderState,
@@ -89,10 +101,17 @@ function readinessProblem(
   return null;
 }
 
-/** A change counts as soon as it is appended, so it needs a majority of those that it leaves. Were
- *  these silent, it could neither be committed nor, as this log is the longest, be taken back: with
- *  one of three voters dead, to remove the wrong one would end the cluster. One that raises the
- *  majority needs them all: else the cluster could lose fewer than before. */
+/**
+ * Returns an explanation if too few voters of the new configuration are reachable, or else null.
+ *
+ * A configuration takes effect when it is appended. Without a reachable quorum of the new voters,
+ * the entry could never be committed. It could not be overwritten either, because the leader's log
+ * is the longest. For example, if one of three voters is down, removing one of the other two would
+ * stop the cluster.
+ *
+ * A change that enlarges the quorum requires all voters to be reachable, because the cluster would
+ * otherwise tolerate fewer further failures than before.
+ */
 function quorumProblem(
   state: CoreState,
   leadership: LeaderState,
@@ -107,6 +126,7 @@ function quorumProblem(
   return `the membership change is unsafe: only ${reachable.length} of the resulting ${voters.length} voters would be reachable, and ${needed} must be`;
 }
 
+/** Checks whether a member is the leader itself, or is a healthy follower that replied recently. */
 function isReachable(
   { self, nowMs, timings }: CoreState,
   leadership: LeaderState,
@@ -114,13 +134,17 @@ function isReachable(
 ): boolean {
   if (id === self.id) return incarnation === self.incarnation;
   const peer = leadership.peers.get(id);
-  // A new leader takes everybody for heard; only an answer proves it.
+  // A new leader initializes `lastContactMs` to the time of its election, so a recent contact time
+  // proves nothing until the peer has replied.
   if (peer === undefined || peer.ackedRound === 0) return false;
   if (peer.state === "diverged" || peer.state === "lost data") return false;
   return nowMs - peer.lastContactMs < timings.electionMaxMs;
 }
 
-/** Peers come and go with the configuration in force. A new incarnation is another peer. */
+/**
+ * Adds and removes the leader's progress records to match `configuration`. A member with a new data
+ * directory (incarnation) gets a new progress record.
+ */
 function syncPeers(state: CoreState, leadership: LeaderState, configuration: Configuration): void {
   for (const peer of leadership.peers.values()) {
     const member = memberOf(configuration, peer.id);

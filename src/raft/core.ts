@@ -1,6 +1,7 @@
-/** The core: one member's part in Raft. Values in, values out; see README.md for the contract.
- *
- *  This file decides what happens; the sections of the paper are in the files beside it. */
+/**
+ * Provides `Core`, the entry point to the Raft algorithm. Its methods pass each input to the file
+ * that implements the relevant section of the paper.
+ */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
@@ -49,10 +50,17 @@ import type {
   WriteId,
 } from "./types.ts";
 
+/**
+ * One node's Raft state machine, comparable to `RawNode` in etcd.
+ *
+ * The core has no clock, disk or network, and never sees the payload of an entry. The caller passes
+ * in messages, the time and the results of I/O. After each call, the caller collects the resulting
+ * work with `takeReady`. README.md describes the rules that the caller must follow.
+ */
 export class Core {
   readonly #state: CoreState;
 
-  /** Goes on from what its disk held: everything recovered is durable, nobody leads yet. */
+  /** Creates a follower from the state recovered from disk, all of which counts as durable. */
   constructor(options: CoreOptions) {
     const state = createState(options);
     this.#state = state;
@@ -61,66 +69,84 @@ export class Core {
       `the recovered term ${options.hardState.term} is older than the last entry's term ${state.log.lastTerm}`,
     );
     resetElectionTimer(state);
-    // Nobody else can lead a cluster of one: there is nobody to wait for.
+    // The only voter campaigns immediately, because no other node can be the leader.
     const isOnlyVoter = isSelfVoter(state) && votersOf(this.configuration).length === 1;
     if (isOnlyVoter && canCampaign(state)) state.electionDeadlineMs = state.nowMs;
     assertInvariants(this.#state);
   }
 
+  /** The current term (currentTerm in Figure 2). */
   get term(): Term {
     return this.#state.hardState.term;
   }
 
+  /** The current role of this node. */
   get role(): Role {
     return this.#state.role;
   }
 
+  /** The ID of the leader of the current term. Null if this node knows no leader. */
   get leader(): NodeId | null {
     return this.#state.leader?.id ?? null;
   }
 
+  /** The index of the last entry in the log, which may not be on disk yet. */
   get lastIndex(): LogIndex {
     return this.#state.log.lastIndex;
   }
 
+  /** The highest index that this node knows to be committed (Figure 2). */
   get commitIndex(): LogIndex {
     return this.#state.commitIndex;
   }
 
+  /** The last index that this node has synced to disk. */
   get durableIndex(): LogIndex {
     return this.#state.durability.durableIndex;
   }
 
-  /** Proposed in this leadership and not committed; 0 on any other node. */
+  /**
+   * The total size of this leader's uncommitted proposals. It is 0 if this node is not the leader.
+   */
   get uncommittedBytes(): number {
     return this.#state.leadership?.uncommitted.bytes ?? 0;
   }
 
+  /** The latest configuration in the log. It applies even before it is committed (§6). */
   get configuration(): Configuration {
     return this.#state.configurations.latest;
   }
 
-  /** When the oldest unfinished write of the log or the hard state began, or Infinity if there is
-   *  none. */
+  /**
+   * The start time of the oldest unfinished write of the log or the hard state. Infinity if no
+   * write is in progress.
+   */
   get oldestWriteStartedMs(): MonotonicMs {
-    const { durability, hardStateWriteStartedMs: hardWriteStartedMs } = this.#state;
-    return Math.min(durability.oldestStartedMs ?? Infinity, hardWriteStartedMs ?? Infinity);
+    const { durability, hardStateWriteStartedMs } = this.#state;
+    return Math.min(durability.oldestStartedMs ?? Infinity, hardStateWriteStartedMs ?? Infinity);
   }
 
-  /** Whether this log is known to differ from another member's at a committed index. */
+  /** True if the local log is known to differ from another member's log at a committed index. */
   get isDiverged(): boolean {
     return this.#state.divergedAt !== null;
   }
 
-  /** False while damage hides entries: the terms of these are a guess then. */
+  /** False while corrupt entries are unreadable, in which case `termAt` returns only estimates. */
   get areTermsKnown(): boolean {
     return this.#state.isMembershipKnown;
   }
 
-  /** A message that came in from a met peer. For `append` and `installSnapshot` the node has
-   *  verified the records' chain among themselves; `checksumMismatchIndex` names an index where (index,
-   *  term) agree but the chain does not (divergence), or null. Returns what to do with the bytes,
-   *  at once. */
+  /**
+   * Processes a message from another node.
+   *
+   * For AppendEntries and InstallSnapshot, the caller must already have verified the checksums of
+   * the bytes that came with the message.
+   *
+   * @param checksumMismatchIndex - An index at which the message and the local log have the same
+   *   term but different checksums, which means that the logs have diverged. Null if there is none.
+   * @returns The changes that the caller must make to the log before its next call to the core, or
+   *   null if there are none.
+   */
   step(
     from: NodeIdentity,
     message: RaftMessage,
@@ -129,26 +155,33 @@ export class Core {
   ): AppendAction | null {
     const state = this.#state;
     this.#advanceTime(nowMs);
-    // A message in this node's own name comes from a copy of its data; the node deals with that.
+    // A message with this node's own ID comes from a process that runs on a copy of the data
+    // directory. The core ignores the message and leaves the duplicate ID to the caller.
     if (from.id === state.self.id) return null;
     const action = dispatch(state, from, message, checksumMismatchIndex);
     assertInvariants(this.#state);
     return action;
   }
 
-  /** Call at or after nextDeadlineMs(). */
+  /** Processes all expired timers. Call this method at or after `nextDeadlineMs()`. */
   tick(nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);
     tick(this.#state);
     assertInvariants(this.#state);
   }
 
+  /** Returns the time at which the caller must next call `tick`. */
   nextDeadlineMs(): MonotonicMs {
     return nextDeadlineMs(this.#state);
   }
 
-  /** Reserves indexes for one record of `entryCount` entries, `bytes` long; the node then makes and
-   *  appends it. */
+  /**
+   * Reserves log indexes for one record of client entries. On success, the caller must encode the
+   * record and append it to the log before its next call to the core.
+   *
+   * @param entryCount - The number of entries in the record, at least 1.
+   * @param bytes - The size of the encoded record.
+   */
   propose(entryCount: number, bytes: number): ProposeResult {
     const state = this.#state;
     const { leadership, limits, log } = state;
@@ -157,11 +190,13 @@ export class Core {
     if (leadership.transfer !== null) return { ok: false, reason: "transferring" };
     const uncommittedEntries = log.lastIndex - state.commitIndex + entryCount;
     const uncommittedBytes = leadership.uncommitted.bytes + bytes;
-    // A record that is larger than the bound passes when nothing else waits.
+    // The limits apply only while other proposals are uncommitted. Otherwise, a record that is
+    // larger than a limit could never be appended.
     const isBusy =
       uncommittedEntries > limits.maxUncommittedEntries ||
       uncommittedBytes > limits.maxUncommittedBytes;
-    // Until the node has taken the no-op it cannot append behind it.
+    // A proposal must also wait until the caller has taken the leader's internal entry (such as the
+    // no-op), because the caller appends entries in index order.
     if ((isBusy && !leadership.uncommitted.isEmpty) || state.outbox.internalEntry !== null) {
       return { ok: false, reason: "busy" };
     }
@@ -172,15 +207,25 @@ export class Core {
     return { ok: true, firstIndex, term: state.hardState.term };
   }
 
-  /** The node then makes and appends a configuration record at configuration.index.
-   *  `expectedIndex`: compare-and-set. */
+  /**
+   * Starts a membership change (thesis §4.1). On success, the caller must append a configuration
+   * record at the index of the returned configuration.
+   *
+   * @param expectedIndex - The index of the configuration that the change is based on. The change
+   *   is rejected if a different configuration is now the latest.
+   */
   proposeConfiguration(change: MembershipChange, expectedIndex: LogIndex): ConfigurationResult {
     const result = proposeConfiguration(this.#state, change, expectedIndex);
     assertInvariants(this.#state);
     return result;
   }
 
-  /** The read is answered through Ready.reads; false: this node does not lead. */
+  /**
+   * Starts a linearizable read (thesis §6.4). The result appears later in `Ready.reads`.
+   *
+   * @param readId - A number that the caller chooses to identify the result.
+   * @returns False if this node is not the leader, in which case no result follows.
+   */
   readIndex(readId: number, nowMs: MonotonicMs): boolean {
     this.#advanceTime(nowMs);
     const { leadership } = this.#state;
@@ -188,7 +233,11 @@ export class Core {
     return leadership !== null;
   }
 
-  /** to = null: the best caught-up voter. */
+  /**
+   * Starts a leadership transfer (thesis §3.10).
+   *
+   * @param to - The ID of the transferee, or null to let the leader choose the most suitable voter.
+   */
   transferLeadership(to: NodeId | null, nowMs: MonotonicMs): TransferResult {
     this.#advanceTime(nowMs);
     const { leadership } = this.#state;
@@ -196,11 +245,15 @@ export class Core {
     return beginTransfer(this.#state, leadership, to);
   }
 
-  /** Everything appended so far is in the batch now given to the disk. */
+  /**
+   * Records that the caller has started to write all entries appended so far to disk.
+   *
+   * @returns The ID to pass to `reportLogWriteDone`.
+   */
   reportLogWriteStarted(): WriteId {
     const state = this.#state;
     state.lastWriteId += 1;
-    // The node has not seen a no-op that still waits in the outbox, so its batch cannot hold it.
+    // The write cannot include an internal entry that the caller has not taken from the outbox yet.
     const lastIndex =
       state.outbox.internalEntry === null
         ? state.log.lastIndex
@@ -209,6 +262,10 @@ export class Core {
     return state.lastWriteId;
   }
 
+  /**
+   * Records that a log write is synced to disk, which may commit or acknowledge its entries. Writes
+   * must complete in the order in which they started.
+   */
   reportLogWriteDone(writeId: WriteId, nowMs: MonotonicMs): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
@@ -218,6 +275,10 @@ export class Core {
     assertInvariants(this.#state);
   }
 
+  /**
+   * Records that the write requested by `Ready.hardState` is synced to disk. If the term and vote
+   * have not changed again, this releases the messages that were waiting for the write.
+   */
   reportHardStateWriteDone(writeId: WriteId, nowMs: MonotonicMs): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
@@ -229,7 +290,13 @@ export class Core {
     assertInvariants(this.#state);
   }
 
-  /** Reports what a SendOrder became: lastIndex = prevIndex when it was an empty probe. */
+  /**
+   * Records which entries the caller sent for a `SendAction`.
+   *
+   * @param term - The term of the `SendAction`.
+   * @param lastIndex - The last index sent. Equal to `prevLogIndex` if the message had no records.
+   * @param bytes - The total size of the records sent.
+   */
   reportSent(
     to: NodeId,
     term: Term,
@@ -244,27 +311,39 @@ export class Core {
     handleSent(state, state.leadership, to, prevLogIndex, lastIndex, bytes);
   }
 
-  /** A new process of that member was met: back to Probe. */
+  /**
+   * Records that a peer has connected with a new process. A leader then probes the peer's log
+   * again, because the messages in flight to the old process are lost.
+   */
   reportPeerRestarted(peer: NodeIdentity, nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);
     if (this.#state.leadership !== null) handlePeerRestarted(this.#state.leadership, peer);
   }
 
-  /** The peer's receive window, bytes, from HELLO; and what it is sent of the committed log in a
-   *  millisecond, bytes, while others commit. */
-  setPeerLimits(id: NodeId, bytes: number, catchUpBytesPerMs: number): void {
-    this.#state.receiveWindows.set(id, bytes);
+  /**
+   * Sets the flow control limits for one peer.
+   *
+   * @param windowBytes - The number of unacknowledged bytes that the peer can receive.
+   * @param catchUpBytesPerMs - The rate at which the peer may catch up on committed entries while
+   *   the cluster is committing new entries without it.
+   */
+  setPeerLimits(id: NodeId, windowBytes: number, catchUpBytesPerMs: number): void {
+    this.#state.receiveWindows.set(id, windowBytes);
     this.#state.catchUpRates.set(id, catchUpBytesPerMs);
   }
 
-  /** The node's agreement check found that `peer` holds another chain at `index`, which both know
-   *  committed: from now on this node neither votes nor appends. */
+  /**
+   * Records that the local log and the log of `peer` have different checksums at the committed
+   * `index`. From now on, this node neither votes nor accepts entries from a leader.
+   */
   reportDivergence(peer: NodeId, index: LogIndex): void {
     markDiverged(this.#state, peer, index);
   }
 
-  /** A member showed a configuration that is committed at that index and does not name this node:
-   *  it does not campaign until a later one is in its log. */
+  /**
+   * Records that another member has a committed configuration that excludes this node. This node
+   * does not campaign until its log contains a later configuration.
+   */
   reportRemoved(configurationIndex: LogIndex): void {
     const state = this.#state;
     state.removedAtIndex = Math.max(state.removedAtIndex, configurationIndex);
@@ -272,8 +351,10 @@ export class Core {
     becomeFollower(state, state.hardState.term, null, "this node is no longer a cluster member");
   }
 
-  /** While `isAbstaining` this node neither votes nor campaigns, for its cluster may be over. Whoever
-   *  leads goes on. */
+  /**
+   * Stops or resumes voting and campaigning. A node abstains while a restored or recovered cluster
+   * may have replaced its cluster. An abstaining leader remains the leader.
+   */
   setAbstaining(isAbstaining: boolean): void {
     const state = this.#state;
     state.isAbstaining = isAbstaining;
@@ -282,8 +363,12 @@ export class Core {
     becomeFollower(state, state.hardState.term, null, reason);
   }
 
-  /** The log begins behind `baseIndex` now, an entry of `baseTerm`: what is before it is gone from
-   *  this disk. Does nothing where that is known. */
+  /**
+   * Records that the entries up to and including `baseIndex` have been deleted from disk (§7). Does
+   * nothing if the core already knows that.
+   *
+   * @param baseTerm - The term of the entry at `baseIndex`.
+   */
   reportLogTrimmed(baseIndex: LogIndex, baseTerm: Term): void {
     const { log } = this.#state;
     if (baseIndex <= log.baseIndex) return;
@@ -291,8 +376,13 @@ export class Core {
     assertInvariants(this.#state);
   }
 
-  /** Damage counts from now on as if a start had found it: no vote until it is repaired or known to
-   *  be committed. `mayHideMembership`: a truncation has reached back behind it. */
+  /**
+   * Records that corrupt entries were found while the node was running. The node becomes a
+   * follower, and does not vote until its log is repaired or is known to be committed.
+   *
+   * @param mayHideMembership - True if the node can no longer determine the configuration, because
+   *   a truncation has made it depend on the corrupt entries.
+   */
   reportLogCorrupt(mayHideMembership: boolean): void {
     const state = this.#state;
     assert(!mayHideMembership || state.leadership === null, "the log of a leader was truncated");
@@ -302,8 +392,14 @@ export class Core {
     becomeFollower(state, state.hardState.term, null, "this node's log has corrupt entries");
   }
 
-  /** No damage hides members any more: what the log says. `isComplete`: every entry that was ever held
-   *  is here again, so `minCommitIndexToVote` is over. */
+  /**
+   * Records that a repair has made the terms and configurations in the log readable again.
+   *
+   * @param termRuns - The terms of the entries, as read from the repaired log.
+   * @param configurations - The configurations, as read from the repaired log.
+   * @param isComplete - True if the log again has every entry that it ever had. The node may then
+   *   vote without waiting for the commit index to advance.
+   */
   reportLogRepaired(
     termRuns: readonly TermRun[],
     configurations: readonly Configuration[],
@@ -324,20 +420,28 @@ export class Core {
     assertInvariants(this.#state);
   }
 
-  /** The term of a retained entry (or of baseIndex); undefined when unknown here. */
+  /**
+   * Returns the term of the entry at `index`. Returns undefined if `index` is after the end of the
+   * log or before the last trimmed entry.
+   */
   termAt(index: LogIndex): Term | undefined {
     return this.#state.log.termAt(index);
   }
 
-  /** What this leader counts as matched and durable at that peer; null: it does not lead, or there
-   *  is no such peer. */
+  /**
+   * Returns the last index that follower `id` has acknowledged (matchIndex in Figure 2). Returns
+   * null if this node is not the leader or has no such follower.
+   */
   matchIndexOf(id: NodeId): LogIndex | null {
     return this.#state.leadership?.peers.get(id)?.matchIndex ?? null;
   }
 
-  /** Ids of the voters whose durable log holds `index`, for receipts. Empty while fewer than a
-   *  majority are known to: a new leader may know that an older entry is committed before it has
-   *  heard who holds it. */
+  /**
+   * Returns the IDs of the voters that are known to have synced the entry at `index`.
+   *
+   * The list is empty if it would have fewer nodes than a quorum. That can happen even for a
+   * committed entry, because a new leader may not have heard from its followers yet.
+   */
   persistedOn(index: LogIndex): readonly NodeId[] {
     const { leadership, self } = this.#state;
     const nodeIds: NodeId[] = [];
@@ -352,6 +456,10 @@ export class Core {
     return nodeIds.length < majorityOf(voterCount) ? [] : nodeIds;
   }
 
+  /**
+   * Returns and clears the work that the core has produced. Call this method after every input, and
+   * again until the result has no `sends`.
+   */
   takeReady(): Ready {
     const state = this.#state;
     if (state.leadership !== null) {
@@ -368,17 +476,18 @@ export class Core {
     return state.outbox.takeReady(hardState, committed);
   }
 
+  /** Returns a copy of the core's state for status reports. */
   status(): CoreStatus {
     return statusOf(this.#state);
   }
 
-  /** Time never runs backwards here, whatever the caller's clock does. */
+  /** Updates the core's time. Ignores an earlier time, so that the time never goes backward. */
   #advanceTime(nowMs: MonotonicMs): void {
     if (nowMs > this.#state.nowMs) this.#state.nowMs = nowMs;
   }
 }
 
-/** One message, by its type. */
+/** Calls the handler for the type of `message`. */
 function dispatch(
   state: CoreState,
   from: NodeIdentity,

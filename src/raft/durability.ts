@@ -1,12 +1,16 @@
-/** Durability. */
+/** Tracks how much of the log is synced to the local disk. */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { WriteId } from "./types.ts";
 
-/** An index alone cannot say what is durable: entry 7 may be truncated and written anew while the
- *  write of the first entry 7 is under way. So each write remembers what it covers, and truncations
- *  clip it. */
+/**
+ * Computes the durable index, which is the last log index that is synced to disk.
+ *
+ * A completed write cannot simply report its last index. For example, entry 7 may be truncated and
+ * replaced while the old entry 7 is being written. The tracker therefore remembers the last index
+ * of each pending write, and lowers that index when the log is truncated.
+ */
 export class DurabilityTracker {
   #durableIndex: LogIndex;
   readonly #pendingWrites: PendingWrite[] = [];
@@ -15,21 +19,25 @@ export class DurabilityTracker {
     this.#durableIndex = durableIndex;
   }
 
+  /** The last log index that is synced to disk. */
   get durableIndex(): LogIndex {
     return this.#durableIndex;
   }
 
-  /** When the oldest write under way began; null when there is none. */
+  /** The start time of the oldest pending write. Null if no write is pending. */
   get oldestStartedMs(): MonotonicMs | null {
     return this.#pendingWrites[0]?.startedMs ?? null;
   }
 
+  /** Records the start of a write that covers the log up to `lastIndex`. */
   startWrite(writeId: WriteId, lastIndex: LogIndex, nowMs: MonotonicMs): void {
     this.#pendingWrites.push({ writeId, startedMs: nowMs, lastIndex });
   }
 
-  /** Writes end in the order in which they began: a batch is written after the one before it is
-   *  synced. */
+  /**
+   * Records that a write is synced to disk. Writes must complete in the order in which they
+   * started.
+   */
   completeWrite(writeId: WriteId): void {
     const write = this.#pendingWrites.shift();
     assert(
@@ -39,16 +47,17 @@ export class DurabilityTracker {
     this.#durableIndex = Math.max(this.#durableIndex, write.lastIndex);
   }
 
-  /** Nothing above `index` that was written so far counts any more. */
+  /** Stops counting entries after `index` as durable, including entries in pending writes. */
   discardAfter(index: LogIndex): void {
     this.#durableIndex = Math.min(this.#durableIndex, index);
     for (const write of this.#pendingWrites) write.lastIndex = Math.min(write.lastIndex, index);
   }
 }
 
+/** A log write that has started but is not synced to disk yet. */
 interface PendingWrite {
   readonly writeId: WriteId;
   readonly startedMs: MonotonicMs;
-  /** What this write makes durable; lowered when a truncation takes away what it wrote. */
+  /** The last index that this write makes durable. A truncation of the log lowers it. */
   lastIndex: LogIndex;
 }

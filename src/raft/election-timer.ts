@@ -1,21 +1,28 @@
-/** Timer. */
+/** Chooses randomized election timeouts (§5.2), and lengthens them after failed elections. */
 
 import type { CoreState } from "./state.ts";
 
+/** The maximum number of times that failed elections double the election timeout. */
 const MAX_BACKOFF_DOUBLINGS = 2;
 
-/** Starts the election timer anew with a fresh random timeout (§5.2, split votes), or with a
- *  multiple of one. */
+/**
+ * Restarts the election timer with a random timeout, which makes split votes rare (§5.2).
+ *
+ * @param multiplier - The factor by which to lengthen the timeout (see `electionBackoff`).
+ */
 export function resetElectionTimer(state: CoreState, multiplier = 1): void {
   const { electionMinMs, electionMaxMs } = state.timings;
   const timeoutMs = electionMinMs + state.random() * (electionMaxMs - electionMinMs);
   state.electionDeadlineMs = state.nowMs + multiplier * timeoutMs;
 }
 
-/** How many timeouts whoever has just voted waits for the outcome. The candidate's vote and then
- *  the others' have to reach their disks first. Where that takes longer than a timeout, each
- *  election would be overtaken by the next one, for ever: so after each one that came to nothing
- *  the next gets twice the time. */
+/**
+ * Returns the factor (1, 2 or 4) by which a node that has just voted lengthens its election
+ * timeout. The factor doubles with each election that produced no leader.
+ *
+ * An election needs two disk syncs in sequence: the candidate's vote, and then the other votes. If
+ * those take longer than the timeout, every election would be interrupted by the next one.
+ */
 export function electionBackoff(state: CoreState): number {
   const failedElections = state.hardState.term - state.lastTermWithLeader - 1;
   return 2 ** Math.min(Math.max(failedElections, 0), MAX_BACKOFF_DOUBLINGS);

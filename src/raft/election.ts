@@ -1,5 +1,7 @@
-/** Leader election: who votes for whom (§5.2, §5.4.1), when votes are withheld (thesis §4.2.3), and
- *  the pre-vote in front of it (thesis §9.6). */
+/**
+ * Implements voting in leader elections (§5.2, §5.4.1). The trial election that comes first is in
+ * pre-vote.ts, and the candidate's transitions are in roles.ts.
+ */
 
 import type { LogIndex, NodeIdentity, Term } from "../base/types.ts";
 import { resetElectionTimer, electionBackoff } from "./election-timer.ts";
@@ -11,15 +13,22 @@ import { formatHigherTerm } from "./reasons.ts";
 import { becomeFollower, countVotes } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
 
-/** Answers by term, vote and log alone, whatever role or configuration this node has: the candidate
- *  counts the voters of its own configuration, which this node may not know yet (thesis §4.2.2). */
+/**
+ * Grants, rejects or defers a candidate's request for a vote (Figure 2).
+ *
+ * A node that has a live leader defers the request and keeps its term, so that a removed or
+ * partitioned node cannot disrupt the cluster (thesis §4.2.3).
+ *
+ * The decision does not depend on the local configuration. The candidate counts the voters of its
+ * own configuration, which this node may not have received yet (thesis §4.1).
+ */
 export function handleRequestVote(
   state: CoreState,
   from: NodeIdentity,
   request: RequestVote,
 ): void {
-  const isSubjectToLease = request.term >= state.hardState.term && !request.isLeadershipTransfer;
-  if (state.isAbstaining || (isSubjectToLease && hasLiveLeader(state, from))) {
+  const isDeferrable = request.term >= state.hardState.term && !request.isLeadershipTransfer;
+  if (state.isAbstaining || (isDeferrable && hasLiveLeader(state, from))) {
     return sendVoteReply(state, from, request, "deferred");
   }
   if (request.term > state.hardState.term) {
@@ -37,7 +46,10 @@ export function handleRequestVote(
   sendVoteReply(state, from, request, "granted");
 }
 
-/** Counts a vote for this very candidacy; everything else is late, doubled or a stranger's. */
+/**
+ * Handles a voter's reply to RequestVote. A rejection with a higher term makes this node a follower
+ * (§5.1).
+ */
 export function handleRequestVoteReply(
   state: CoreState,
   from: NodeIdentity,
@@ -50,7 +62,10 @@ export function handleRequestVoteReply(
   if (reply.term === state.hardState.term) recordVote(state, from, reply, false);
 }
 
-/** Marks who answered a (pre-)candidacy and counts a grant once per voter. */
+/**
+ * Records a voter's reply to the current election or pre-vote, and counts the votes. Ignores
+ * replies to earlier elections and replies from nodes that are not voters.
+ */
 export function recordVote(
   state: CoreState,
   from: NodeIdentity,
@@ -61,16 +76,20 @@ export function recordVote(
   if (candidacy === null || candidacy.isPreVote !== isPreVote || candidacy.round !== reply.round)
     return;
   if (!isSenderVoter(state, from)) return;
-  // Whoever withheld is asked again: its leader may be found dead before this candidacy ends.
+  // A voter that deferred the request is asked again, because it may lose contact with its leader
+  // before this election ends.
   if (reply.result !== "deferred") candidacy.responded.add(from.id);
   if (reply.result !== "granted") return;
   candidacy.granted.set(from.id, from.incarnation);
   countVotes(state);
 }
 
-/** Whether a leader was heard within the smallest election timeout: then an election is not needed,
- *  and a node that was removed or partitioned must not cause one. A campaign by that very leader
- *  says that it leads no more. */
+/**
+ * Checks whether this node is the leader, or has heard from the leader within the shortest election
+ * timeout (thesis §4.2.3).
+ *
+ * Returns false if `candidate` is that leader, because a node that campaigns is no longer leading.
+ */
 export function hasLiveLeader(state: CoreState, candidate: NodeIdentity): boolean {
   if (state.role === "leader") return true;
   if (state.leader === null) return false;
@@ -79,8 +98,10 @@ export function hasLiveLeader(state: CoreState, candidate: NodeIdentity): boolea
   return state.nowMs - state.leaderContactMs < state.timings.electionMinMs;
 }
 
-/** The candidate's log is at least as complete as this one: last term first, then length
- *  (§5.4.1). */
+/**
+ * Checks whether the candidate's log is at least as up to date as the local log (§5.4.1). The log
+ * with the higher last term is more up to date. If the terms are equal, the longer log is.
+ */
 export function isUpToDate(
   state: CoreState,
   candidate: { readonly lastLogTerm: Term; readonly lastLogIndex: LogIndex },
@@ -90,11 +111,15 @@ export function isUpToDate(
   return candidate.lastLogIndex >= state.log.lastIndex;
 }
 
+/** Checks whether the sender of a message is a voter in the latest configuration. */
 export function isSenderVoter(state: CoreState, from: NodeIdentity): boolean {
   return isVoter(state.configurations.latest, from.id, from.incarnation);
 }
 
-/** At most one candidate per term, first come first served (§5.2); the same one may ask again. */
+/**
+ * Checks whether this node may vote for the candidate. A node votes for at most one candidate per
+ * term (§5.2), and repeats its vote if that candidate asks again.
+ */
 function canVoteFor(state: CoreState, from: NodeIdentity, request: RequestVote): boolean {
   if (request.term < state.hardState.term || votingDisabledReason(state) !== null) return false;
   const votedFor = state.hardState.votedFor;

@@ -1,15 +1,24 @@
-/** Eligibility. */
+/**
+ * Decides whether this node may vote and campaign. The paper assumes that storage never fails, but
+ * here a corrupt, incomplete or stalled disk disqualifies a node.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 import { formatRange } from "./reasons.ts";
 import type { CoreState } from "./state.ts";
 
-/** A disk that owes a write for so many of the longest election timeouts is stalled. */
+/**
+ * The number of maximum election timeouts after which an unfinished disk write counts as stalled.
+ */
 const DISK_STALL_ELECTION_TIMEOUTS = 4;
 
-/** A node that an uncommitted entry removes still campaigns, counting the others only: it may be
- *  the only one whose log is complete enough to commit that entry (thesis §4.2.2). Once it is known
- *  committed the others have it, and do without this node until a later one names it. */
+/**
+ * Checks whether this node may start an election.
+ *
+ * A voter that an uncommitted entry removes may still campaign, although its own vote does not
+ * count. It may be the only node whose log is complete enough to win (thesis §4.2.2). Once the node
+ * learns that its removal is committed, it stops campaigning.
+ */
 export function canCampaign(state: CoreState): boolean {
   const { id, incarnation } = state.self;
   if (state.removedAtIndex > 0 && state.configurations.latest.index <= state.removedAtIndex)
@@ -19,7 +28,10 @@ export function canCampaign(state: CoreState): boolean {
   return votingDisabledReason(state) === null && stalledDiskMs(state) === null;
 }
 
-/** Why this node neither votes nor campaigns, as a sentence, or null. */
+/**
+ * Returns the reason why the state of its log bars this node from voting and campaigning, as text
+ * for the user. Returns null if the log is usable.
+ */
 export function votingDisabledReason(state: CoreState): string | null {
   if (state.lostRange !== null)
     return `its disk lost ${formatRange(state.lostRange)}, which it had acknowledged`;
@@ -34,17 +46,23 @@ export function votingDisabledReason(state: CoreState): string | null {
   return null;
 }
 
-/** How long this node's disk has been stalled, or null: a leader or candidate that cannot write is
- *  of no use in the long run, however well it sends heartbeats. In the short run it is: the
- *  others commit, so an election would only add to what a saturated disk costs. */
+/**
+ * Returns the age of the oldest unfinished write in milliseconds if the disk has stalled, or else
+ * null.
+ *
+ * A short delay does not count as a stall. The followers can commit entries without the leader's
+ * disk, and an election would only add to the cost of an overloaded disk.
+ */
 export function stalledDiskMs(state: CoreState): number | null {
   const oldestMs = oldestWriteStartedMs(state);
   if (oldestMs === null || state.nowMs < diskStallDeadlineMs(state)) return null;
   return state.nowMs - oldestMs;
 }
 
-/** When this node's disk counts as stalled if the oldest write does not end; Infinity without
- *  one. */
+/**
+ * Returns the time at which the disk counts as stalled unless its oldest write completes. Returns
+ * Infinity if no write is in progress.
+ */
 export function diskStallDeadlineMs(state: CoreState): MonotonicMs {
   const oldestMs = oldestWriteStartedMs(state);
   return oldestMs === null
@@ -52,7 +70,7 @@ export function diskStallDeadlineMs(state: CoreState): MonotonicMs {
     : oldestMs + DISK_STALL_ELECTION_TIMEOUTS * state.timings.electionMaxMs;
 }
 
-/** When the oldest write under way began, of log or hard state. */
+/** Returns the start time of the oldest unfinished log or hard state write, or null if none. */
 function oldestWriteStartedMs(state: CoreState): MonotonicMs | null {
   const logMs = state.durability.oldestStartedMs;
   if (logMs === null || state.hardStateWriteStartedMs === null)

@@ -1,14 +1,25 @@
-/** Heartbeats keep a leadership and carry the commit index (§5.2), and a round of them confirms
- *  reads without writing to the log (ReadIndex: §8; thesis §6.4). */
+/**
+ * Sends the leader's heartbeats, which prevent elections (§5.2) and carry the commit index.
+ *
+ * If the commit index advances and no AppendEntries message carries it soon, the leader sends an
+ * early heartbeat, called a commit notice.
+ */
 
 import type { LogIndex } from "../base/types.ts";
 import type { Progress } from "./progress.ts";
 import { type CoreState, type LeaderState, nextRound, send } from "./state.ts";
 
-/** How soon a peer that gets no append learns of a new commit index. */
+/**
+ * The time that the leader waits for an AppendEntries message to carry a new commit index, before
+ * it sends the commit index in an extra heartbeat.
+ */
 export const COMMIT_NOTICE_DELAY_MS = 5;
 
-/** One round to every member; its number. */
+/**
+ * Sends a heartbeat to every other member, and restarts the heartbeat timer.
+ *
+ * @returns The round (sequence number) of the heartbeats.
+ */
 export function broadcastHeartbeats(state: CoreState, leadership: LeaderState): number {
   const round = nextRound(state);
   for (const peer of leadership.peers.values()) sendHeartbeat(state, peer, round);
@@ -17,7 +28,7 @@ export function broadcastHeartbeats(state: CoreState, leadership: LeaderState): 
   return round;
 }
 
-/** Tells the commit index to those whose last message did not carry it. */
+/** Sends an extra heartbeat to each follower that has not been sent the latest commit index. */
 export function sendCommitNotices(state: CoreState, leadership: LeaderState): void {
   leadership.commitNoticeAtMs = Infinity;
   const round = nextRound(state);
@@ -26,9 +37,12 @@ export function sendCommitNotices(state: CoreState, leadership: LeaderState): vo
   }
 }
 
-/** An append up to `lastIndex` has carried the commit index. Once all have it nothing is left to
- *  tell, so appends that follow each other closely need no heartbeats in between, while
- *  no peer is away or behind. */
+/**
+ * Records that an AppendEntries message ending at `lastIndex` carried the commit index to `peer`.
+ *
+ * Once the commit index has been sent to every follower, the extra heartbeat is canceled. A busy
+ * leader therefore sends no extra heartbeats, unless a follower is unreachable or lagging.
+ */
 export function recordCommitIndexSent(
   { commitIndex }: CoreState,
   leadership: LeaderState,
@@ -41,14 +55,15 @@ export function recordCommitIndexSent(
   leadership.commitNoticeAtMs = Infinity;
 }
 
-/** The commit index as far as this peer is known to hold the log: a heartbeat verifies nothing, so
- *  it must not commit an entry that no append has verified there (§5.3; the follower's tail may be
- *  another's). */
+/**
+ * Returns the commit index to put in a heartbeat, capped at the follower's matchIndex. A heartbeat
+ * has no consistency check, and the follower's later entries may be from a different leader (§5.3).
+ */
 function commitIndexFor(state: CoreState, peer: Progress): LogIndex {
   return peer.state === "lost data" ? 0 : Math.min(state.commitIndex, peer.matchIndex);
 }
 
-/** One heartbeat to one peer. */
+/** Sends a heartbeat with the given round (sequence number) to one follower. */
 export function sendHeartbeat(state: CoreState, peer: Progress, round: number): void {
   const commitIndex = commitIndexFor(state, peer);
   peer.sentCommitIndex = Math.max(peer.sentCommitIndex, commitIndex);

@@ -1,62 +1,87 @@
-/** Inflight. */
+/** Tracks the entries that a leader has sent to one follower, and detects which were lost. */
 
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex } from "../base/types.ts";
 
-/** Ranges before the head are dropped in bulk. */
+/** The number of acknowledged ranges that may accumulate before the array is compacted. */
 const MAX_DROPPED_RANGES = 1024;
 
+/** The entries that the leader sent in one AppendEntries message. */
 interface SentRange {
   readonly firstIndex: LogIndex;
   lastIndex: LogIndex;
   bytes: number;
+  /** The round of the latest transmission, or of the reply that moved the range to "verified". */
   round: number;
-  state: "travelling" | "due" | "held" | "verified" | "acknowledged";
+  state: "in transit" | "lost" | "buffered" | "verified" | "acknowledged";
 }
 
+/**
+ * The unacknowledged ranges of entries that a leader has sent to one follower.
+ *
+ * The class is a scoreboard like that of TCP's selective acknowledgment (RFC 6675). It detects loss
+ * from the order of transmissions (RFC 8985). Every transmission has a higher round (sequence
+ * number) than the previous one, so a reply shows which ranges should have arrived. If a range was
+ * only reordered, it is retransmitted needlessly, which is harmless.
+ *
+ * A range is in one of these states:
+ * - "in transit": the range was sent, and no reply has covered it.
+ * - "lost": the range must be retransmitted, which puts it in transit again.
+ * - "buffered": the follower received the range, but cannot append it until earlier entries arrive.
+ * - "verified": the range is in the follower's log, but the follower has not synced it to disk.
+ * - "acknowledged": the follower has synced the range to disk.
+ */
 export class Inflight {
-  /** In log order, from #head on. */
+  /** The sent ranges in log order. The elements before `#start` are already acknowledged. */
   #ranges: SentRange[] = [];
   #start = 0;
   #bytes = 0;
-  /** By round, the oldest first. */
+  /** The ranges that are in transit, keyed by the round in which they were sent, oldest first. */
   readonly #inTransit = new Map<number, SentRange>();
+  /** The ranges to retransmit. `nextLost` skips elements whose state has since changed. */
   #lost: SentRange[] = [];
 
-  /** Of all that is not acknowledged, wherever it is. */
+  /** The total size of all unacknowledged ranges. */
   get bytes(): number {
     return this.#bytes;
   }
 
+  /** True if the follower has acknowledged every range. */
   get isEmpty(): boolean {
     return this.#start === this.#ranges.length;
   }
 
-  /** Sent for the first time. */
+  /** Adds a range of entries that the leader has sent for the first time. */
   push(firstIndex: LogIndex, lastIndex: LogIndex, bytes: number, round: number): void {
-    const range: SentRange = { firstIndex, lastIndex, bytes, round, state: "travelling" };
+    const range: SentRange = { firstIndex, lastIndex, bytes, round, state: "in transit" };
     this.#ranges.push(range);
     this.#inTransit.set(round, range);
     this.#bytes += bytes;
   }
 
-  /** Sent in an earlier state: the peer has it, up to `lastIndex`, and has not synced it yet, as it
-   *  said in its reply to `round`. */
+  /**
+   * Adds a range that the follower already has in its log but has not synced. The range was sent
+   * before tracking started, so its size is unknown and counts as 0.
+   *
+   * @param round - The round of the reply in which the follower reported the range.
+   */
   pushVerified(firstIndex: LogIndex, lastIndex: LogIndex, round: number): void {
     this.#ranges.push({ firstIndex, lastIndex, bytes: 0, round, state: "verified" });
   }
 
-  /** What must be sent again next, or null. */
+  /** Returns the next range to retransmit, or null if no range is lost. */
   nextLost(): { readonly firstIndex: LogIndex; readonly bytes: number } | null {
-    while (this.#lost.length > 0 && this.#lost[0]?.state !== "due") this.#lost.shift();
+    while (this.#lost.length > 0 && this.#lost[0]?.state !== "lost") this.#lost.shift();
     return this.#lost[0] ?? null;
   }
 
-  /** The range that was due next was sent again up to `lastIndex`; the rest of it, if any, stays
-   *  due. */
+  /**
+   * Records that the range returned by `nextLost` was retransmitted up to `lastIndex`. Any
+   * remainder of the range is still marked as lost.
+   */
   markRetransmitted(firstIndex: LogIndex, lastIndex: LogIndex, bytes: number, round: number): void {
     const range = this.#lost[0];
-    if (range?.state !== "due" || range.firstIndex !== firstIndex) return;
+    if (range?.state !== "lost" || range.firstIndex !== firstIndex) return;
     this.#bytes -= range.bytes;
     if (lastIndex < range.lastIndex) {
       const restBytes = Math.max(0, range.bytes - bytes);
@@ -71,12 +96,19 @@ export class Inflight {
     range.bytes = bytes;
     this.#bytes += bytes;
     range.round = round;
-    range.state = "travelling";
+    range.state = "in transit";
     this.#inTransit.set(round, range);
   }
 
-  /** A reply: the peer had heard `round`, and its log agreed up to `verifiedIndex`. `isBuffered`: it
-   *  refused the append of that very round, for there is a gap before it. */
+  /**
+   * Updates the states of the ranges from a follower's reply. A range that was sent before the
+   * replied-to round, and that the follower does not have, is marked as lost.
+   *
+   * @param round - The round that the reply echoes.
+   * @param verifiedIndex - The index up to which the follower's log matches the leader's.
+   * @param isBuffered - True if the follower rejected the message of `round` because earlier
+   *   entries are missing. The follower keeps such a message until they arrive.
+   */
   handleReply(round: number, verifiedIndex: LogIndex, isBuffered: boolean): void {
     for (const [sentRound, range] of this.#inTransit) {
       if (sentRound > round) break;
@@ -88,37 +120,43 @@ export class Inflight {
         this.#markLost(range);
       } else if (isBuffered) {
         this.#inTransit.delete(sentRound);
-        range.state = "held";
+        range.state = "buffered";
       }
     }
-    // Were it still held there, it would have been taken when the gap before it closed. And where
-    // there is a gap now, nothing behind it is in the log, whatever an older reply said: that one
-    // came from the process before this one.
+    // Check whether the follower has dropped ranges that it reported earlier. It would have
+    // appended a buffered range that directly follows `verifiedIndex`, so such a range is lost. If
+    // the follower reports missing entries, then later "verified" ranges are lost too, because the
+    // follower must have restarted since it reported them.
     const next = this.#rangeAt(verifiedIndex + 1);
-    const isLost = ({ state: fate, round: stateRound }: SentRange): boolean =>
-      stateRound < round && (fate === "held" || (isBuffered && fate === "verified"));
+    const isLost = ({ state, round: stateRound }: SentRange): boolean =>
+      stateRound < round && (state === "buffered" || (isBuffered && state === "verified"));
     if (next === undefined || !isLost(next)) return;
     for (const range of this.#ranges.slice(this.#start)) {
       if (range.lastIndex > verifiedIndex && isLost(range)) this.#markLost(range);
     }
   }
 
-  /** Bytes of the first range that is not known to have arrived; null: all have. */
+  /**
+   * The size of the first range that is not known to be in the follower's log. Null if the follower
+   * has every range.
+   */
   get firstUnconfirmedBytes(): number | null {
     return this.#firstUnconfirmed()?.bytes ?? null;
   }
 
-  /** Nothing was heard in time: the first range that is not known to have arrived is due. */
+  /**
+   * Schedules the retransmission of the first range that is not known to be in the follower's log.
+   */
   markFirstUnconfirmedLost(): void {
     const range = this.#firstUnconfirmed();
-    if (range !== undefined && range.state !== "due") this.#markLost(range);
+    if (range !== undefined && range.state !== "lost") this.#markLost(range);
   }
 
-  /** Drops every range that ends at or below `index`. */
+  /** Removes the ranges that end at or before `index`, which the follower has acknowledged. */
   dropThrough(index: LogIndex): void {
     for (let range = this.#ranges[this.#start]; range !== undefined && range.lastIndex <= index;) {
       this.#bytes -= range.bytes;
-      if (range.state === "travelling") this.#inTransit.delete(range.round);
+      if (range.state === "in transit") this.#inTransit.delete(range.round);
       range.state = "acknowledged";
       this.#start += 1;
       range = this.#ranges[this.#start];
@@ -130,6 +168,7 @@ export class Inflight {
     }
   }
 
+  /** Removes all ranges. */
   clear(): void {
     this.#ranges.length = 0;
     this.#start = 0;
@@ -147,12 +186,12 @@ export class Inflight {
   }
 
   #markLost(range: SentRange): void {
-    if (range.state === "travelling") this.#inTransit.delete(range.round);
-    range.state = "due";
+    if (range.state === "in transit") this.#inTransit.delete(range.round);
+    range.state = "lost";
     this.#lost.push(range);
   }
 
-  /** The range that holds `index`, by halving. */
+  /** Finds the range that contains `index` by binary search. */
   #rangeAt(index: LogIndex): SentRange | undefined {
     let low = this.#start;
     let high = this.#ranges.length;

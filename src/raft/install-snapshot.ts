@@ -1,4 +1,9 @@
-/** Snapshot. */
+/**
+ * Implements the follower's side of InstallSnapshot (§7, Figure 13).
+ *
+ * A snapshot contains no application data. It is the header of the leader's first segment file,
+ * which holds the cluster's own state as of the last trimmed entry.
+ */
 
 import type { NodeIdentity } from "../base/types.ts";
 import { acceptLeader } from "./append-entries.ts";
@@ -6,8 +11,14 @@ import type { InstallSnapshot } from "./messages.ts";
 import { type CoreState, reply } from "./state.ts";
 import type { AppendAction } from "./types.ts";
 
-/** Begins the log anew behind the snapshot, unless the log already holds the snapshot's last entry:
- *  a late or doubled snapshot is acknowledged and changes nothing. */
+/**
+ * Replaces the follower's log with a snapshot from the leader.
+ *
+ * If the log already contains the snapshot's last entry, the follower only acknowledges the
+ * message. A late or duplicate snapshot therefore changes nothing.
+ *
+ * @returns The instruction to install the snapshot, or null if the stored log must not change.
+ */
 export function handleInstallSnapshot(
   state: CoreState,
   from: NodeIdentity,
@@ -35,7 +46,8 @@ export function handleInstallSnapshot(
   const hasLastEntry =
     lastIncludedIndex <= state.commitIndex || log.termAt(lastIncludedIndex) === lastIncludedTerm;
   if (!hasLastEntry) {
-    // Until the head is written the disk still holds the old log, of which only this part is right.
+    // The disk holds the old log until the snapshot is written. Of that log, only the entries that
+    // are committed or known to match the leader's log still count as durable.
     durability.discardAfter(Math.max(state.commitIndex, state.following.verifiedIndex));
     log.reset(lastIncludedIndex, lastIncludedTerm);
     state.configurations.reset(snapshot.configuration);

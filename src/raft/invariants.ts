@@ -1,17 +1,20 @@
-/** Invariants. */
+/** Checks the consistency of the Raft core's state at run time. */
 
 import { assert } from "../base/assert.ts";
 import { hasStrandedReads } from "./read-index.ts";
 import type { CoreState } from "./state.ts";
 
-/** What must hold after every step, at the price of a few comparisons. */
+/**
+ * Asserts the invariants that must hold between calls to the core. The checks cost only a few
+ * comparisons, so they also run in production.
+ */
 export function assertInvariants(state: CoreState): void {
   const {
     log,
     durability,
     commitIndex,
-    reportedCommitIndex: commitTaken,
-    hardState: hard,
+    reportedCommitIndex,
+    hardState,
     role,
     leadership,
     candidacy,
@@ -25,13 +28,13 @@ export function assertInvariants(state: CoreState): void {
     () => `commit index ${commitIndex} is beyond the last index ${log.lastIndex}`,
   );
   assert(
-    commitTaken <= commitIndex,
-    () => `the commit index decreased from ${commitTaken} to ${commitIndex}`,
+    reportedCommitIndex <= commitIndex,
+    () => `the commit index decreased from ${reportedCommitIndex} to ${commitIndex}`,
   );
   assert(durability.durableIndex <= log.lastIndex, "the durable index is beyond the last index");
   assert(
-    log.lastTerm <= hard.term,
-    () => `the log has an entry of term ${log.lastTerm}, but the current term is ${hard.term}`,
+    log.lastTerm <= hardState.term,
+    () => `the log has an entry of term ${log.lastTerm}, but the current term is ${hardState.term}`,
   );
   assert(
     (role === "leader") === (leadership !== null),
@@ -42,7 +45,7 @@ export function assertInvariants(state: CoreState): void {
     isCampaigning === (candidacy !== null),
     () => `the candidate state does not match the role ${role}`,
   );
-  assert(role !== "leader" || !hard.isPending, "the leader has not persisted its term");
+  assert(role !== "leader" || !hardState.isPending, "the leader has not persisted its term");
   assert(
     leadership === null || !hasStrandedReads(state, leadership),
     "a pending read is not being processed",

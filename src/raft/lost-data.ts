@@ -1,15 +1,19 @@
-/** A member whose disk no longer holds what it acknowledged: replaced by an older copy of itself,
- *  or one that loses what it wrote. Its acknowledgements and its vote stood for entries that may be
- *  nowhere else now, so it is no longer counted, and told so.
+/**
+ * Detects a member whose disk has lost entries that the member had acknowledged.
  *
- *      leader                                      member
- *        | heartbeat, round r ----------------------> |
- *        | <----- durableIndex below matchIndex, r -- |
- *        | lostData, matchIndex, r -----------------> |  its own disk says the same: mute
- *        | append, of this leader or a later one ---> |
- *        | <-------------- "lost data", matchIndex -- |
+ * This happens if a data directory is replaced by an older copy, or if a disk drops synced writes.
+ * The member could then help to elect a leader that lacks committed entries. The leader therefore
+ * stops counting the member, and tells it to stop voting.
  *
- *  Every answer of that kind is answered so, to the very process that gave it. */
+ *     leader                                     member
+ *       | Heartbeat ------------------------------> |
+ *       | <--- reply: durableIndex below matchIndex |
+ *       | LostData(matchIndex) -------------------> |  checks its disk, stops voting
+ *       | AppendEntries (from any leader) --------> |
+ *       | <--------- reply: "lost data", matchIndex |
+ *
+ * The leader sends LostData for every reply that shows the loss, to the process that replied.
+ */
 
 import type { LogIndex, NodeIdentity } from "../base/types.ts";
 import { acceptLeader } from "./append-entries.ts";
@@ -17,13 +21,16 @@ import type { LostData } from "./messages.ts";
 import { stopReplication, type Progress } from "./progress.ts";
 import { type CoreState, reply } from "./state.ts";
 
-/** What a reply says of the disk that it comes from. */
+/** The fields of a follower's reply that can reveal lost data. */
 interface DurableReply {
   readonly round: number;
   readonly durableIndex: LogIndex;
 }
 
-/** The leader counts this peer no longer: it had acknowledged up to `acknowledgedIndex`. */
+/**
+ * Records that a follower lost entries up to `acknowledgedIndex`. The leader stops replicating to
+ * the follower and no longer counts it toward a quorum.
+ */
 export function markLostData(
   state: CoreState,
   peer: Progress,
@@ -36,9 +43,13 @@ export function markLostData(
   state.outbox.addEvent({ type: "lostData", peer: peer.id, matchIndex, durableIndex });
 }
 
-/** Whether this answer shows a loss. Only one to a question that was asked after matchIndex rose
- *  can: any other may be older than that acknowledgement, and even come from an earlier process. A
- *  snapshot replaces a log, so less may be durable until its head is written. */
+/**
+ * Checks whether a reply proves that the follower lost entries up to `acknowledgedIndex`.
+ *
+ * Only a reply to a request that was sent after the acknowledgment arrived is proof. Any other
+ * reply may be older than the acknowledgment. A follower that is installing a snapshot is exempt,
+ * because its durable index can fall until the snapshot is written.
+ */
 export function provesDataLoss(
   peer: Progress,
   acknowledgedIndex: LogIndex,
@@ -48,7 +59,7 @@ export function provesDataLoss(
   return peerReply.durableIndex < acknowledgedIndex && peerReply.round > peer.matchRound;
 }
 
-/** The leader tells the process that answered what its member had acknowledged. */
+/** Sends a LostData notice to the process that replied, if its reply proves the loss. */
 export function maybeSendLostData(
   state: CoreState,
   peer: Progress,
@@ -65,11 +76,16 @@ export function maybeSendLostData(
   });
 }
 
-/** The member looks for itself before it believes it. Within a term the durable log of an honest
- *  member never falls below what it acknowledged to that term's leader, for nothing of it conflicts
- *  with that leader's log: so a late or doubled message finds the entries here and changes nothing.
- *  Two things look like a loss and are none: a snapshot on its way to the disk replaces the log,
- *  and damage that recovery found keeps this node from voting by a rule of its own. */
+/**
+ * Handles a leader's notice that this node lost acknowledged entries. If the local disk confirms
+ * the loss, this node stops voting, appending and acknowledging.
+ *
+ * A late or duplicate notice is harmless. Entries that were acknowledged to the current leader are
+ * never truncated in its term, so a healthy node still has them.
+ *
+ * Two cases resemble a loss but are ignored. A snapshot that is still being written replaces the
+ * missing entries. Known corruption already keeps the node from voting until it is repaired.
+ */
 export function handleLostData(state: CoreState, from: NodeIdentity, message: LostData): void {
   if (!acceptLeader(state, from, message) || state.lostRange !== null) return;
   const { matchIndex } = message;

@@ -1,13 +1,19 @@
-/** Who counts: configurations in the log, and the rules for changing them (§6; thesis chapter
- *  4). */
+/**
+ * Tracks the cluster's configurations, computes quorums, and validates membership changes (§6;
+ * thesis chapter 4).
+ */
 
 import { assert } from "../base/assert.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import type { Incarnation, LogIndex, NodeId } from "../base/types.ts";
 import type { Configuration, Member, MembershipChange } from "./types.ts";
 
-/** The configurations of the retained log, oldest first. The newest is in force as soon as it is
- *  appended, committed or not (thesis §4.1); a truncation brings the one before it back. */
+/**
+ * The configurations in the log that are in effect or could take effect again, oldest first.
+ *
+ * The latest configuration applies as soon as it is appended, even if it is not committed (thesis
+ * §4.1). If a truncation removes it, the previous configuration applies again.
+ */
 export class ConfigurationHistory {
   #configurations: Configuration[];
 
@@ -16,20 +22,24 @@ export class ConfigurationHistory {
     this.#configurations = [...configurations];
   }
 
+  /** The configuration that is in effect, which may be uncommitted. */
   get latest(): Configuration {
     const newest = this.#configurations[this.#configurations.length - 1];
     assert(newest !== undefined, "the configuration history is empty");
     return newest;
   }
 
-  /** Whether the configuration in force, or the one that a rollback of it would bring back, has
-   *  this voter. */
+  /**
+   * Checks whether a node is a voter in the latest configuration, or in the previous configuration
+   * if a truncation could still restore that.
+   */
   mayHaveVoter(id: NodeId, incarnation: Incarnation): boolean {
     return this.#configurations
       .slice(-2)
       .some((configuration) => isVoter(configuration, id, incarnation));
   }
 
+  /** Adds a configuration that was appended to the log, and makes it the latest. */
   append(configuration: Configuration): void {
     const before = this.latest;
     assert(
@@ -39,7 +49,11 @@ export class ConfigurationHistory {
     this.#configurations.push(configuration);
   }
 
-  /** Drops what a truncation took away. True when another configuration came into force. */
+  /**
+   * Removes the configurations at or after `index`.
+   *
+   * @returns True if the latest configuration changed.
+   */
   truncateFrom(index: LogIndex): boolean {
     const before = this.latest;
     while (this.#configurations.length > 1 && this.latest.index >= index)
@@ -51,8 +65,10 @@ export class ConfigurationHistory {
     return this.latest !== before;
   }
 
-  /** Forgets configurations that no truncation can bring back: older than the newest committed
-   *  one. */
+  /**
+   * Removes the configurations before the latest committed configuration, because no truncation can
+   * restore them.
+   */
   compact(commitIndex: LogIndex): void {
     while (
       this.#configurations.length > 1 &&
@@ -62,24 +78,32 @@ export class ConfigurationHistory {
     }
   }
 
-  /** The configurations of the same log, now that all of it can be read. True when another one came
-   *  into force. */
+  /**
+   * Replaces the history with the configurations that were read from the log after a repair.
+   *
+   * @returns True if the latest configuration changed.
+   */
   replaceAll(configurations: readonly Configuration[]): boolean {
     const before = this.latest;
     this.#configurations = [...configurations];
     return this.latest.index !== before.index;
   }
 
+  /** Replaces the history with the configuration from a snapshot. */
   reset(configuration: Configuration): void {
     this.#configurations = [configuration];
   }
 }
 
+/** Returns the member with the given node ID, or undefined if there is none. */
 export function memberOf(configuration: Configuration, id: NodeId): Member | undefined {
   return configuration.members.find((member) => member.id === id);
 }
 
-/** A voter is counted as (id, incarnation): a wiped disk under an old id counts for nothing. */
+/**
+ * Checks whether a node is a voter. The incarnation (the ID of the data directory) must also match,
+ * so a node whose data was wiped does not count as the voter that it used to be.
+ */
 export function isVoter(
   configuration: Configuration,
   id: NodeId,
@@ -89,14 +113,18 @@ export function isVoter(
   return member?.role === "voter" && member.incarnation === incarnation;
 }
 
+/** Returns the members of `configuration` that are voters. */
 export function votersOf(configuration: Configuration): readonly Member[] {
   return configuration.members.filter((member) => member.role === "voter");
 }
 
-/** Reused by every count, so that counting allocates nothing. */
+/** A buffer that `majorityValue` reuses, so that it allocates no array per call. */
 const sortedValues = new Float64Array(MAX_MEMBERS);
 
-/** The highest value that a majority of the voters reaches; 0 without a voter. */
+/**
+ * Returns the highest value that a majority of the voters have reached or exceeded. For example,
+ * the result for the values 9, 7 and 4 is 7. Returns 0 if there are no voters.
+ */
 export function majorityValue(
   configuration: Configuration,
   valueOf: (voter: Member) => number,
@@ -111,18 +139,22 @@ export function majorityValue(
     sortedValues[position] = value;
     voters += 1;
   }
-  // Sorted downwards: the value at floor(n / 2) is reached by floor(n / 2) + 1 voters.
+  // The n values are in descending order, so floor(n / 2) + 1 voters have at least the value at
+  // position floor(n / 2).
   return voters === 0 ? 0 : (sortedValues[voters >> 1] ?? 0);
 }
 
-/** More than half of the voters. */
+/** Returns the size of a quorum, which is more than half of the given number of voters. */
 export function majorityOf(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** The members after a change, or a sentence that says why it cannot be. A single entry changes the
- *  set of voting (id, incarnation) pairs by at most one, so any two majorities still share a voter
- *  (thesis §4.1). */
+/**
+ * Returns the members that result from `change`, or an explanation of why the change is invalid.
+ *
+ * A change adds or removes at most one voter, so every quorum of the old configuration overlaps
+ * every quorum of the new configuration (thesis §4.1).
+ */
 export function changeMembers(
   before: Configuration,
   change: MembershipChange,
@@ -170,13 +202,20 @@ function applyChange(
   }
 }
 
-/** How many voting (id, incarnation) pairs are in one list and not in the other. */
+/**
+ * Counts the voters that are in only one of the two lists. Voters with the same node ID but
+ * different incarnations (data directories) count as different voters.
+ */
 export function countVoterChanges(before: readonly Member[], after: readonly Member[]): number {
   const voterKeys = (members: readonly Member[]): Set<string> =>
-    new Set(members.filter((m) => m.role === "voter").map((m) => `${m.id} ${m.incarnation}`));
+    new Set(
+      members
+        .filter(({ role }) => role === "voter")
+        .map(({ id, incarnation }) => `${id} ${incarnation}`),
+    );
   const [keysBefore, keysAfter] = [voterKeys(before), voterKeys(after)];
   let difference = 0;
-  for (const pair of keysBefore) if (!keysAfter.has(pair)) difference += 1;
-  for (const pair of keysAfter) if (!keysBefore.has(pair)) difference += 1;
+  for (const key of keysBefore) if (!keysAfter.has(key)) difference += 1;
+  for (const key of keysAfter) if (!keysBefore.has(key)) difference += 1;
   return difference;
 }

@@ -1,15 +1,18 @@
-/** Outbox. */
+/** Collects the output of the Raft core until the caller takes it. */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { CoreEvent, OutgoingMessage, InternalEntry, Ready, SendAction } from "./ready.ts";
 
-/** Messages that wait for a hard state write; the oldest is dropped beyond this, like a lost
- *  datagram. */
+/**
+ * The maximum number of messages that wait for a hard state write. Beyond this limit the oldest
+ * message is dropped, which Raft tolerates like any lost message.
+ */
 const MAX_HELD_MESSAGES = 128;
 
+/** The list that all empty `Ready` fields share, so that an idle core allocates no arrays. */
 const EMPTY: readonly never[] = Object.freeze([]);
 
-/** Empty lists are shared and frozen, so a turn without output allocates next to nothing. */
+/** The messages, send instructions, read results and events for the next `Ready`. */
 export class Outbox {
   #messages: OutgoingMessage[] = [];
   #held: OutgoingMessage[] = [];
@@ -17,46 +20,52 @@ export class Outbox {
   #snapshots: { to: NodeId; term: Term; round: number }[] = [];
   #reads: { readId: number; index: LogIndex | null }[] = [];
   #events: CoreEvent[] = [];
-  /** What the node has not appended yet. */
+  /** The no-op or configuration entry that the leader created and the caller has not taken yet. */
   internalEntry: InternalEntry | null = null;
 
+  /** Queues a message that may be sent immediately. */
   addMessage(outgoing: OutgoingMessage): void {
     this.#messages.push(outgoing);
   }
 
-  /** Keeps a message until the hard state is durable. */
+  /** Holds a message back until the current term and vote are synced to disk. */
   hold(outgoing: OutgoingMessage): void {
     if (this.#held.length >= MAX_HELD_MESSAGES) this.#held.shift();
     this.#held.push(outgoing);
   }
 
-  /** The hard state is durable: what waited for it may leave. */
+  /** Queues the held messages for sending. Call this method once the term and vote are on disk. */
   releaseHeld(): void {
     for (const held of this.#held) this.#messages.push(held);
     this.#held = [];
   }
 
-  /** A new term began before the messages of the old one could leave. */
+  /** Discards the held messages. Call this method when a new term makes them obsolete. */
   dropHeld(): void {
     this.#held = [];
   }
 
+  /** Queues an instruction to send records to a follower. */
   addSend(action: SendAction): void {
     this.#sends.push(action);
   }
 
+  /** Queues an instruction to send a snapshot to a follower. */
   addSnapshot(to: NodeId, term: Term, round: number): void {
     this.#snapshots.push({ to, term, round });
   }
 
+  /** Queues the result of a linearizable read. A null `index` means that the read failed. */
   addReadResult(readId: number, index: LogIndex | null): void {
     this.#reads.push({ readId, index });
   }
 
-  addEvent(addEvent: CoreEvent): void {
-    this.#events.push(addEvent);
+  /** Queues an event for the caller. */
+  addEvent(event: CoreEvent): void {
+    this.#events.push(event);
   }
 
+  /** Returns all queued output and empties the queues. Held messages remain in the outbox. */
   takeReady(hardState: Ready["hardState"], committed: LogIndex | null): Ready {
     const ready: Ready = {
       hardState,

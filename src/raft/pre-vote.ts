@@ -1,4 +1,10 @@
-/** Pre-vote. */
+/**
+ * Implements pre-vote (thesis §9.6). Before a node increases its term, it asks the voters whether
+ * they would elect it. A node that cannot win therefore never disrupts the cluster.
+ *
+ * The pre-vote is also a good time to resolve competing elections, because no votes have been cast
+ * yet. See `maybeYield` and `maybeCampaignEarly`.
+ */
 
 import type { NodeIdentity } from "../base/types.ts";
 import { recordVote, isSenderVoter, hasLiveLeader, isUpToDate } from "./election.ts";
@@ -8,12 +14,16 @@ import { formatHigherTerm } from "./reasons.ts";
 import { becomeFollower, becomePreCandidate, countVotes, voteResendMs } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
 
-/** A grant changes nothing here: no term, no vote, no timer. */
+/**
+ * Tells a pre-candidate whether this node would vote for it. Granting a pre-vote does not change
+ * this node's term, vote or election timer.
+ */
 export function handlePreVote(state: CoreState, from: NodeIdentity, request: PreVote): void {
   const result = decidePreVote(state, from, request);
   reply(state, from, {
     type: "preVoteReply",
-    // The refuser's own term lets an asker that fell behind in terms catch up and ask again.
+    // A rejection carries this node's term, so that a pre-candidate with an outdated term can adopt
+    // it and try again.
     term: result === "rejected" ? state.hardState.term : request.term,
     round: request.round,
     result,
@@ -24,6 +34,7 @@ export function handlePreVote(state: CoreState, from: NodeIdentity, request: Pre
   else if (result === "rejected") maybeCampaignEarly(state, from, request);
 }
 
+/** Decides whether this node would vote for the pre-candidate in the requested term. */
 function decidePreVote(
   state: CoreState,
   from: NodeIdentity,
@@ -36,7 +47,7 @@ function decidePreVote(
   return isUpToDate(state, request) ? "granted" : "rejected";
 }
 
-/** A refusal may carry a newer term, which is adopted; nothing is adopted from other answers. */
+/** Handles a voter's reply to PreVote. Only a rejection can make this node adopt a higher term. */
 export function handlePreVoteReply(
   state: CoreState,
   from: NodeIdentity,
@@ -44,18 +55,21 @@ export function handlePreVoteReply(
 ): void {
   if (reply.result === "rejected" && reply.term > state.hardState.term) {
     const { candidacy } = state;
-    // Only an asker learns from it: a late refusal must not end a leadership that was won
-    // meanwhile.
+    // Adopt the higher term only while campaigning. A late rejection must not depose this node if
+    // it has become the leader since.
     if (candidacy === null || !isSenderVoter(state, from)) return;
     return becomeFollower(state, reply.term, null, formatHigherTerm(from.id, reply.term));
   }
   if (reply.requestTerm === state.hardState.term + 1) recordVote(state, from, reply, true);
 }
 
-/** Two nodes whose timeouts pass at the same moment would grant each other, campaign in the same
- *  term and split its votes, which costs another timeout (§5.2). The one with the higher id lets
- *  the other go first: once in a candidacy and not for long, for the other may not hear its
- *  answers. */
+/**
+ * Breaks a tie between two pre-candidates by pausing the node with the higher ID.
+ *
+ * Otherwise the two would grant each other's pre-votes, campaign in the same term and split the
+ * vote, which costs another election timeout (§5.2). A node yields only briefly and only once per
+ * pre-vote, because the other node may be unable to receive replies.
+ */
 function maybeYield(state: CoreState, from: NodeIdentity): void {
   const { candidacy } = state;
   if (candidacy === null || !candidacy.isPreVote || candidacy.hasYielded) return;
@@ -64,7 +78,7 @@ function maybeYield(state: CoreState, from: NodeIdentity): void {
   candidacy.yieldUntilMs = state.nowMs + voteResendMs(state);
 }
 
-/** The other one has not campaigned: this candidacy goes on. */
+/** Resumes a pre-vote that was paused for a node with a lower ID, if the pause has expired. */
 export function maybeEndYield(state: CoreState): void {
   const { candidacy } = state;
   if (candidacy === null || candidacy.yieldUntilMs === null) return;
@@ -73,9 +87,12 @@ export function maybeEndYield(state: CoreState): void {
   countVotes(state);
 }
 
-/** Whoever refuses because its own log is more complete, and hears nothing of the leader either,
- *  is the one that can win: it does not wait for its own timeout (§5.4.1 makes the asker wait for
- *  it). */
+/**
+ * Starts a pre-vote early after this node has rejected a pre-candidate with an outdated log.
+ *
+ * If this node has also lost contact with the leader, an election is needed, and this node has the
+ * better chance of winning it (§5.4.1). Waiting for its own timeout would only prolong the outage.
+ */
 function maybeCampaignEarly(state: CoreState, from: NodeIdentity, request: PreVote): void {
   const isLeaderUnresponsive =
     state.role === "follower" && state.leader !== null && !hasLiveLeader(state, from);

@@ -1,79 +1,113 @@
-/** What a leader knows of one peer's log, and what is under way to it (§5.3; nextIndex and
- *  matchIndex of Figure 2). */
+/**
+ * Tracks a leader's view of one follower's log (§5.3; nextIndex and matchIndex in Figure 2), and
+ * computes the retransmission timeouts for that follower.
+ */
 
 import { RttEstimator } from "../base/rtt-estimator.ts";
 import type { Incarnation, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { CatchUpLimiter } from "./catch-up-limiter.ts";
 import { Inflight } from "./inflight.ts";
 
-/** Bounds and first guess of the retry timer, which follows measured round trips. */
+/** The shortest retransmission timeout. */
 export const MIN_RETRY_MS = 5;
+/** The longest retransmission timeout. */
 export const MAX_RETRY_MS = 250;
+/** The retransmission timeout until the first round-trip time has been measured. */
 const INITIAL_RETRY_MS = 100;
 
-/** How long a snapshot may be under way before it is ordered again; its chunks have retries of
- *  their own. */
+/**
+ * The time after which the leader sends an unacknowledged snapshot again. The transport retransmits
+ * lost chunks of the snapshot on its own.
+ */
 export const SNAPSHOT_RETRY_MS = 1000;
 
-/**          reply matched                      entries gone here
- *   probe ----------------> replicate     any -------------------> snapshot
- *     ^   <----------------     |                                      |
- *     |   conflict, silence,    |                                      |
- *     |   new boot              | lower durable index: lost data       | matched
- *     +-------------------------+ other chain: diverged                +---> replicate        */
+/**
+ * The leader's replication state for one follower. The first three states are those of etcd.
+ *
+ * - "probe": the leader does not know where the two logs match, and sends one message at a time. A
+ *   successful reply leads to "replicate".
+ * - "replicate": the leader sends entries without waiting for replies. A conflict, repeated
+ *   timeouts or a restart of the follower lead back to "probe".
+ * - "snapshot": the follower needs trimmed entries, so the leader sends a snapshot. Its
+ *   acknowledgment leads to "replicate".
+ * - "diverged": the follower's log differs at a committed index. It receives only heartbeats.
+ * - "lost data": the follower lost acknowledged entries. It receives no more entries and does not
+ *   count toward a quorum.
+ */
 export interface Progress {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
   state: "probe" | "replicate" | "snapshot" | "diverged" | "lost data";
-  /** Verified against this log and durable there. Never falls within a leadership. */
+  /**
+   * The last index that the follower has synced and that matches the leader's log (Figure 2). It
+   * never decreases during a term.
+   */
   matchIndex: LogIndex;
-  /** The newest round when matchIndex rose. Only an answer to a later one was surely made after
-   *  that acknowledgement, whichever process of this peer gave it, and can tell of lost data. */
+  /**
+   * The leader's round (request sequence number) when `matchIndex` last advanced. Only a reply to a
+   * later round is certain to be newer than that acknowledgment, and can prove data loss.
+   */
   matchRound: number;
-  /** What a peer that lost data had acknowledged, to this leader or to an earlier one. */
+  /** The last index that the follower had acknowledged to any leader before it lost data. */
   lostIndex: LogIndex;
-  /** The round of catching up that is under way (thesis §4.2.1): when it began, and the last entry
-   *  that there was then. */
+  /**
+   * The target and start time of a joining member's current catch-up round (thesis §4.2.1). The
+   * target is the leader's last index at the start of the round.
+   */
   catchUpRound: { readonly targetIndex: LogIndex; readonly startedMs: MonotonicMs };
+  /** The index of the next entry to send to the follower (Figure 2). */
   nextIndex: LogIndex;
-  /** Sent and not acknowledged. */
+  /** The ranges of entries that were sent to the follower and are not acknowledged yet. */
   readonly inflight: Inflight;
+  /** The rate limiter for sending committed entries to the follower while it is lagging. */
   readonly catchUpLimiter: CatchUpLimiter;
-  /** Old records wait until then for their pace; Infinity: none do. */
+  /** The time until which the catch-up limiter delays sending. Infinity if there is no delay. */
   throttledUntilMs: MonotonicMs;
-  /** The order the node has not answered by `sent` yet. */
+  /** The `SendAction` that the caller has not reported as sent yet. Null if there is none. */
   pendingSend: { readonly round: number; readonly fromIndex: LogIndex } | null;
-  /** The prevIndex of the probe under way, or null. */
+  /** The `prevLogIndex` of the probe that awaits a reply. Null if there is no such probe. */
   probePrevLogIndex: LogIndex | null;
-  /** Conflicts answering this round or an older one were caused before the last step back. */
+  /**
+   * The leader's round (request sequence number) when it last fell back to probing. Rejections of
+   * requests up to this round are outdated.
+   */
   backtrackRound: number;
-  /** The highest round that a reply of this leadership echoed. */
+  /** The highest round (request sequence number) that the follower has replied to in this term. */
   ackedRound: number;
-  /** The round that asked what arrived; Infinity: none. One of an earlier trouble may be left: it
-   *  counts only from the second retry on. */
+  /**
+   * The round of the heartbeat that the leader sent to find out which entries have arrived, or
+   * Infinity if there is none. The value may be left over from an earlier timeout, so the first
+   * retry ignores it.
+   */
   pollRound: number;
+  /** The time of the follower's last reply to a new round, or of the creation of this record. */
   lastContactMs: MonotonicMs;
-  /** The commit index last told to this peer. */
+  /** The highest commit index that the leader has sent to the follower. */
   sentCommitIndex: LogIndex;
-  /** When to send again; Infinity when nothing is under way. */
+  /** The time of the next retry. Infinity if the leader is not waiting for an acknowledgment. */
   retryAtMs: MonotonicMs;
-  /** Retries since something was heard of this peer that asks for more haste. */
+  /**
+   * The number of consecutive timeouts, which determines the backoff. It is reset when a reply
+   * shows progress or a lost message.
+   */
   retries: number;
   /** The time from sending an entry to its acknowledgment, including the peer's disk sync. */
   readonly rtt: RttEstimator;
-  /** The entry whose acknowledgement is being timed, since it was first sent; null when none is. */
+  /** The round-trip measurement in progress. Null if there is none. */
   rttSample: RttSample | null;
 }
 
+/** A measurement of the time from the first transmission of an entry to its acknowledgment. */
 interface RttSample {
   readonly lastIndex: LogIndex;
   readonly sentMs: MonotonicMs;
-  /** Something was sent again meanwhile: the time may tell of a loss and not of the way. */
+  /** True if the leader retried during the measurement, so the time may include a lost message. */
   wasRetransmitted: boolean;
-  /** The peer had it all the while, and its disk was slow. */
+  /** True if the follower reported that it had the entry but had not synced it yet. */
   isAwaitingSync: boolean;
 }
 
+/** Creates the replication state for a follower, which starts by probing at `nextIndex`. */
 export function createProgress(
   peer: { readonly id: NodeId; readonly incarnation: Incarnation },
   nextIndex: LogIndex,
@@ -105,27 +139,31 @@ export function createProgress(
   };
 }
 
-/** How long to wait for an acknowledgement: smoothed round trip plus four deviations, doubled with
- *  every retry that met silence; a peer that is heard lost a datagram and needs no mercy. An
- *  acknowledgement waits for the peer's disk, so the measured round trips hold its write as
- *  well. */
+/**
+ * Returns how long the leader waits for an acknowledgment before it retransmits.
+ *
+ * The timeout is the smoothed round-trip time plus four deviations (RFC 6298), doubled for each
+ * consecutive timeout. The round-trip time includes the follower's disk sync.
+ */
 export function retryTimeoutMs(progress: Progress): number {
   const timeoutMs = progress.rtt.timeoutMs(4) ?? INITIAL_RETRY_MS;
   const boundedMs = Math.max(MIN_RETRY_MS, timeoutMs) * 2 ** Math.min(progress.retries, 5);
   return Math.min(MAX_RETRY_MS, boundedMs);
 }
 
-/** How long to wait before asking a peer what arrived of what was sent in advance. That costs two
- *  small datagrams, so the timer is a tight one. */
+/**
+ * Returns how long the leader waits for an acknowledgment before it sends a heartbeat to find out
+ * which entries have arrived. The delay is short because that costs only two small datagrams.
+ */
 export function pollDelayMs(progress: Progress): number {
   const boundedMs = Math.max(MIN_RETRY_MS, progress.rtt.timeoutMs(1) ?? INITIAL_RETRY_MS);
   return Math.min(MAX_RETRY_MS, boundedMs * 2 ** Math.min(progress.retries, 5));
 }
 
-/** Times one entry at a time, from its first sending: a peer whose disk is slower than the timer
- *  must be able to slow the timer down, or every entry would be sent twice for ever. Such a peer
- *  answers the second sending by saying that it has the entry and has not synced it; without that
- *  the first one was lost, and the time is not counted (Karn). */
+/**
+ * Starts to measure the round-trip time of the entry at `lastIndex`, unless another measurement is
+ * in progress.
+ */
 export function maybeStartRttSample(
   progress: Progress,
   lastIndex: LogIndex,
@@ -141,22 +179,32 @@ export function maybeStartRttSample(
   }
 }
 
+/**
+ * Completes the round-trip measurement if the follower has acknowledged the measured entry.
+ *
+ * A measurement that includes a retry is discarded (Karn's algorithm), unless the follower reported
+ * that it was waiting for its disk. Without that exception, a disk that is slower than the timeout
+ * could never lengthen the timeout, and every entry would be sent twice.
+ */
 export function maybeFinishRttSample(progress: Progress, nowMs: MonotonicMs): void {
   if (progress.rttSample === null || progress.matchIndex < progress.rttSample.lastIndex) return;
-  const { sentMs, wasRetransmitted: isRepeated, isAwaitingSync: isSlow } = progress.rttSample;
+  const { sentMs, wasRetransmitted, isAwaitingSync } = progress.rttSample;
   progress.rttSample = null;
-  if (isRepeated && !isSlow) return;
+  if (wasRetransmitted && !isAwaitingSync) return;
   progress.rtt.addSample(Math.min(MAX_RETRY_MS, nowMs - sentMs));
 }
 
-/** Where to probe a peer that fell silent or began anew: behind what is known to be there, however
- *  much was sent in advance. A probe keeps its place: while nothing is known of a peer, index 1
- *  would send it the whole log again. */
+/**
+ * Returns the index from which to probe a follower that has timed out or restarted.
+ *
+ * That is normally the index after `matchIndex`. A follower that is already being probed keeps its
+ * `nextIndex`, because its `matchIndex` may still be 0 and the whole log would be sent again.
+ */
 export function probeIndex({ state, matchIndex, nextIndex }: Progress): LogIndex {
   return state === "probe" ? nextIndex : matchIndex + 1;
 }
 
-/** One message at a time from `nextIndex` on, until one is matched. */
+/** Switches a follower to the "probe" state, in which the leader sends one message at a time. */
 export function becomeProbe(progress: Progress, nextIndex: LogIndex): void {
   progress.state = "probe";
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
@@ -167,7 +215,7 @@ export function becomeProbe(progress: Progress, nextIndex: LogIndex): void {
   progress.retryAtMs = Infinity;
 }
 
-/** Sends without waiting from `nextIndex` on. */
+/** Switches a follower to the "replicate" state, in which the leader pipelines its messages. */
 export function becomeReplicate(progress: Progress, nextIndex: LogIndex): void {
   progress.state = "replicate";
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
@@ -176,7 +224,7 @@ export function becomeReplicate(progress: Progress, nextIndex: LogIndex): void {
   progress.probePrevLogIndex = null;
 }
 
-/** Nothing more is sent to this peer but heartbeats. */
+/** Stops sending entries to a follower whose log is unusable. Heartbeats continue. */
 export function stopReplication(progress: Progress, state: "diverged" | "lost data"): void {
   progress.state = state;
   progress.inflight.clear();

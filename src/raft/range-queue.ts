@@ -1,33 +1,36 @@
-/** Queue. */
+/** Sums the sizes of the records that a leader has proposed but not committed. */
 
 import type { LogIndex } from "../base/types.ts";
 
-/** Ranges before the head are dropped in bulk. */
+/** The number of removed ranges that may accumulate before the arrays are compacted. */
 const MAX_DROPPED_RANGES = 1024;
 
-/** Ranges of entries in log order that nobody has to be asked about, such as what is uncommitted: a
- *  queue of (last index, bytes) that knows the sum of its bytes. */
+/** A queue of ranges of log entries, in log order, that maintains their total size in bytes. */
 export class RangeQueue {
   #lastIndexes: LogIndex[] = [];
   #sizes: number[] = [];
+  /** The array position of the oldest range that is still in the queue. */
   #start = 0;
   #bytes = 0;
 
+  /** The total size of the ranges in the queue. */
   get bytes(): number {
     return this.#bytes;
   }
 
+  /** True if the queue has no ranges. */
   get isEmpty(): boolean {
     return this.#start === this.#lastIndexes.length;
   }
 
+  /** Adds a range that ends at `lastIndex` to the end of the queue. */
   push(lastIndex: LogIndex, bytes: number): void {
     this.#lastIndexes.push(lastIndex);
     this.#sizes.push(bytes);
     this.#bytes += bytes;
   }
 
-  /** Drops every range that ends at or below `index`. */
+  /** Removes every range that ends at or before `index`. */
   dropThrough(index: LogIndex): void {
     while (
       this.#start < this.#lastIndexes.length &&
@@ -44,6 +47,7 @@ export class RangeQueue {
     }
   }
 
+  /** Removes all ranges. */
   clear(): void {
     this.#lastIndexes.length = 0;
     this.#sizes.length = 0;

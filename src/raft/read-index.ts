@@ -1,18 +1,34 @@
-/** Reads. */
+/**
+ * Implements linearizable reads that do not write to the log (§8; thesis §6.4; ReadIndex in etcd).
+ *
+ * 1. The leader waits until it has committed an entry in its term, so that its commit index is
+ *    current.
+ * 2. It saves its commit index as the read index, and broadcasts a heartbeat.
+ * 3. Replies from a quorum prove that no newer leader existed when the read arrived. The caller may
+ *    then serve the read from the log up to the read index.
+ *
+ * All reads that are queued at step 2 share one round of heartbeats.
+ */
 
 import { broadcastHeartbeats } from "./heartbeat.ts";
 import { majorityOf, votersOf } from "./membership.ts";
 import { type CoreState, hasCommittedInTerm, type LeaderState } from "./state.ts";
 
-/** Takes a read; how many wait at once is the node's to bound. */
+/**
+ * Queues a linearizable read. The caller is responsible for limiting the number of pending reads.
+ */
 export function enqueueRead(state: CoreState, leadership: LeaderState, readId: number): void {
   leadership.queuedReads.push({ readId, receivedMs: state.nowMs });
   advanceReads(state, leadership);
 }
 
-/** Answers the open round if a majority confirmed it, and opens the next one for the reads that
- *  wait. A round serves only reads that came before it was sent: an answer to an earlier question
- *  says nothing about whether this node still led when the read arrived. */
+/**
+ * Completes the reads whose heartbeat round a quorum has confirmed, and starts a new round for the
+ * queued reads.
+ *
+ * A read never joins a round that has already started, because replies to an earlier heartbeat do
+ * not prove that this node was still the leader when the read arrived.
+ */
 export function advanceReads(state: CoreState, leadership: LeaderState): void {
   for (;;) {
     const readRound = leadership.readRound;
@@ -24,20 +40,20 @@ export function advanceReads(state: CoreState, leadership: LeaderState): void {
     if (leadership.queuedReads.length === 0 || !hasCommittedInTerm(state, leadership)) return;
     const reads = leadership.queuedReads;
     leadership.queuedReads = [];
-    // A majority of one needs no question: every round is confirmed already.
+    // The only voter is a quorum by itself, so it needs no heartbeats to confirm its leadership.
     const isOnlyVoter = isRoundConfirmed(state, leadership, Infinity);
     const round = isOnlyVoter ? 0 : broadcastHeartbeats(state, leadership);
     leadership.readRound = { round, index: state.commitIndex, reads };
   }
 }
 
-/** Whether reads wait though nothing is left to wait for: that would be a bug. */
+/** Checks whether reads are queued although a heartbeat round could start, which would be a bug. */
 export function hasStrandedReads(state: CoreState, leadership: LeaderState): boolean {
-  const { queuedReads: readsWaiting, readRound: readsOpen } = leadership;
-  return readsWaiting.length > 0 && readsOpen === null && hasCommittedInTerm(state, leadership);
+  const { queuedReads, readRound } = leadership;
+  return queuedReads.length > 0 && readRound === null && hasCommittedInTerm(state, leadership);
 }
 
-/** Leadership is lost: every read fails, whatever was confirmed for it so far. */
+/** Fails all pending reads. A leader calls this function when it steps down. */
 export function failReads(state: CoreState, leadership: LeaderState): void {
   for (const read of leadership.readRound?.reads ?? [])
     state.outbox.addReadResult(read.readId, null);
@@ -46,7 +62,7 @@ export function failReads(state: CoreState, leadership: LeaderState): void {
   leadership.queuedReads = [];
 }
 
-/** Gives up reads that found no commit of this term within an election timeout. */
+/** Fails the reads that have waited a full election timeout for the leader's first commit. */
 export function expireReads(state: CoreState, leadership: LeaderState): void {
   if (state.nowMs < readsDeadlineMs(state, leadership)) return;
   const queued = leadership.queuedReads;
@@ -58,13 +74,17 @@ export function expireReads(state: CoreState, leadership: LeaderState): void {
   }
 }
 
-/** Infinity unless reads wait for the first commit of this term. */
+/**
+ * Returns the time at which the oldest queued read expires. Returns Infinity unless reads are
+ * waiting for the leader to commit an entry in its term.
+ */
 export function readsDeadlineMs(state: CoreState, leadership: LeaderState): number {
   const oldest = leadership.queuedReads[0];
   if (oldest === undefined || leadership.readRound !== null) return Infinity;
   return oldest.receivedMs + state.timings.electionMaxMs;
 }
 
+/** Checks whether a quorum, including the leader, has replied to `round` or to a later round. */
 function isRoundConfirmed(state: CoreState, leadership: LeaderState, round: number): boolean {
   const voters = votersOf(state.configurations.latest);
   let confirmations = 0;

@@ -1,61 +1,97 @@
-/** Output. */
+/**
+ * Defines the output of the Raft core. The core performs no I/O, so it describes the writes and
+ * sends that it needs in a `Ready` value, as etcd's Raft library does.
+ */
 
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import type { RaftMessage } from "./messages.ts";
 import type { Configuration, HardState, Member, Role, WriteId } from "./types.ts";
 
-/** Everything the core wants done since the last `takeReady`. Messages in it may leave at once: the
- *  core itself holds back what depends on a write until `reportHardStateWriteDone` / `writeDone`. */
+/**
+ * The work that the Raft core has produced since the previous call to `Core.takeReady`.
+ *
+ * README.md describes the order in which the caller must process the fields.
+ */
 export interface Ready {
-  /** Make this durable, then call hardStateDone(writeId). At most one is outstanding. */
+  /**
+   * A term and vote that the caller must sync to disk and then report with
+   * `Core.reportHardStateWriteDone`. At most one such write is in progress at a time.
+   */
   readonly hardState: { readonly writeId: WriteId; readonly hardState: HardState } | null;
+  /**
+   * Messages that the caller may send immediately. The core holds back any message that depends on
+   * an unfinished disk write.
+   */
   readonly messages: readonly OutgoingMessage[];
+  /** AppendEntries messages that the caller must fill with records from the log and send. */
   readonly sends: readonly SendAction[];
-  /** Peers whose next entry is no longer in this log: send them the first segment's head. */
+  /** The followers that need trimmed entries. The caller must send an InstallSnapshot to each. */
   readonly snapshots: readonly {
     readonly to: NodeId;
     readonly term: Term;
     readonly round: number;
   }[];
-  /** The commit index now, if it rose. */
+  /** The new commit index. Null if the commit index has not advanced. */
   readonly committed: LogIndex | null;
-  /** index null: the read failed (leadership lost, or no own-term commit in time); ask again. */
+  /**
+   * The results of `Core.readIndex` calls. The caller may serve each read from the log up to
+   * `index`. A null `index` means that the read failed and can be retried, because this node lost
+   * leadership or did not commit an entry of its term in time.
+   */
   readonly reads: readonly { readonly readId: number; readonly index: LogIndex | null }[];
+  /** State changes that the caller may log or react to. */
   readonly events: readonly CoreEvent[];
-  /** Append this record at its index. The core counts it as appended already. */
+  /**
+   * An entry that the leader created itself. The core already counts the entry as part of the log,
+   * so the caller must append it before any other entry.
+   */
   readonly internalEntry: InternalEntry | null;
 }
 
-/** What a leader appends unasked: the no-op of its term (§8, thesis §6.4), or with `members` the
- *  configuration in which a joining member votes. */
+/**
+ * An entry that a leader creates without a client request: either the no-op that starts its term
+ * (§8), or the configuration that promotes a joining member to voter.
+ */
 export interface InternalEntry {
   readonly index: LogIndex;
   readonly term: Term;
+  /** The members of the new configuration. Null for a no-op entry. */
   readonly members: readonly Member[] | null;
 }
 
+/** A Raft message and its destination. */
 export interface OutgoingMessage {
   readonly to: NodeId;
-  /** A reply goes to the very process that asked, or nowhere: another process of that id must not
-   *  count it. null: to the member of that id. */
+  /**
+   * The process that sent the request, if the message is a reply. The caller must deliver the reply
+   * only to that process, because a restarted process could mistake it for a reply to its own
+   * request. Null if the message is for whichever process runs member `to`.
+   */
   readonly replyTo: NodeIdentity | null;
   readonly message: RaftMessage;
 }
 
-/** Send records to `to`, starting with the record that contains `fromIndex`, up to `maxBytes` bytes
- *  (at least one record). Dropped by the node unless the core's term is still `term`; after
- *  sending, the node reports `core.sent(...)`. A `probe` with nothing to send still goes out (empty
- *  append). */
+/**
+ * An instruction to read records from the log and send them in an AppendEntries message.
+ *
+ * The caller drops the instruction if the core's term is no longer `term`. Otherwise it sends the
+ * message, even if there are no records to send, and then calls `Core.reportSent`.
+ */
 export interface SendAction {
   readonly to: NodeId;
   readonly term: Term;
   readonly round: number;
+  /** The first index to send. The message starts with the record that contains this entry. */
   readonly fromIndex: LogIndex;
+  /** The size limit for the records in bytes. The first record is sent even if it is larger. */
   readonly maxBytes: number;
+  /** The leader's commit index, to be sent as `leaderCommit`. */
   readonly commitIndex: LogIndex;
 }
 
+/** A change in the state of the Raft core that the node may log or react to. */
 export type CoreEvent =
+  /** The role of this node changed. `votes` lists the nodes that elected a new leader. */
   | {
       readonly type: "role";
       readonly role: Role;
@@ -63,17 +99,20 @@ export type CoreEvent =
       readonly reason: string;
       readonly votes: readonly NodeId[];
     }
+  /** This node learned of a new leader, or no longer knows a leader. */
   | {
       readonly type: "leader";
       readonly leader: NodeId | null;
       readonly term: Term;
       readonly reason: string;
     }
+  /** A configuration was appended, was committed, or was restored by a log truncation. */
   | {
       readonly type: "configuration";
       readonly configuration: Configuration;
       readonly reason: "appended" | "committed" | "rolled back";
     }
+  /** The leader sent the first TimeoutNow of a leadership transfer, or the transfer timed out. */
   | {
       readonly type: "transfer";
       readonly to: NodeId;
@@ -89,11 +128,12 @@ export type CoreEvent =
       /** The term of the leader's entry at `firstIndex`. */
       readonly leaderEntryTerm: Term;
     }
-  /** `peer` may be this node itself: its leader told it. */
+  /** The disk of node `peer`, which may be this node, lost acknowledged entries. */
   | {
       readonly type: "lostData";
       readonly peer: NodeId;
       readonly matchIndex: LogIndex;
       readonly durableIndex: LogIndex;
     }
+  /** The local log and the log of node `peer` have different entries at the committed `index`. */
   | { readonly type: "diverged"; readonly peer: NodeId; readonly index: LogIndex };

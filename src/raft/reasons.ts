@@ -1,4 +1,4 @@
-/** Reasons. */
+/** Formats parts of the explanations that the Raft core attaches to its events and rejections. */
 
 import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
@@ -16,17 +16,17 @@ export function formatHigherTerm(sender: NodeId, term: Term): string {
   return `node ${sender} replied with a higher term (${term})`;
 }
 
-/** "no node", "node 2", "nodes 2, 3 and 4". */
+/** Formats a list of node IDs, such as "no node", "node 2" or "nodes 2, 3 and 4". */
 export function formatNodeIds(ids: readonly NodeId[]): string {
   return ids.length === 0 ? "no node" : formatNodes(ids);
 }
 
-/** "340 ms". */
+/** Formats a duration in whole milliseconds, such as "340 ms". */
 export function formatMs(durationMs: number): string {
   return `${Math.round(durationMs)} ms`;
 }
 
-/** "entry 4", "entries 4 to 5". */
+/** Formats a range of log indexes, such as "entry 4" or "entries 4 to 5". */
 export function formatRange(range: {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;

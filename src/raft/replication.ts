@@ -1,4 +1,7 @@
-/** AppendEntries as the leader sees it (§5.3): what to send to whom, and what the answers say. */
+/**
+ * Implements the leader's side of log replication (§5.3): which entries to send to each follower,
+ * how to handle the replies, and when to retransmit. The follower's side is in append-entries.ts.
+ */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
@@ -24,22 +27,24 @@ import { becomeFollower } from "./roles.ts";
 import { type CoreState, type LeaderState, nextRound } from "./state.ts";
 import { maybeSendTimeoutNow } from "./transfer.ts";
 
-/** Retries that meet silence before sending in advance ends and probing begins. */
+/** The number of consecutive timeouts after which the leader stops pipelining and probes again. */
 const MAX_RETRIES_BEFORE_PROBE = 4;
 
-/** Entries are being committed when one was within this time. */
+/** The time after each commit during which the leader limits the rate of lagging followers. */
 const RECENT_COMMIT_WINDOW_MS = 50;
 
-/** What is not larger is sent again rather than asked for. */
+/** The size up to which the leader retransmits a range without first asking whether it arrived. */
 const MAX_BLIND_RETRANSMIT_BYTES = 1_024;
 
-/** Orders what can be sent now: at most one order per peer is open until the node reports it as
- *  sent. */
+/**
+ * Queues a `SendAction` or a snapshot for each follower that can receive more entries. A follower
+ * gets no further `SendAction` until the caller has reported the previous one as sent.
+ */
 export function scheduleSends(state: CoreState, leadership: LeaderState): void {
   for (const peer of leadership.peers.values()) {
     if (!canSend(state, peer) || maybeThrottle(state, leadership, peer)) continue;
     const { baseIndex } = state.log;
-    // What is to be sent again may be gone here.
+    // The entries to retransmit may have been trimmed since they were first sent.
     if ((peer.inflight.nextLost()?.firstIndex ?? Infinity) <= baseIndex)
       becomeProbe(peer, probeIndex(peer));
     if (peer.nextIndex <= baseIndex) {
@@ -47,13 +52,13 @@ export function scheduleSends(state: CoreState, leadership: LeaderState): void {
       continue;
     }
     const round = nextRound(state);
-    // What was lost goes first; it was counted when it was sent first.
+    // Retransmissions go before new entries. They already count toward the in-flight limit.
     const lostRange = peer.state === "replicate" ? peer.inflight.nextLost() : null;
     const fromIndex = lostRange?.firstIndex ?? peer.nextIndex;
     peer.pendingSend = { round, fromIndex };
     if (peer.retryAtMs === Infinity) peer.retryAtMs = state.nowMs + retryTimeoutMs(peer);
     const freeWindowBytes = maxInflightBytes(state, peer) - peer.inflight.bytes;
-    // What another state sent has no size here: 0.
+    // A lost range has size 0 if it was sent while probing. The normal size limit then applies.
     const maxBytes = lostRange?.bytes || Math.min(state.limits.maxAppendBytes, freeWindowBytes);
     state.outbox.addSend({
       to: peer.id,
@@ -66,7 +71,10 @@ export function scheduleSends(state: CoreState, leadership: LeaderState): void {
   }
 }
 
-/** What the node made of an order. An order that was overtaken by a step back is not counted. */
+/**
+ * Records which entries the caller sent for a follower's pending `SendAction`. Ignores the report
+ * if the leader has since moved back to an earlier index.
+ */
 export function handleSent(
   state: CoreState,
   leadership: LeaderState,
@@ -83,7 +91,7 @@ export function handleSent(
     lastIndex <= state.log.lastIndex,
     () => `entry ${lastIndex} was sent, but the log ends at index ${state.log.lastIndex}`,
   );
-  // Nothing could be read there just now: the order stays open and is given again after a while.
+  // The caller could not read the entries. The send stays pending until the retry timer expires.
   if (peer.state === "replicate" && lastIndex < pendingSend.fromIndex) return;
   peer.pendingSend = null;
   recordCommitIndexSent(state, leadership, peer, lastIndex);
@@ -103,7 +111,10 @@ export function handleSent(
   }
 }
 
-/** Success moves matchIndex, a conflict moves nextIndex back, a newer term ends the leadership. */
+/**
+ * Handles a follower's reply to AppendEntries or InstallSnapshot. A success advances the follower's
+ * matchIndex, and a conflict moves its nextIndex back (§5.3).
+ */
 export function handleAppendEntriesReply(
   state: CoreState,
   from: NodeIdentity,
@@ -128,6 +139,7 @@ export function handleAppendEntriesReply(
   advanceReads(state, leadership);
 }
 
+/** Handles a follower's reply to a heartbeat, which may confirm pending reads. */
 export function handleHeartbeatReply(
   state: CoreState,
   from: NodeIdentity,
@@ -137,7 +149,7 @@ export function handleHeartbeatReply(
   if (peer !== null && state.leadership !== null) advanceReads(state, state.leadership);
 }
 
-/** Sends again what was not acknowledged in time. */
+/** Retries replication to each follower whose acknowledgment is overdue. */
 export function retryAppends(state: CoreState, leadership: LeaderState): void {
   for (const peer of leadership.peers.values()) {
     if (state.nowMs < peer.retryAtMs) continue;
@@ -147,7 +159,7 @@ export function retryAppends(state: CoreState, leadership: LeaderState): void {
       retryWhileReplicating(state, peer);
     } else if (hasUnacknowledged || peer.state === "probe") {
       peer.backtrackRound = state.round;
-      const { rttSample: rttSample } = peer;
+      const { rttSample } = peer;
       becomeProbe(peer, probeIndex(peer));
       peer.rttSample = rttSample;
     } else {
@@ -157,15 +169,20 @@ export function retryAppends(state: CoreState, leadership: LeaderState): void {
   }
 }
 
-/** The acknowledgement may be all that was lost, and what was sent may be large: the answer to a
- *  heartbeat repeats the one and tells what is missing of the other. A peer that has answered and
- *  told of nothing has nothing. */
+/**
+ * Handles an overdue acknowledgment without leaving the "replicate" state.
+ *
+ * The entries may be large, and perhaps only the acknowledgment was lost. The leader therefore
+ * first sends a heartbeat, which makes the follower repeat its acknowledgment. The leader
+ * retransmits if the entries are small, or if the follower replied to that heartbeat without
+ * confirming them.
+ */
 function retryWhileReplicating(state: CoreState, peer: Progress): void {
   peer.pendingSend = null;
   peer.retryAtMs = state.nowMs + pollDelayMs(peer);
   if (peer.rttSample !== null) peer.rttSample.wasRetransmitted = true;
   const unconfirmedBytes = peer.inflight.firstUnconfirmedBytes;
-  // At the first retry askedRound is of an earlier trouble.
+  // On the first retry, `pollRound` may be left over from an earlier timeout.
   const hasResponded = peer.retries > 1 && peer.ackedRound >= peer.pollRound;
   if (
     unconfirmedBytes !== null &&
@@ -178,8 +195,10 @@ function retryWhileReplicating(state: CoreState, peer: Progress): void {
   sendHeartbeat(state, peer, peer.pollRound);
 }
 
-/** A new process of that member: what was under way to the old one is lost. matchIndex stays, for
- *  what was acknowledged was durable; a lower durable index from now on means that it was lost. */
+/**
+ * Probes a follower again after it has restarted, because the messages in flight are lost. The
+ * follower's matchIndex remains valid, because acknowledged entries are on its disk.
+ */
 export function handlePeerRestarted(leadership: LeaderState, from: NodeIdentity): void {
   const peer = leadership.peers.get(from.id);
   if (peer === undefined || peer.incarnation !== from.incarnation) return;
@@ -188,11 +207,12 @@ export function handlePeerRestarted(leadership: LeaderState, from: NodeIdentity)
   becomeProbe(peer, probeIndex(peer));
 }
 
+/** Checks whether the follower's state and its in-flight limit allow another message. */
 function canSend(state: CoreState, peer: Progress): boolean {
   if (peer.pendingSend !== null) return false;
   switch (peer.state) {
     case "probe":
-      // A peer that does not answer gets heartbeats only; its first answer brings the probe back.
+      // An unresponsive follower receives only heartbeats. Probing resumes when it replies to one.
       return (
         peer.probePrevLogIndex === null &&
         state.nowMs - peer.lastContactMs < state.timings.electionMaxMs
@@ -212,8 +232,12 @@ function canSend(state: CoreState, peer: Progress): boolean {
   }
 }
 
-/** Whether old records wait for their pace. What is not committed never does: it may be this peer
- *  that the others wait for. */
+/**
+ * Delays the next send to a lagging follower if it has exceeded its catch-up rate. Uncommitted
+ * entries are never delayed, because the quorum may depend on this follower.
+ *
+ * @returns True if the send must wait.
+ */
 function maybeThrottle(state: CoreState, leadership: LeaderState, peer: Progress): boolean {
   peer.throttledUntilMs = Infinity;
   const { nowMs } = state;
@@ -226,7 +250,7 @@ function maybeThrottle(state: CoreState, leadership: LeaderState, peer: Progress
   return readyAtMs > nowMs;
 }
 
-/** When old records that wait for their pace may go on. */
+/** Returns the earliest time at which a rate-limited follower may receive entries, or Infinity. */
 export function throttleDeadlineMs(leadership: LeaderState): MonotonicMs {
   let deadlineMs = Infinity;
   for (const peer of leadership.peers.values())
@@ -234,17 +258,21 @@ export function throttleDeadlineMs(leadership: LeaderState): MonotonicMs {
   return deadlineMs;
 }
 
-/** Drops the deadlines that have passed, or the node would be woken for them for ever. The old
- *  records are ordered with the next `takeReady`. */
+/**
+ * Clears the expired catch-up delays, which would otherwise keep waking the node. The next
+ * `Core.takeReady` schedules the delayed sends.
+ */
 export function expireThrottles(state: CoreState, leadership: LeaderState): void {
   for (const peer of leadership.peers.values())
     if (state.nowMs >= peer.throttledUntilMs) peer.throttledUntilMs = Infinity;
 }
 
+/** Returns the smaller of the configured in-flight limit and the follower's receive window. */
 function maxInflightBytes(state: CoreState, peer: Progress): number {
   return Math.min(state.limits.maxInflightBytes, state.receiveWindows.get(peer.id) ?? Infinity);
 }
 
+/** Queues a snapshot for a follower that needs entries that the leader has trimmed (§7). */
 function scheduleSnapshot(state: CoreState, peer: Progress): void {
   becomeProbe(peer, peer.nextIndex);
   peer.state = "snapshot";
@@ -252,8 +280,12 @@ function scheduleSnapshot(state: CoreState, peer: Progress): void {
   state.outbox.addSnapshot(peer.id, state.hardState.term, nextRound(state));
 }
 
-/** The peer that a reply counts for, or null: a stranger's, an older term's, or the end of this
- *  leadership. */
+/**
+ * Applies the checks that all replies from followers share, and records the contact.
+ *
+ * @returns The follower's progress, or null if the reply needs no further handling. That is the
+ *   case if the sender is not a member, has a different term, or has lost data.
+ */
 function acceptReply(
   state: CoreState,
   from: NodeIdentity,
@@ -284,6 +316,7 @@ function acceptReply(
   return null;
 }
 
+/** Handles a successful reply by advancing the follower's matchIndex and then the commit index. */
 function handleMatched(
   state: CoreState,
   leadership: LeaderState,
@@ -308,7 +341,7 @@ function handleMatched(
     peer.rttSample.isAwaitingSync = true;
   const isSnapshotInstalled = peer.state === "snapshot" && peer.matchIndex >= state.log.baseIndex;
   if (peer.state === "probe" || isSnapshotInstalled) {
-    // What the peer holds and has not synced yet need not be sent again at once.
+    // Skip the entries that the follower already has but has not synced to disk yet.
     const verifiedIndex = Math.min(reply.hintIndex, state.log.lastIndex);
     becomeReplicate(peer, verifiedIndex + 1);
     peer.catchUpLimiter.reset(leadership.proposedBytes, state.nowMs);
@@ -332,9 +365,13 @@ function handleMatched(
   advanceCommitIndex(state, leadership);
 }
 
-/** Fast backtracking (§5.3, end): skips the terms that the two logs cannot share. A conflict counts
- *  only for the probe it answers, and for appends once per round trip, so doubled and late ones do
- *  no harm. Where the peer's log merely ends too early, only what is missing is sent again. */
+/**
+ * Handles a failed consistency check by moving the follower's nextIndex back. The follower's hint
+ * lets the leader skip whole terms at once (end of §5.3).
+ *
+ * Late and duplicate rejections are harmless. While probing, only a reply to the current probe
+ * counts. While pipelining, only replies to messages sent since the last backtrack count.
+ */
 function handleConflict(state: CoreState, peer: Progress, reply: AppendEntriesReply): void {
   if (peer.state !== "probe" && peer.state !== "replicate") return;
   if (reply.prevLogIndex <= peer.matchIndex) return;
@@ -343,7 +380,7 @@ function handleConflict(state: CoreState, peer: Progress, reply: AppendEntriesRe
     reply.prevLogIndex - 1,
     log.lastIndexOfTermAtMost(reply.hintIndex, reply.hintTerm),
   );
-  // A hint below the base asks for entries that are gone here.
+  // If the hint is before the leader's first entry, use it unchanged, which leads to a snapshot.
   const nextIndex = (reply.hintIndex < log.baseIndex ? reply.hintIndex : possibleMatchIndex) + 1;
   if (peer.state === "probe") {
     if (peer.probePrevLogIndex !== reply.prevLogIndex) return;
@@ -351,7 +388,8 @@ function handleConflict(state: CoreState, peer: Progress, reply: AppendEntriesRe
     return;
   }
   if (reply.round <= peer.backtrackRound || nextIndex >= peer.nextIndex) return;
-  // Its log ends before this append: one was lost or overtaken, and this one waits there for it.
+  // If the follower's log matches but is too short, an earlier message was lost or reordered. The
+  // follower buffers the rejected message, so only the missing entries must be retransmitted.
   if (log.termAt(reply.hintIndex) === reply.hintTerm && reply.hintIndex >= peer.matchIndex) {
     peer.retries = 0;
     return peer.inflight.handleReply(reply.round, reply.hintIndex, true);
@@ -360,7 +398,7 @@ function handleConflict(state: CoreState, peer: Progress, reply: AppendEntriesRe
   becomeProbe(peer, nextIndex);
 }
 
-/** When the next retry is due. */
+/** Returns the time of the earliest retry for any follower, or Infinity if none is scheduled. */
 export function retryDeadlineMs(leadership: LeaderState): MonotonicMs {
   let deadlineMs = Infinity;
   for (const peer of leadership.peers.values()) deadlineMs = Math.min(deadlineMs, peer.retryAtMs);

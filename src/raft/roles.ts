@@ -1,10 +1,24 @@
-/** The roles and the moves between them (Figure 4, with the pre-candidate of thesis §9.6). */
+/**
+ * Implements the transitions between roles (Figure 4, plus the pre-candidate of thesis §9.6).
+ *
+ *               election                quorum of             quorum of
+ *               timeout                 pre-votes             votes
+ *     follower ---------> pre-candidate ---------> candidate ---------> leader
+ *        ^                  |       ^    election    |   |                |
+ *        |                  |       +--- timeout ----+   |                |
+ *        +------------------+----------------------------+----------------+
+ *
+ * Any node becomes a follower if it discovers a current leader or a higher term. A leader also
+ * steps down if it loses its quorum, if its disk stalls, or if it is no longer a voter. In a
+ * leadership transfer, a follower skips the pre-vote and becomes a candidate directly.
+ */
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { resetElectionTimer, electionBackoff } from "./election-timer.ts";
 import { broadcastHeartbeats } from "./heartbeat.ts";
 import { majorityOf, votersOf } from "./membership.ts";
+import type { RaftMessage } from "./messages.ts";
 import { createProgress } from "./progress.ts";
 import { RangeQueue } from "./range-queue.ts";
 import { failReads } from "./read-index.ts";
@@ -12,20 +26,17 @@ import { formatNodeIds, formatElectionTimeout } from "./reasons.ts";
 import { type CoreState, createFollowerState, nextRound, send } from "./state.ts";
 import type { Role, Vote } from "./types.ts";
 
-/*            deadline             majority would vote          majority voted, own vote durable
- *  follower ----------> pre-candidate ----------> candidate ------------------------> leader
- *     ^  ^                   |   ^   deadline         |                                 |
- *     |  |  leader heard     |   +--------------------+                                 |
- *     |  +-------------------+       leader heard     |                                 |
- *     +-------------------------- or higher term -----+--- higher term, no quorum, -----+
- *                                                          own disk stalled, removed        */
-
-/** Whoever has not answered is asked again as often as a leader sends heartbeats, within these
- *  bounds. There is no backoff: a bare majority needs every answer before its timeout is over. */
+/** The shortest interval at which a candidate repeats unanswered vote requests. */
 const MIN_VOTE_RESEND_MS = 10;
+/** The longest interval at which a candidate repeats unanswered vote requests. */
 const MAX_VOTE_RESEND_MS = 250;
 
-/** Follows in `term`: a newer one is adopted without a vote, the same one keeps its vote (§5.1). */
+/**
+ * Makes this node a follower in `term`. A higher term clears the node's vote (§5.1).
+ *
+ * @param leader - The leader of `term`, or null if it is unknown.
+ * @param reason - The explanation for the log.
+ */
 export function becomeFollower(
   state: CoreState,
   term: Term,
@@ -46,7 +57,10 @@ export function becomeFollower(
   setLeader(state, leader, reason, isNewTerm);
 }
 
-/** Asks whether an election could be won, without disturbing anybody's term (thesis §9.6). */
+/**
+ * Starts a pre-vote, which tests whether this node could win an election without changing any
+ * node's term (thesis §9.6).
+ */
 export function becomePreCandidate(state: CoreState): void {
   const reason =
     state.role === "candidate"
@@ -69,7 +83,10 @@ export function becomePreCandidate(state: CoreState): void {
   countVotes(state);
 }
 
-/** Campaigns in a new term (§5.2). The own vote counts when it is durable, see `countOwnVote`. */
+/**
+ * Starts an election in a new term (§5.2). The candidate's vote for itself counts only once it is
+ * synced to disk (see `countOwnVote`).
+ */
 export function becomeCandidate(
   state: CoreState,
   isLeadershipTransfer: boolean,
@@ -94,7 +111,7 @@ export function becomeCandidate(
   requestVotes(state);
 }
 
-/** The hard state is durable: a candidate's vote for itself now counts (Figure 2). */
+/** Counts a candidate's vote for itself, provided that the vote is synced to disk (Figure 2). */
 export function countOwnVote(state: CoreState): void {
   if (state.candidacy === null || state.candidacy.isPreVote || state.hardState.isPending) return;
   const granted = state.candidacy.granted;
@@ -102,7 +119,10 @@ export function countOwnVote(state: CoreState): void {
   countVotes(state);
 }
 
-/** Counts who voted, not how many votes came in, among the voters of the configuration in force. */
+/**
+ * Advances a pre-candidate to candidate, or a candidate to leader, if a quorum of the latest
+ * configuration has granted its request. Each voter counts once, however many replies it sent.
+ */
 export function countVotes(state: CoreState): void {
   const candidacy = state.candidacy;
   if (candidacy === null) return;
@@ -120,47 +140,37 @@ export function countVotes(state: CoreState): void {
   }
 }
 
-/** Asks every voter that has not answered yet; datagrams get lost. */
+/** Sends PreVote or RequestVote to every voter that has not replied, and schedules a resend. */
 export function requestVotes(state: CoreState): void {
   const candidacy = state.candidacy;
   assert(candidacy !== null, "a node requested votes outside an election");
-  const { lastIndex: lastLogIndex } = state.log;
-  const lastLogTerm = state.log.lastTerm;
+  const { term } = state.hardState;
+  const { round, isPreVote, isLeadershipTransfer } = candidacy;
+  const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = state.log;
+  const request: RaftMessage = isPreVote
+    ? { type: "preVote", term: term + 1, round, lastLogIndex, lastLogTerm }
+    : { type: "vote", term, round, lastLogIndex, lastLogTerm, isLeadershipTransfer };
   for (const voter of votersOf(state.configurations.latest)) {
-    if (candidacy.responded.has(voter.id)) continue;
-    const { round, isLeadershipTransfer: ordered } = candidacy;
-    send(
-      state,
-      voter.id,
-      candidacy.isPreVote
-        ? {
-            type: "preVote",
-            term: state.hardState.term + 1,
-            round,
-            lastLogIndex,
-            lastLogTerm,
-          }
-        : {
-            type: "vote",
-            term: state.hardState.term,
-            round,
-            lastLogIndex,
-            lastLogTerm,
-            isLeadershipTransfer: ordered,
-          },
-    );
+    if (!candidacy.responded.has(voter.id)) send(state, voter.id, request);
   }
   candidacy.resendAtMs = state.nowMs + voteResendMs(state);
 }
 
-/** An election's first step has been answered by then, if nothing was lost. */
+/**
+ * Returns the interval at which a candidate repeats unanswered vote requests.
+ *
+ * The interval follows the heartbeat interval. There is no backoff, because a candidate that can
+ * reach only a bare quorum needs every reply before its election times out.
+ */
 export function voteResendMs(state: CoreState): number {
   const { heartbeatMs } = state.timings;
   return Math.min(MAX_VOTE_RESEND_MS, Math.max(MIN_VOTE_RESEND_MS, heartbeatMs));
 }
 
-/** Begins every leadership with a no-op of its own term, so that what it inherits can commit
- *  (§8). */
+/**
+ * Makes the candidate the leader and appends a no-op entry (§8). Committing the no-op also commits
+ * all entries from earlier terms (§5.4.2).
+ */
 function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
   assert(
     state.role === "candidate" && !state.hardState.isPending,
@@ -195,7 +205,10 @@ function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
   broadcastHeartbeats(state, state.leadership);
 }
 
-/** Names the leader of the current term, or nobody, and says so once per term. */
+/**
+ * Records the leader of the current term, or null if it is unknown. Emits an event if the leader
+ * changed, or if the same node leads a new term.
+ */
 export function setLeader(
   state: CoreState,
   leader: NodeIdentity | null,
@@ -214,18 +227,19 @@ export function setLeader(
   });
 }
 
-/** A new term, with a vote for oneself or none; what was known of the old term's leader is void. */
+/** Advances to a higher term, and discards the held messages and follower state of the old term. */
 function enterTerm(state: CoreState, term: Term, vote: Vote | null): void {
   state.hardState.enterTerm(term, vote);
   state.outbox.dropHeld();
   state.following = createFollowerState();
 }
 
+/** Discards the leader state and fails the pending reads. */
 function endLeadership(state: CoreState): void {
   const leadership = state.leadership;
   assert(leadership !== null, "the leader has no leader state");
   failReads(state, leadership);
-  // A no-op that the node has not taken was never in its log.
+  // An internal entry that the caller has not taken yet never reached the stored log.
   if (state.outbox.internalEntry !== null) state.log.truncateFrom(state.outbox.internalEntry.index);
   state.outbox.internalEntry = null;
   state.leadership = null;

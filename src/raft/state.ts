@@ -1,5 +1,6 @@
-/** The state of one core (Figure 2), and the few questions and moves that every section of the
- *  paper needs. */
+/**
+ * Defines the state of a Raft node (Figure 2), and the helpers that all parts of the algorithm use.
+ */
 
 import { type Random, seededRandom } from "../base/random.ts";
 import type {
@@ -20,110 +21,162 @@ import type { RangeQueue } from "./range-queue.ts";
 import { TermRuns } from "./term-runs.ts";
 import type { CoreOptions, RaftLimits, RaftTimings, Role, WriteId } from "./types.ts";
 
+/** The complete state of one Raft node. The functions in this folder read and modify it. */
 export interface CoreState {
+  /** The identity of the local process. */
   readonly self: NodeIdentity;
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;
+  /** The seeded random number generator for election timeouts. */
   readonly random: Random;
+  /** The index and term of each entry (log[] in Figure 2, without the commands). */
   readonly log: TermRuns;
   readonly configurations: ConfigurationHistory;
+  /** The tracker of how much of the log is synced to disk. */
   readonly durability: DurabilityTracker;
+  /** The current term and vote (currentTerm and votedFor in Figure 2). */
   readonly hardState: HardStateWriter;
   readonly outbox: Outbox;
+  /** The number of unacknowledged bytes that each peer can receive. */
   readonly receiveWindows: Map<NodeId, number>;
-  /** Old records for each peer, bytes a millisecond, while others commit. */
+  /** The rate at which each lagging peer may catch up, in bytes per millisecond. */
   readonly catchUpRates: Map<NodeId, number>;
+  /** The latest time that the caller has passed to the core. */
   nowMs: MonotonicMs;
   role: Role;
-  /** The leader of the current term as far as this process knows. */
+  /** The leader of the current term. Null if this node knows no leader. */
   leader: NodeIdentity | null;
+  /** The time of the last message from a leader, or when this node started or stepped down. */
   leaderContactMs: MonotonicMs;
-  /** The last term in which this process knew a leader; at first the one that it began with. */
+  /** The last term in which this node knew a leader. Initially the term recovered from disk. */
   lastTermWithLeader: Term;
+  /** The time at which the election timer expires (§5.2). */
   electionDeadlineMs: MonotonicMs;
+  /** The highest index known to be committed (Figure 2). */
   commitIndex: LogIndex;
-  /** The commit index that the node was last told. */
+  /** The commit index as of the last `Ready` that the caller took. */
   reportedCommitIndex: LogIndex;
   following: FollowerState;
+  /** The state of the current election or pre-vote. Null unless this node is campaigning. */
   candidacy: CandidateState | null;
+  /** The state that only a leader has. Null unless this node is the leader. */
   leadership: LeaderState | null;
+  /** The commit index that this node must reach before it votes, because its log was corrupt. */
   minCommitIndexToVote: LogIndex;
+  /** False while a corrupt part of the log may contain a membership change. */
   isMembershipKnown: boolean;
+  /** The index at which the local log has diverged from another member's. Null if it has not. */
   divergedAt: LogIndex | null;
-  /** What this disk lost of what this node had acknowledged, as its leader told it. */
+  /** The acknowledged entries that the local disk has lost. Null if no loss was detected. */
   lostRange: { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null;
-  /** The newest committed configuration without this node that it was shown; 0: none. */
+  /** The index of the latest committed configuration that is known to exclude this node, or 0. */
   removedAtIndex: LogIndex;
-  /** It neither votes nor campaigns, though nothing is wrong with its log. */
+  /**
+   * True while this node neither votes nor campaigns because its cluster may have been replaced.
+   */
   isAbstaining: boolean;
-  /** Rises with every request of this process. */
+  /** The sequence number of this node's latest request or broadcast. Replies echo the number. */
   round: number;
+  /** The ID of the most recent log or hard state write. */
   lastWriteId: WriteId;
+  /** The start time of the hard state write in progress. Null if there is none. */
   hardStateWriteStartedMs: MonotonicMs | null;
 }
 
-/** What a follower knows of the leader of the current term; begins anew with every term. */
+/** A follower's knowledge about the leader of the current term. It is reset in every new term. */
 interface FollowerState {
-  /** The log agrees with this leader's up to here (§5.3): not more than its messages proved. */
+  /** The index up to which the leader's messages have shown that the two logs match (§5.3). */
   verifiedIndex: LogIndex;
-  /** The highest round heard from it: acknowledgements carry it, so their order can be told. */
+  /**
+   * The highest round (request sequence number) received from the leader. Acknowledgments echo it,
+   * so that the leader can tell their order.
+   */
   latestRound: number;
-  /** Whom to acknowledge. */
+  /** The leader process that receives acknowledgments. Null until its first message arrives. */
   ackTo: NodeIdentity | null;
-  /** The highest index acknowledged so far. */
+  /** The index in the last acknowledgment that this follower sent. */
   ackedIndex: LogIndex;
-  /** An acknowledgement leaves with the next `takeReady`. */
+  /** True if the next `Core.takeReady` must send an acknowledgment. */
   isAckDue: boolean;
-  /** The longest time between two messages of this leader, ms: how near an election came. */
+  /**
+   * The longest time between two messages from the leader, in milliseconds. It shows how close this
+   * follower came to an election timeout.
+   */
   longestContactGapMs: number;
 }
 
-/** A (pre-)candidacy under way (§5.2; thesis §9.6). */
+/** The state of an election (§5.2) or a pre-vote (thesis §9.6) that this node has started. */
 interface CandidateState {
   readonly isPreVote: boolean;
+  /** The sequence number of the vote requests. Only replies that echo it are counted. */
   readonly round: number;
-  /** The leader itself asked for it (thesis §3.10). */
+  /** True if the leader asked this node to campaign (thesis §3.10). */
   readonly isLeadershipTransfer: boolean;
-  /** Who granted, once each, in the order of arrival; bound to an incarnation. */
+  /** The nodes that granted the request, with their incarnations, in the order of their replies. */
   readonly granted: Map<NodeId, Incarnation>;
+  /** The nodes that granted or rejected the request, and so need not be asked again. */
   readonly responded: Set<NodeId>;
+  /** The time at which to repeat the unanswered requests. */
   resendAtMs: MonotonicMs;
-  /** A pre-candidate lets another one go first until then; null: not now. */
+  /**
+   * The time until which this pre-candidate waits for a pre-candidate with a lower ID. Null if it
+   * is not waiting.
+   */
   yieldUntilMs: MonotonicMs | null;
-  /** It did so once; not again in this candidacy. */
+  /** True if this pre-candidate has already waited for a competitor, which it does only once. */
   hasYielded: boolean;
 }
 
+/** A leadership transfer in progress (thesis §3.10). */
 interface LeadershipTransfer {
   readonly transferee: NodeId;
+  /** The time at which the leader aborts the transfer. */
   readonly deadlineMs: MonotonicMs;
   hasSentTimeoutNow: boolean;
+  /** The earliest time at which the leader may send the next TimeoutNow. */
   resendAtMs: MonotonicMs;
 }
 
+/** A linearizable read that waits for a quorum to confirm this node's leadership. */
 interface PendingRead {
   readonly readId: number;
   readonly receivedMs: MonotonicMs;
 }
 
-/** What only a leader has; born with its election and gone with it. */
+/** The volatile state of a leader (Figure 2). It is reinitialized after each election. */
 export interface LeaderState {
-  /** The no-op of this term: reads and membership changes wait until it is committed (§8). */
+  /**
+   * The index of the no-op entry that started this term. Reads and membership changes wait until
+   * that entry is committed (§8).
+   */
   readonly noopIndex: LogIndex;
+  /** The replication progress of every other member, including learners. */
   readonly peers: Map<NodeId, Progress>;
+  /** The time of the next heartbeat broadcast. */
   heartbeatAtMs: MonotonicMs;
-  /** When peers that fell behind are told a new commit index; Infinity when there is nothing to
-   *  tell. */
+  /**
+   * The time at which to send extra heartbeats with a new commit index. Infinity if none are
+   * needed.
+   */
   commitNoticeAtMs: MonotonicMs;
+  /** The sizes of the proposals that are not committed yet. */
   readonly uncommitted: RangeQueue;
-  /** All that was proposed, bytes. */
+  /** The total size of all proposals in this term. */
   proposedBytes: number;
-  /** When the commit index rose last. */
+  /** The time at which the commit index last advanced. */
   lastCommitMs: MonotonicMs;
   transfer: LeadershipTransfer | null;
-  /** When somebody did not take over in time: it may be mute, or its disk hang. */
+  /**
+   * The time at which a leadership transfer to each node last timed out. The leader prefers other
+   * transferees, because such a node may be unable to campaign.
+   */
   readonly transferFailedMs: Map<NodeId, MonotonicMs>;
+  /** The reads that wait for the next round of heartbeats. */
   queuedReads: PendingRead[];
+  /**
+   * The heartbeat round that is confirming leadership, with its reads and their read index. Null if
+   * no reads are being confirmed.
+   */
   readRound: {
     readonly round: number;
     readonly index: LogIndex;
@@ -131,12 +184,13 @@ export interface LeaderState {
   } | null;
 }
 
+/** Creates the state of a follower from the state that the node recovered from disk. */
 export function createState(options: CoreOptions): CoreState {
   const configurations = new ConfigurationHistory(options.configurations);
   configurations.compact(options.commitIndex);
-  const { baseIndex, baseTerm, lastIndex, isMembershipKnown: membersKnown = true } = options;
-  // Damage may hide every run there is.
-  const areTermsUnknown = !membersKnown && options.termRuns.length === 0;
+  const { baseIndex, baseTerm, lastIndex, isMembershipKnown = true } = options;
+  // If corruption hides the terms of all entries, assume the term of the last trimmed entry.
+  const areTermsUnknown = !isMembershipKnown && options.termRuns.length === 0;
   const runs = areTermsUnknown ? [{ firstIndex: baseIndex + 1, term: baseTerm }] : options.termRuns;
   return {
     self: options.self,
@@ -162,7 +216,7 @@ export function createState(options: CoreOptions): CoreState {
     candidacy: null,
     leadership: null,
     minCommitIndexToVote: options.minCommitIndexToVote,
-    isMembershipKnown: membersKnown,
+    isMembershipKnown,
     divergedAt: null,
     lostRange: null,
     removedAtIndex: 0,
@@ -173,6 +227,7 @@ export function createState(options: CoreOptions): CoreState {
   };
 }
 
+/** Creates the state of a follower that has received no message from the current leader yet. */
 export function createFollowerState(): FollowerState {
   return {
     verifiedIndex: 0,
@@ -184,7 +239,10 @@ export function createFollowerState(): FollowerState {
   };
 }
 
-/** Sends now, or as soon as the term and vote that the message speaks of are durable. */
+/**
+ * Queues a message for sending. If the current term or vote is not synced to disk yet, the message
+ * is held until it is (Figure 2).
+ */
 export function send(
   state: CoreState,
   to: NodeId,
@@ -196,22 +254,26 @@ export function send(
   else state.outbox.addMessage(outgoing);
 }
 
-/** The same, to the process that asked. */
+/** Queues a reply that may be delivered only to the process that sent the request. */
 export function reply(state: CoreState, requester: NodeIdentity, message: RaftMessage): void {
   send(state, requester.id, message, requester);
 }
 
+/** Returns a new round, which is the sequence number for a request or broadcast. */
 export function nextRound(state: CoreState): number {
   state.round += 1;
   return state.round;
 }
 
+/** Checks whether this node is a voter in the latest configuration. */
 export function isSelfVoter(state: CoreState): boolean {
   return isVoter(state.configurations.latest, state.self.id, state.self.incarnation);
 }
 
-/** The own-term rule that reads and membership changes share (§8; dissertation, single-server
- *  erratum). */
+/**
+ * Checks whether the leader has committed an entry in its own term. Linearizable reads (§8) and
+ * membership changes must wait for that.
+ */
 export function hasCommittedInTerm(state: CoreState, leadership: LeaderState): boolean {
   return state.commitIndex >= leadership.noopIndex;
 }

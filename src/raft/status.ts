@@ -1,4 +1,4 @@
-/** Status. */
+/** Copies the state of the Raft core for status reports and tests. */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import { votingDisabledReason } from "./eligibility.ts";
@@ -6,31 +6,37 @@ import type { Progress } from "./progress.ts";
 import type { CoreState } from "./state.ts";
 import type { Configuration, Role, Vote } from "./types.ts";
 
+/** A copy of the Raft core's state at one moment. */
 export interface CoreStatus {
   readonly role: Role;
   readonly term: Term;
   readonly votedFor: Vote | null;
   readonly leader: NodeId | null;
   readonly lastIndex: LogIndex;
+  /** The last index that this node has synced to disk. */
   readonly durableIndex: LogIndex;
   readonly commitIndex: LogIndex;
+  /** The latest configuration in the log, which may be uncommitted. */
   readonly configuration: Configuration;
+  /** The replication progress of every other member. Empty unless this node is the leader. */
   readonly peers: readonly PeerProgress[];
-  /** Why this node does not vote, or null. */
+  /** The reason why this node may not vote, as text for the user. Null if its log is usable. */
   readonly votingDisabledReason: string | null;
-  /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
+  /** True if this node's disk lost acknowledged entries, so that the member must be replaced. */
   readonly hasLostData: boolean;
-  /** The longest time that the leader of this term was silent here between two of its messages, ms;
-   *  0 while this node leads. */
+  /**
+   * The longest time between two messages from the leader of the current term, in milliseconds. It
+   * is 0 on the leader.
+   */
   readonly longestContactGapMs: number;
 }
 
-/** What `status` shows of one peer, as the leader sees it. */
+/** The leader's view of how much of the log one follower has. */
 type PeerProgress = Readonly<
   Pick<Progress, "id" | "state" | "matchIndex" | "nextIndex" | "lastContactMs">
 >;
 
-/** A copy: it does not change when the core goes on. */
+/** Returns a copy of the core's state, which later calls to the core do not modify. */
 export function statusOf(state: CoreState): CoreStatus {
   const peers = [...(state.leadership?.peers.values() ?? [])].map((peer) => ({
     id: peer.id,

@@ -1,14 +1,17 @@
-/** Terms. */
+/** Stores the index and term of every log entry, which is all that Raft needs to know (§5.3). */
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/types.ts";
 import type { TermRun } from "./types.ts";
 
-/** Terms rise along a log and rarely, so runs of equal terms are few and `termAt` never reads a
- *  disk.
+/**
+ * The terms of the entries in the log, run-length encoded.
  *
- *      baseIndex      runs: first index, term         lastIndex
- *          |  1,1 1,1 | 3,3 3,3 3,3 | 4,4 ...             |
+ * Terms change rarely, so the runs fit in memory and `termAt` never reads the disk. The base is the
+ * last trimmed entry. This example has base index 4 and three runs:
+ *
+ *     index   4 | 5  6 | 7  8  9 | 10
+ *     term    1 | 1  1 | 3  3  3 |  4
  */
 export class TermRuns {
   #baseIndex: LogIndex;
@@ -17,7 +20,10 @@ export class TermRuns {
   readonly #firstIndexes: LogIndex[] = [];
   readonly #terms: Term[] = [];
 
-  /** `runs` cover baseIndex + 1 to lastIndex; the first may begin at or before the base. */
+  /**
+   * Creates the log from `runs`, which must cover the entries from `baseIndex + 1` to `lastIndex`.
+   * The first run may start earlier.
+   */
   constructor(baseIndex: LogIndex, baseTerm: Term, runs: readonly TermRun[], lastIndex: LogIndex) {
     assert(lastIndex >= baseIndex, `the log ends at ${lastIndex}, before its base ${baseIndex}`);
     this.#baseIndex = baseIndex;
@@ -33,34 +39,38 @@ export class TermRuns {
     assert(this.#lastIndex === lastIndex, `the term runs do not reach the last index ${lastIndex}`);
   }
 
-  /** The runs of the same entries, now that all of them can be read. */
+  /** Replaces the estimated terms with the terms that were read from the log after a repair. */
   replaceRuns(runs: readonly TermRun[]): void {
     const rebuilt = new TermRuns(this.#baseIndex, this.#baseTerm, runs, this.#lastIndex);
     this.#firstIndexes.splice(0, Infinity, ...rebuilt.#firstIndexes);
     this.#terms.splice(0, Infinity, ...rebuilt.#terms);
   }
 
-  /** The entry before the first retained one. */
+  /** The index of the last trimmed entry, which precedes the first entry in the log. */
   get baseIndex(): LogIndex {
     return this.#baseIndex;
   }
 
+  /** The index of the last entry, or `baseIndex` if the log is empty. */
   get lastIndex(): LogIndex {
     return this.#lastIndex;
   }
 
+  /** The term of the entry at `lastIndex`. */
   get lastTerm(): Term {
     return this.#terms[this.#terms.length - 1] ?? this.#baseTerm;
   }
 
-  /** The term of a retained entry or of the base; undefined outside. */
+  /**
+   * Returns the term of an entry from `baseIndex` to `lastIndex`, or undefined for other indexes.
+   */
   termAt(index: LogIndex): Term | undefined {
     if (index > this.#lastIndex || index < this.#baseIndex) return undefined;
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#terms[this.#runOf(index)];
   }
 
-  /** Extends the log to `lastIndex` with entries of one term. */
+  /** Extends the log up to `lastIndex` with entries of the given term. */
   append(lastIndex: LogIndex, term: Term): void {
     if (lastIndex <= this.#lastIndex) return;
     assert(
@@ -74,7 +84,7 @@ export class TermRuns {
     this.#lastIndex = lastIndex;
   }
 
-  /** Drops every entry from `index` on. */
+  /** Removes the entry at `index` and all later entries. */
   truncateFrom(index: LogIndex): void {
     assert(
       index > this.#baseIndex,
@@ -87,7 +97,7 @@ export class TermRuns {
     this.#lastIndex = Math.min(this.#lastIndex, index - 1);
   }
 
-  /** Forgets the entries up to `index`, which is of `term`. */
+  /** Removes the entries up to and including `index`, whose entry has the given term. */
   trim(index: LogIndex, term: Term): void {
     while ((this.#firstIndexes[1] ?? Infinity) <= index + 1) {
       this.#firstIndexes.shift();
@@ -97,7 +107,7 @@ export class TermRuns {
     this.#baseTerm = term;
   }
 
-  /** Replaces the whole log by a snapshot that ends with (index, term) (§7). */
+  /** Replaces the whole log with a snapshot whose last entry has the given index and term (§7). */
   reset(index: LogIndex, term: Term): void {
     this.#firstIndexes.length = 0;
     this.#terms.length = 0;
@@ -106,9 +116,11 @@ export class TermRuns {
     this.#lastIndex = index;
   }
 
-  /** The largest index at or below `index` whose term is at most `term`, never below the base:
-   *  everything between belongs to terms in which the other log cannot have entries (fast
-   *  backtracking, §5.3 end). */
+  /**
+   * Returns the highest index up to `index` whose entry has a term of at most `term`, or
+   * `baseIndex` if there is none. This lets a node skip whole conflicting terms at once (end of
+   * §5.3).
+   */
   lastIndexOfTermAtMost(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.#lastIndex);
     while (candidate > this.#baseIndex) {
@@ -119,8 +131,10 @@ export class TermRuns {
     return this.#baseIndex;
   }
 
-  /** The run that holds `index`, which is above the base. The newest run answers nearly every
-   *  question. */
+  /**
+   * Returns the array position of the run that contains `index`. Checks the last run before it
+   * searches, because most lookups are for recent entries.
+   */
   #runOf(index: LogIndex): number {
     let high = this.#firstIndexes.length - 1;
     if ((this.#firstIndexes[high] ?? 0) <= index) return high;

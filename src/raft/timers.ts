@@ -1,4 +1,7 @@
-/** What time alone causes, and when: `tick` and `nextDeadlineMs` look at the same deadlines. */
+/**
+ * Runs the timers of the Raft core. Every timer appears twice in this file: `tick` processes it,
+ * and `nextDeadlineMs` tells the caller when it expires.
+ */
 
 import type { MonotonicMs } from "../base/types.ts";
 import { checkLocalDisk, checkQuorum, quorumDeadlineMs } from "./check-quorum.ts";
@@ -17,9 +20,10 @@ import { becomeFollower, becomePreCandidate, requestVotes, setLeader } from "./r
 import type { CoreState, LeaderState } from "./state.ts";
 import { expireTransfer, maybeSendTimeoutNow, transferDeadlineMs } from "./transfer.ts";
 
-/** An idle core is called at least this often: a timer of the platform cannot wait for ever. */
+/** The longest time between two ticks, because the platform's timers need a finite delay. */
 const MAX_IDLE_MS = 3_600_000;
 
+/** Processes every timer that has expired by `state.nowMs`. */
 export function tick(state: CoreState): void {
   if (state.leadership !== null) checkLocalDisk(state);
   if (state.leadership !== null) checkQuorum(state, state.leadership);
@@ -27,7 +31,7 @@ export function tick(state: CoreState): void {
   else tickElection(state);
 }
 
-/** At or after this moment `tick` has something to do, and not before. */
+/** Returns the earliest time at which `tick` has work to do. */
 export function nextDeadlineMs(state: CoreState): MonotonicMs {
   const idleMs = state.nowMs + MAX_IDLE_MS;
   if (state.leadership !== null) return Math.min(idleMs, leaderDeadlineMs(state, state.leadership));
@@ -57,12 +61,12 @@ function leaderDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicM
   );
 }
 
-/** Nobody leads, or it has been silent for too long (§5.2). */
+/** Starts a pre-vote if the election timer has expired (§5.2), or continues a running campaign. */
 function tickElection(state: CoreState): void {
   const { candidacy } = state;
   if (state.nowMs >= state.electionDeadlineMs) {
     if (canCampaign(state)) return becomePreCandidate(state);
-    // A learner, a muted node or one with a stalled disk only notes that nobody leads.
+    // A node that may not campaign, such as a learner, only records that it has lost the leader.
     const reason = formatElectionTimeout(state);
     if (candidacy !== null) becomeFollower(state, state.hardState.term, null, reason);
     else setLeader(state, null, reason);
@@ -72,6 +76,7 @@ function tickElection(state: CoreState): void {
   maybeEndYield(state);
 }
 
+/** Returns the next deadline of a node that is not the leader, or Infinity if it has none. */
 function electionDeadlineMs(state: CoreState): MonotonicMs {
   const { candidacy, electionDeadlineMs: deadlineMs } = state;
   if (candidacy !== null) {

@@ -1,4 +1,7 @@
-/** Leadership transfer (thesis §3.10). */
+/**
+ * Implements leadership transfer (thesis §3.10). The leader stops accepting proposals, waits until
+ * the transferee has the complete log, and then tells the transferee to start an election.
+ */
 
 import type { MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { canCampaign } from "./eligibility.ts";
@@ -9,7 +12,12 @@ import { becomeCandidate } from "./roles.ts";
 import { type CoreState, type LeaderState, nextRound, send } from "./state.ts";
 import type { TransferResult } from "./types.ts";
 
-/** Stops taking entries and, as soon as the target holds the whole log, tells it to campaign. */
+/**
+ * Starts a leadership transfer.
+ *
+ * @param requestedId - The ID of the transferee, or null to choose one. The leader prefers voters
+ *   to which no transfer has failed, and among those the voter with the most entries.
+ */
 export function beginTransfer(
   state: CoreState,
   leadership: LeaderState,
@@ -44,7 +52,7 @@ export function beginTransfer(
   };
 }
 
-/** Why nobody, or not the one that was wanted, can take over. */
+/** Explains why the requested node, or any node if `requestedId` is null, cannot take over. */
 function formatRejection(state: CoreState, requestedId: NodeId | null): string {
   if (requestedId === null) return "no other voter is reachable and ready to become the leader";
   if (requestedId === state.self.id) return `node ${requestedId} is already the leader`;
@@ -57,7 +65,10 @@ function formatRejection(state: CoreState, requestedId: NodeId | null): string {
   return `node ${requestedId} is unreachable or not ready to become the leader`;
 }
 
-/** Sends TimeoutNow when the target holds every entry, and again while it has not taken over. */
+/**
+ * Sends TimeoutNow to the transferee if it has every entry. The message is repeated at intervals
+ * until the transfer ends.
+ */
 export function maybeSendTimeoutNow(state: CoreState, leadership: LeaderState): void {
   const transfer = leadership.transfer;
   if (transfer === null || state.nowMs < transfer.resendAtMs) return;
@@ -75,15 +86,20 @@ export function maybeSendTimeoutNow(state: CoreState, leadership: LeaderState): 
   state.outbox.addEvent({ type: "transfer", to: transfer.transferee, outcome: "ordered" });
 }
 
-/** The leader orders this node to campaign (thesis §3.10): no pre-vote, and the others withhold
- *  nothing. */
+/**
+ * Starts an election at the leader's request. The election skips the pre-vote, and the voters take
+ * part even though they have a live leader.
+ */
 export function handleTimeoutNow(state: CoreState, from: NodeIdentity, message: TimeoutNow): void {
   const isFromLeader = state.leader?.id === from.id && message.term === state.hardState.term;
   if (!isFromLeader || state.role !== "follower" || !canCampaign(state)) return;
   becomeCandidate(state, true, `leader ${from.id} is transferring leadership to this node`);
 }
 
-/** After one election timeout the leader takes entries again. */
+/**
+ * Aborts a transfer that has taken a full election timeout. The leader then accepts proposals
+ * again.
+ */
 export function expireTransfer(state: CoreState, leadership: LeaderState): void {
   const transfer = leadership.transfer;
   if (transfer === null || state.nowMs < transfer.deadlineMs) return;
@@ -92,7 +108,10 @@ export function expireTransfer(state: CoreState, leadership: LeaderState): void 
   state.outbox.addEvent({ type: "transfer", to: transfer.transferee, outcome: "timed out" });
 }
 
-/** Infinity when no transfer is open. */
+/**
+ * Returns the time of the next TimeoutNow or of the transfer's timeout, whichever is earlier.
+ * Returns Infinity if no transfer is in progress.
+ */
 export function transferDeadlineMs(state: CoreState, leadership: LeaderState): number {
   const transfer = leadership.transfer;
   if (transfer === null) return Infinity;
@@ -101,6 +120,7 @@ export function transferDeadlineMs(state: CoreState, leadership: LeaderState): n
   return isCaughtUp ? Math.min(transfer.deadlineMs, transfer.resendAtMs) : transfer.deadlineMs;
 }
 
+/** Checks whether a follower is a voter with a usable log that has replied recently. */
 function canBeTransferee(state: CoreState, peer: Progress): boolean {
   if (!isVoter(state.configurations.latest, peer.id, peer.incarnation)) return false;
   if (peer.state !== "replicate" && peer.state !== "probe") return false;
