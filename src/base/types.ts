@@ -35,17 +35,17 @@ export interface NodeIdentity {
  *  makes the same one by itself, so nothing local (no time) is in it. */
 export interface BootstrapRecord {
   readonly cluster: string;
-  readonly founders: readonly { readonly id: NodeId; readonly incarnation: Incarnation }[];
+  readonly initialMembers: readonly { readonly id: NodeId; readonly incarnation: Incarnation }[];
   /** The log that this cluster was founded on, by `raft recover` or `raft restore`; null: none. */
-  readonly parent: null | {
+  readonly predecessor: null | {
     /** The cluster that began the log, however often it was founded on since. */
     readonly clusterId: ClusterId;
     /** Its last entry then. */
     readonly index: LogIndex;
     readonly term: Term;
-    readonly chain: number;
+    readonly checksum: number;
     /** Its last entries at earlier foundings, the oldest first. */
-    readonly earlier: readonly LogIndex[];
+    readonly earlierIndexes: readonly LogIndex[];
   };
 }
 

@@ -109,7 +109,7 @@ export class AdminClient extends LeaseClientBase {
     const requestReport = (requestKey: string, by: NodeId, of: NodeId | null): void => {
       if (requested.has(requestKey)) return;
       requested.add(requestKey);
-      this.calls.request({ type: "status", of }, by, deadlineMs).then(
+      this.calls.request({ type: "status", targetId: of }, by, deadlineMs).then(
         ({ report: { peers } }) => {
           for (const { address } of peers) if (address !== null) finder.dial(address);
         },
@@ -172,7 +172,7 @@ export class AdminClient extends LeaseClientBase {
         // What the nodes know says why there is none; those that were met last know it as well.
         const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
         const statusRequests = nodes.map(({ remote: { identity } }) =>
-          calls.request({ type: "status", of: null }, identity.id, untilMs).catch(() => null),
+          calls.request({ type: "status", targetId: null }, identity.id, untilMs).catch(() => null),
         );
         if (!shouldWait) {
           await Promise.all(statusRequests);
@@ -315,9 +315,9 @@ export class AdminClient extends LeaseClientBase {
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
     const report = await this.#leaderReport(this.deadlineMs(options));
-    const { keep, firstIndex, commitIndex, disk } = report;
-    const gaps = indexGaps(report.parent);
-    return { policy: keep.rule, firstIndex, lastIndex: commitIndex, gaps, bytes: disk.logBytes };
+    const { retention: keep, firstIndex, commitIndex, disk } = report;
+    const gaps = indexGaps(report.predecessor);
+    return { policy: keep.policy, firstIndex, lastIndex: commitIndex, gaps, bytes: disk.logBytes };
   }
 
   /**
@@ -335,10 +335,11 @@ export class AdminClient extends LeaseClientBase {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
     const deadlineMs = this.deadlineMs(options);
-    const { keep } = await this.#leaderReport(deadlineMs);
+    const { retention: keep } = await this.#leaderReport(deadlineMs);
     const after = options.dryRun === true ? null : keep.index;
-    return (await this.calls.request({ type: "keep", after, rule: policy }, "leader", deadlineMs))
-      .firstEntry;
+    return (
+      await this.calls.request({ type: "keep", replacesIndex: after, policy }, "leader", deadlineMs)
+    ).firstEntry;
   }
 
   /** Lets all entries before that one go, now and once; it has to be committed. */
@@ -507,7 +508,11 @@ export class AdminClient extends LeaseClientBase {
   async #leaderReport(deadlineMs: MonotonicMs): Promise<NodeReport> {
     for (;;) {
       const { id } = await this.#findLeader(deadlineMs);
-      const { report } = await this.calls.request({ type: "status", of: null }, id, deadlineMs);
+      const { report } = await this.calls.request(
+        { type: "status", targetId: null },
+        id,
+        deadlineMs,
+      );
       if (report.role === "leader") return report;
       if (this.nowMs >= deadlineMs)
         throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {

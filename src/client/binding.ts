@@ -155,7 +155,7 @@ export class ClusterBinding {
 
 /** Whether the node waits because a successor of its cluster has been restored or recovered. */
 export function isSuperseded({ remote: { hello } }: NodeConnection): boolean {
-  return hello.successors.some(({ outlived }) => !outlived);
+  return hello.successors.some(({ resumed }) => !resumed);
 }
 
 function clusterOf({ remote }: NodeConnection): ClusterId | null {

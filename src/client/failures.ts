@@ -273,7 +273,7 @@ function connectivityError(context: FailureContext, name: string | null = null):
 
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function isMutating(request: Request): boolean {
-  if (request.type === "keep") return request.after !== null;
+  if (request.type === "keep") return request.replacesIndex !== null;
   if (request.type === "names") return !["get", "wait"].includes(request.ask.type);
   return ["stop", "transfer", "members", "trim"].includes(request.type);
 }

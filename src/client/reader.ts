@@ -56,21 +56,21 @@ export class ReadCursor {
   ): LogPage {
     const slices: RecordSlice[] = [];
     if (page.bytes.length === 0) return createPage(page.bytes, slices, this.next);
-    const { firstIndex, prevChain } = page;
+    const { firstIndex, prevChecksum } = page;
     if (firstIndex > this.next)
       throw corruptResponseError(
         `a node returned entries from index ${firstIndex}, but index ${this.next} was requested`,
       );
     // Only a page that begins where the last one ended can be compared with it.
     const isContiguous = this.#checksum !== null && firstIndex === this.next;
-    if (isContiguous && this.#checksum !== prevChain) throw divergedLogsError(this.next);
-    const verified = verifyRecords(page.bytes, prevChain, firstIndex);
+    if (isContiguous && this.#checksum !== prevChecksum) throw divergedLogsError(this.next);
+    const verified = verifyRecords(page.bytes, prevChecksum, firstIndex);
     if ("reason" in verified)
       throw corruptResponseError(
         `the entries received from index ${firstIndex} onward are corrupt (${verified.reason})`,
       );
     let offset = 0;
-    for (const header of verified.heads) {
+    for (const header of verified.headers) {
       if (header.firstIndex > untilIndex) break;
       if (header.term < this.#term && header.firstIndex >= this.next)
         throw divergedLogsError(header.firstIndex);
@@ -83,7 +83,7 @@ export class ReadCursor {
         if (includeInternal || header.kind === RECORD_KIND.user)
           slices.push({ header, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
-        this.#checksum = header.chain;
+        this.#checksum = header.checksum;
         this.#term = header.term;
       }
       offset += header.bytes;
@@ -298,7 +298,7 @@ async function fetchNextPage(
   const request = createReadRequest(context, lastIndex + 1);
   if (lastIndex < commitIndex) {
     const bytesMax = MAX_COMMITTED_PAGE_BYTES;
-    const staleRead = ask({ ...request, bytesMax, consistency: "stale", waitMs: 0 });
+    const staleRead = ask({ ...request, maxBytes: bytesMax, consistency: "stale", waitMs: 0 });
     const page = await staleRead.catch(() => null);
     if (page !== null && page.bytes.length > 0)
       return { ...page, commitIndex: Math.max(commitIndex, page.commitIndex) };
@@ -323,5 +323,5 @@ async function fetchFirstPage(context: ReadContext, cursor: ReadCursor): Promise
 
 function createReadRequest({ stale, waitMs }: ReadContext, from: LogIndex): ReadRequest {
   const consistency = stale === true ? "stale" : "linearizable";
-  return { type: "read", from, bytesMax: MAX_PAGE_BYTES, consistency, waitMs };
+  return { type: "read", from, maxBytes: MAX_PAGE_BYTES, consistency, waitMs };
 }

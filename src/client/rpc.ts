@@ -488,7 +488,7 @@ export class RpcClient {
     this.tracker.discover(nowMs);
     if (nodes.length === 0 || nowMs - this.#askedStatusMs < ASK_STATUS_MS) return;
     this.#askedStatusMs = nowMs;
-    this.#askAll(nodes, { type: "status", of: null });
+    this.#askAll(nodes, { type: "status", targetId: null });
   }
 
   #askAll(nodes: readonly Connection[], question: Request): void {

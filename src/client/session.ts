@@ -180,16 +180,22 @@ export class Session {
     firstSequence: number,
     submissions: readonly Submission[],
   ): AppendCall {
-    const { clientId, bornAt } = session;
+    const { clientId, sessionStartIndex } = session;
     const { ifLast, lock } = submissions[0]!;
-    const position = { clientId, firstSequence, bornAt };
+    const position = { clientId, firstSequence, sessionStartIndex };
     const request = createAppendRequest(position, entriesOf(submissions), ifLast, lock);
     return new AppendCall(request, session, submissions, this.#onResult, this.#group.unknownCalls);
   }
 
   #handleAppended(
     request: AppendCall,
-    { index: firstIndex, term, timeMs, holders, duplicate: wasInLog }: AppendedResponse,
+    {
+      index: firstIndex,
+      term,
+      timeMs,
+      persistedOn: holders,
+      duplicate: wasInLog,
+    }: AppendedResponse,
     nowMs: MonotonicMs,
   ): void {
     this.#remove(request);
@@ -222,11 +228,11 @@ export class Session {
     const isExpired = code === "forgotten" && number === null;
     const canMove = isExpired || REJECTION_ACTIONS[code] !== "stop";
     // What was printed stands for copies that this process knows nothing of.
-    const isGeneratedId = name !== null && parseRequestId(name).bornAt !== 0;
+    const isGeneratedId = name !== null && parseRequestId(name).sessionStartIndex !== 0;
     if (!canMove || verdict !== "safe" || isGeneratedId) {
       for (const submission of request.submissions) this.#reject(request, submission);
     } else if (isExpired) {
-      this.#group.rpc.tracker.handleSessionExpired(session.bornAt);
+      this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
       session.isExpired ||= !session.isRetired;
     }
     // These two refusals mean that its sequence numbers are in use, so it leaves no gap.
@@ -334,7 +340,7 @@ function toPayloads(entries: Entry | readonly Entry[]): readonly Uint8Array[] {
 interface ClusterSession extends SessionPosition {
   firstSequence: number;
   /** 0: it begins with the first copy of its first request. */
-  bornAt: LogIndex;
+  sessionStartIndex: LogIndex;
   /** Requests under way. */
   requestsInFlight: number;
   /** Something in it ended without an answer: it takes nothing new. */
@@ -347,7 +353,12 @@ interface ClusterSession extends SessionPosition {
 function createClusterSession(entropy: Entropy, name: string | null = null): ClusterSession {
   const initialState = { requestsInFlight: 0, isRetired: false, isExpired: false };
   if (name !== null) return { ...parseRequestId(name), ...initialState };
-  return { clientId: generateClientId(entropy), firstSequence: 1, bornAt: 0, ...initialState };
+  return {
+    clientId: generateClientId(entropy),
+    firstSequence: 1,
+    sessionStartIndex: 0,
+    ...initialState,
+  };
 }
 
 type AppendedResponse = ResponseTo<AppendRequest>;
@@ -388,10 +399,12 @@ class AppendCall extends Call<AppendRequest> {
    *  new one, and no late copy of a call enters the log a second time. */
   override encode(sessionStart: LogIndex | null): Uint8Array | null {
     const { session, request } = this;
-    session.bornAt ||= sessionStart ?? 0;
-    const { bornAt } = session;
-    if (bornAt === 0) return null;
-    const body = encodeRequest(request.bornAt === bornAt ? request : { ...request, bornAt });
+    session.sessionStartIndex ||= sessionStart ?? 0;
+    const { sessionStartIndex } = session;
+    if (sessionStartIndex === 0) return null;
+    const body = encodeRequest(
+      request.sessionStartIndex === sessionStartIndex ? request : { ...request, sessionStartIndex },
+    );
     // The body has them.
     freeMemory(request.payloads);
     return body;
@@ -432,7 +445,11 @@ class AppendCall extends Call<AppendRequest> {
       if (earlier === submission) break;
       firstSequence += earlier.payloads.length;
     }
-    return { clientId: this.session.clientId, firstSequence, bornAt: this.session.bornAt };
+    return {
+      clientId: this.session.clientId,
+      firstSequence,
+      sessionStartIndex: this.session.sessionStartIndex,
+    };
   }
 }
 
@@ -525,8 +542,8 @@ interface SessionPosition {
   readonly clientId: string;
   readonly firstSequence: number;
   /** 0: a name that a user chose, remembered while its client is among the last 65,536. Each call
-   *  gives it a `bornAt` of its own before it leaves. */
-  readonly bornAt: LogIndex;
+   *  gives it a `sessionStartIndex` of its own before it leaves. */
+  readonly sessionStartIndex: LogIndex;
 }
 
 /** 64 random bits are enough for a client id and short enough to be typed; the rest of it is
@@ -542,20 +559,24 @@ export function generateClientId(entropy: Entropy): string {
 }
 
 /** What a person copies to finish a request without adding it twice. */
-export function formatRequestId({ clientId, firstSequence, bornAt }: SessionPosition): string {
-  return `${clientId.slice(0, CLIENT_ID_HEX_DIGITS)}-${firstSequence.toString(36)}-${bornAt.toString(36)}`;
+export function formatRequestId({
+  clientId,
+  firstSequence,
+  sessionStartIndex,
+}: SessionPosition): string {
+  return `${clientId.slice(0, CLIENT_ID_HEX_DIGITS)}-${firstSequence.toString(36)}-${sessionStartIndex.toString(36)}`;
 }
 
 /** Reads a printed request id; any other text is a user's own name and is hashed to a client id. */
 export function parseRequestId(text: string): SessionPosition {
   const match = GENERATED_ID_PATTERN.exec(text);
   const firstSequence = Number.parseInt(match?.[2] ?? "", 36);
-  const bornAt = Number.parseInt(match?.[3] ?? "", 36);
-  if (match !== null && isPositiveInteger(firstSequence) && isPositiveInteger(bornAt)) {
-    return { clientId: (match[1] ?? "").padEnd(32, "0"), firstSequence, bornAt };
+  const sessionStartIndex = Number.parseInt(match?.[3] ?? "", 36);
+  if (match !== null && isPositiveInteger(firstSequence) && isPositiveInteger(sessionStartIndex)) {
+    return { clientId: (match[1] ?? "").padEnd(32, "0"), firstSequence, sessionStartIndex };
   }
   const clientId = createHash("sha256").update(text).digest("hex").slice(0, 32);
-  return { clientId, firstSequence: 1, bornAt: 0 };
+  return { clientId, firstSequence: 1, sessionStartIndex: 0 };
 }
 
 function isPositiveInteger(value: number): boolean {

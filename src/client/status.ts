@@ -46,7 +46,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
   const configuration = newestConfiguration(reports);
   const members = configuration?.members ?? [];
   const proposals = configuration === null ? foundersSaid(bootstrapReports(reports)) : [];
-  const initialVoters = proposals[0]?.founders ?? [];
+  const initialVoters = proposals[0]?.initialVoters ?? [];
   const known = new Set([...members.map(({ id }) => id), ...initialVoters]);
   // Also a node under a member's id with other data: wiped, or another seat.
   const isMember = ({ id, incarnation }: NodeReport): boolean =>
@@ -150,7 +150,10 @@ export function canStore({ diskFull, stalledMs }: NodeStatus): boolean {
 /** So many voters there are to be: those that there are; or, while none of them may fail, those of
  *  the cluster on whose log this one was founded, if that could lose one. */
 export function intendedVoterCount(voters: number, reports: readonly NodeReport[]): number {
-  const predecessorVoters = Math.max(0, ...reports.map(({ parentVoters }) => parentVoters));
+  const predecessorVoters = Math.max(
+    0,
+    ...reports.map(({ predecessorVoters: predecessorVoters }) => predecessorVoters),
+  );
   return majorityOf(voters) === voters && majorityOf(predecessorVoters) < predecessorVoters
     ? predecessorVoters
     : voters;
@@ -218,7 +221,16 @@ function reachableRow(
   const isMember = member !== "none" && isBootstrapped;
   const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
-  const { address, uptimeMs, version, mute, lostData, networkDisk, disk, dataDir } = report;
+  const {
+    address,
+    uptimeMs,
+    version,
+    votingDisabledReason: mute,
+    lostData,
+    networkDisk,
+    disk,
+    dataDir,
+  } = report;
   const own = {
     address,
     uptimeMs,
@@ -235,7 +247,7 @@ function reachableRow(
     ...(isBootstrapped && { term, lastIndex, commitIndex, firstIndex }),
     lag: isLeader || leader === null || !isMember ? null : lagOf(leader, commitIndex),
     lastContactMs: isLeader ? null : (peerReport?.lastContactMs ?? null),
-    lastContactWallMs: peerReport?.lastHeardWallMs ?? null,
+    lastContactWallMs: peerReport?.lastContactWallMs ?? null,
     reachable: true,
     cutOff: cutOff ? nodesInContactWith(report.id, reports) : null,
     rttMs: isLeader ? null : (peerReport?.rttMs ?? rttMs),
@@ -249,7 +261,7 @@ function reachableRow(
 
 /** Combines a member's own account of its health with the leader's view of its progress. */
 function healthOf(
-  { id, health, mute, uptimeMs }: NodeReport,
+  { id, health, votingDisabledReason: mute, uptimeMs }: NodeReport,
   leader: NodeReport | null,
   timeoutMs: number,
 ): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
@@ -267,7 +279,10 @@ function healthOf(
 
 /** Counts the committed entries after `index`. In a restored cluster only retained entries count,
  *  because index gaps before the start of the log may be unknown. */
-export function lagOf({ parent, firstIndex, commitIndex }: NodeReport, index: LogIndex): number {
+export function lagOf(
+  { predecessor: parent, firstIndex, commitIndex }: NodeReport,
+  index: LogIndex,
+): number {
   const after = parent === null ? index : Math.max(index, firstIndex - 1);
   return Math.max(0, countEntriesBetween(parent, after, commitIndex));
 }
@@ -312,7 +327,7 @@ function unreachableRow(
     commitIndex: lastIndex,
     lag: leader === null || lastIndex === null ? null : lagOf(leader, lastIndex),
     lastContactMs: latest?.lastContactMs ?? null,
-    lastContactWallMs: latest?.lastHeardWallMs ?? null,
+    lastContactWallMs: latest?.lastContactWallMs ?? null,
     reachable: !stopped && (peerReport?.lastContactMs ?? Infinity) < timeoutMs,
     stopped,
     successor: peerReport?.successor ?? latest?.successor,
@@ -426,7 +441,7 @@ export function isComplete(received: readonly ReceivedReport[]): boolean {
   const configuration = newestConfiguration(reports);
   const expected =
     configuration === null
-      ? (foundersSaid(bootstrapReports(reports))[0]?.founders ?? [])
+      ? (foundersSaid(bootstrapReports(reports))[0]?.initialVoters ?? [])
       : configuration.members.map(({ id }) => id);
   const leader = leaderOf(reports);
   if (
@@ -478,7 +493,7 @@ export function diagnoseCluster(
     if (disagreement !== null) return [{ type: "other founders", said: disagreement }];
     return [
       ...(waitingFor.length === 0 ? [] : [{ type: "not founded", ids: waitingFor } as const]),
-      ...outside.map((id): Fact => ({ type: "not a founder", id, founders: initialVoters })),
+      ...outside.map((id): Fact => ({ type: "not a founder", id, initialVoters })),
       ...nodeWarnings(status),
     ];
   }
@@ -556,7 +571,9 @@ function voteRemedy(
   { id, votingDisabledReason: mute }: NodeStatus,
   { leader, reports, nodes: rows, voters }: ClusterStatus,
 ): Pick<Extract<Fact, { type: "does not vote" }>, "remedy"> {
-  const health = reports.find((report) => report.id === id && report.mute !== null)?.health;
+  const health = reports.find(
+    (report) => report.id === id && report.votingDisabledReason !== null,
+  )?.health;
   if (leader === null || mute === SUPERSEDED_REASON || health === undefined) return {};
   if (rows.filter(mayVote).length < majorityOf(voters)) return {};
   return { remedy: health.diverged ? "replace" : "new term" };
@@ -575,7 +592,7 @@ export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Fact[] {
 /** What several nodes say alike is told once. */
 function nodeWarnings({ reports }: ClusterStatus): readonly Fact[] {
   const proposals = new Map(
-    reports.flatMap(({ id, troubles: all }) => all.map((text) => [text, id])),
+    reports.flatMap(({ id, warnings: all }) => all.map((text) => [text, id])),
   );
   return [...proposals].map(([text, id]) => ({ type: "trouble", id, text }));
 }
@@ -622,7 +639,7 @@ function diagnoseNode(
 /** How far that member is, as its leader knows; null: it is not joining. */
 export function diagnoseJoining(
   id: NodeId,
-  { id: leader, configuration, peers, firstIndex, commitIndex, parent }: NodeReport,
+  { id: leader, configuration, peers, firstIndex, commitIndex, predecessor: parent }: NodeReport,
 ): JoiningFact | null {
   if (configuration === null || memberOf(configuration, id)?.role !== "joining") return null;
   const peerReport = new Map(peers.filter((peer) => peer.member).map((peer) => [peer.id, peer]));
@@ -660,7 +677,7 @@ function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Fact {
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
   if (own?.reachable === true) return { type: "second node", peer: peerNameOfRow(row) };
-  if (own !== undefined) return { type: "fenced", id, foundedMs: null };
+  if (own !== undefined) return { type: "fenced", id, createdAtMs: null };
   const ids = members.map((other) => other.id);
   return { type: "outside", id, members: ids };
 }

@@ -96,7 +96,7 @@ export class Survey {
       await sleep(this.#clock, DISCOVERY_ROUND_MS);
     }
     const pending = this.#network.nodes().map(async (connection) => {
-      const response = await this.request(connection, { type: "status", of: null });
+      const response = await this.request(connection, { type: "status", targetId: null });
       if (response?.type !== "status") return [];
       return [{ connection, hello: connection.remote.hello, report: response.report }];
     });

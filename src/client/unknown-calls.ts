@@ -20,7 +20,7 @@ const MAX_RETAINED_ENTRIES = 100_000;
 const MAX_RETAINED_BYTES = 16 << 20;
 
 type UnknownCall = Pick<Submission, "payloads" | "bytes" | "lock">;
-type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "bornAt">;
+type Position = Pick<AppendRequest, "clientId" | "firstSequence" | "sessionStartIndex">;
 
 /** The entries of one client's calls with an unknown outcome, up to 100,000 entries or 16 MiB. */
 export class UnknownCalls {
@@ -75,7 +75,7 @@ export class UnknownCalls {
 
 /** Builds the request that appends `entries` at a position in a session. */
 export function createAppendRequest(
-  { clientId, firstSequence, bornAt }: Position,
+  { clientId, firstSequence, sessionStartIndex }: Position,
   entries: readonly Uint8Array[],
   ifLast: AppendRequest["ifLast"],
   lock: HeldLock | null,
@@ -83,7 +83,7 @@ export function createAppendRequest(
   const payloads = encodePayloads(entries);
   const count = entries.length;
   const type = "append" as const;
-  const append = { type, clientId, firstSequence, bornAt, count, ifLast, payloads };
+  const append = { type, clientId, firstSequence, sessionStartIndex, count, ifLast, payloads };
   return lock === null ? append : { ...append, type: "lockedAppend", lock };
 }
 

@@ -103,7 +103,7 @@ export type Fact = Readonly<
   /** Members' clocks are more than an hour apart, and entries were to go by their age. */
   | { type: "clocks apart" }
   /** Entries have expired, and the leader does not trust its clock yet. */
-  | { type: "retention delayed"; rule: RetentionPolicy }
+  | { type: "retention delayed"; policy: RetentionPolicy }
   /** Entries have changed on this disk, or cannot be read, since its node started: so many are
    *  repaired, and so many left. `keepFrom`: where the only voter's log is sound; else null. */
   | { type: "rot"; repaired: number; left: number; keepFrom: LogIndex | null }
@@ -159,12 +159,12 @@ export type Fact = Readonly<
    *  node must be let in. */
   | { type: "id in use"; peer: PeerName; sinceMs: WallMs; freeId: NodeId; founded: boolean }
   /** Nothing founded is heard, and this id is no founder's. */
-  | { type: "not a founder"; id: NodeId; founders: Ids }
+  | { type: "not a founder"; id: NodeId; initialVoters: Ids }
   /** A living cluster does not name this id, or does so no more. `wasRemoved` is true if the user
    *  has just removed the node, and so does not want to add it. */
   | { type: "outside"; id: NodeId; members: Ids; wasRemoved?: boolean }
   /** A living cluster knows this id by another data directory. */
-  | { type: "fenced"; id: NodeId; foundedMs: WallMs | null }
+  | { type: "fenced"; id: NodeId; createdAtMs: WallMs | null }
   /** That node's directory was copied from a member's. `lost`: voters that are here with other data
    *  than they had, that one among them, where too few are left to let anybody in. */
   | { type: "copied"; id: NodeId; lost: Ids }
@@ -175,7 +175,7 @@ export type Fact = Readonly<
   | {
       type: "older cluster";
       peer: PeerName;
-      foundedMs: WallMs | null;
+      createdAtMs: WallMs | null;
       entries: number | null;
       otherMembers: Ids;
       lost: Ids;
@@ -214,7 +214,7 @@ type Ids = readonly NodeId[];
 
 /** Nodes that were told the same. */
 export interface FoundersSaid {
-  readonly founders: Ids;
+  readonly initialVoters: Ids;
   readonly by: Ids;
 }
 
@@ -319,7 +319,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     lines(
       "cannot bootstrap the cluster because the nodes disagree on its initial members",
       ...said.map(
-        ({ founders, by }) =>
+        ({ initialVoters: founders, by }) =>
           `${capitalized(formatNodes(by))} ${by.length === 1 ? "uses" : "use"} ${foundersFlag(founders)}.`,
       ),
       "Restart the nodes that have the wrong setting, so that all use the same one.",
@@ -431,7 +431,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       "The age limit of the retention policy depends on these clocks. Set the correct time on every machine.",
     ),
 
-  "retention delayed": ({ rule: { bytes, ageMs } }, { hints }) => {
+  "retention delayed": ({ policy: { bytes, ageMs } }, { hints }) => {
     const size = bytes === null ? "" : `${bytes / 1e6}MB `;
     const age = ageMs ?? 0;
     const limit =
@@ -581,7 +581,7 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
       ),
     ),
 
-  "not a founder": ({ id, founders }, { cluster, hints }) => {
+  "not a founder": ({ id, initialVoters: founders }, { cluster, hints }) => {
     // The count is odd, because one more voter would not let the cluster tolerate more failures.
     const count = Math.max(3, founders.length - ((founders.length + 1) % 2));
     const first = Math.max(1, id - count + 1);
@@ -618,8 +618,8 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     );
   },
 
-  fenced: ({ id, foundedMs }, { cluster, hints, self }) =>
-    lines(formatMemberExists(id, cluster, foundedMs, id === self), memberExistsAdvice(id, hints)),
+  fenced: ({ id, createdAtMs }, { cluster, hints, self }) =>
+    lines(formatMemberExists(id, cluster, createdAtMs, id === self), memberExistsAdvice(id, hints)),
 
   copied: ({ id, lost }, { hints }) =>
     lines(
@@ -637,13 +637,13 @@ export const SENTENCES: { readonly [Type in Fact["type"]]: Sentence<FactOf<Type>
     ),
 
   "older cluster": (fact, voice) => {
-    const { peer, foundedMs, entries, otherMembers, lost, selfIsOlder } = fact;
+    const { peer, createdAtMs, entries, otherMembers, lost, selfIsOlder } = fact;
     const { cluster, hints, self } = voice;
     const [older, empty] = selfIsOlder
       ? [`node ${self}`, peerText(peer)]
       : [peerText(peer), `node ${self}`];
     const details = [
-      ...(foundedMs === null ? [] : [`created ${dayOf(foundedMs)}`]),
+      ...(createdAtMs === null ? [] : [`created ${dayOf(createdAtMs)}`]),
       ...(entries === null ? [] : [entriesText(entries)]),
     ];
     const about = details.length === 0 ? "" : ` (${details.join(", ")})`;

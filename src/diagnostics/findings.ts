@@ -106,11 +106,14 @@ export function networkFacts(report: DiscoveryReport, key: ClusterKey): readonly
 
 /** Who was told to found with whom, what most were told first; several where they disagree. */
 export function foundersSaid(
-  nodes: readonly { readonly id: NodeId; readonly founders: readonly NodeId[] }[],
+  nodes: readonly { readonly id: NodeId; readonly initialVoters: readonly NodeId[] }[],
 ): readonly FoundersSaid[] {
-  const said = new Map<string, { readonly founders: readonly NodeId[]; readonly by: NodeId[] }>();
-  for (const { id, founders } of nodes.toSorted((a, b) => a.id - b.id)) {
-    const group = said.get(founders.join()) ?? { founders, by: [] };
+  const said = new Map<
+    string,
+    { readonly initialVoters: readonly NodeId[]; readonly by: NodeId[] }
+  >();
+  for (const { id, initialVoters: founders } of nodes.toSorted((a, b) => a.id - b.id)) {
+    const group = said.get(founders.join()) ?? { initialVoters: founders, by: [] };
     said.set(founders.join(), group);
     group.by.push(id);
   }

@@ -105,7 +105,7 @@ export function problemOf(error: unknown): Problem {
  * such an ID would wait for the earlier requests of other senders, which may never be retried.
  */
 export function isGeneratedId(requestId: string): boolean {
-  return parseRequestId(requestId).bornAt !== 0;
+  return parseRequestId(requestId).sessionStartIndex !== 0;
 }
 
 /** Describes the failure with advice for an HTTP client in place of the library's advice. */

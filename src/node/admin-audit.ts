@@ -114,7 +114,7 @@ export class AdminAudit {
 
 /** Returns null if the response is not worth reporting. */
 function outcomeOf(request: AdminRequest, response: Response): AdminOutcome | null {
-  const isDryRun = request.type === "keep" && request.after === null;
+  const isDryRun = request.type === "keep" && request.replacesIndex === null;
   if (response.type !== "refused") {
     const changesNothing =
       request.type === "members" &&

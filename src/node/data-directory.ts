@@ -130,7 +130,7 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
       ? null
       : {
           entries: before.entries ?? 0,
-          foundedMs: before.identity.foundedMs,
+          createdAtMs: before.identity.createdAtMs,
           lastUsedMs: before.lastUsedMs ?? before.identity.lastUsedMs,
         };
   return new DataDirectory(options, disk, lock, opened.identity, past);
@@ -188,7 +188,7 @@ export class DataDirectory {
   }
 
   get clusterId(): ClusterId | null {
-    const { founding } = this.#identity;
+    const { bootstrapRecord: founding } = this.#identity;
     return founding === null ? null : clusterIdOf(founding);
   }
 
@@ -199,8 +199,8 @@ export class DataDirectory {
   }
 
   /** Once and for good; durable on return. */
-  writeFounding(founding: BootstrapRecord, foundedMs: WallMs): void {
-    this.#save({ founding, foundedMs });
+  writeFounding(founding: BootstrapRecord, createdAtMs: WallMs): void {
+    this.#save({ bootstrapRecord: founding, createdAtMs });
   }
 
   /** Makes an empty log and hard state, and only then notes that this directory is a member's: from
@@ -220,8 +220,8 @@ export class DataDirectory {
   }
 
   /** Durable on return. */
-  writeChildren(children: Identity["children"]): void {
-    this.#save({ children });
+  writeChildren(children: Identity["successors"]): void {
+    this.#save({ successors: children });
   }
 
   rememberedAddresses(): readonly Address[] {
@@ -244,12 +244,12 @@ export class DataDirectory {
   /** Records the successor cluster's node that uses a member's ID; null removes the record. Like an
    *  address, it is written within about a second. */
   rememberSuccessor(id: NodeId, successor: SuccessorMember | null): void {
-    const known = this.#identity.successors ?? [];
+    const known = this.#identity.successorMembers ?? [];
     const previous = known.find((one) => one.id === id) ?? null;
     if (JSON.stringify(previous) === JSON.stringify(successor)) return;
     const others = known.filter((one) => one !== previous);
     const all = successor === null ? others : [...others, successor].slice(-MAX_MEMBERS);
-    this.#identity = { ...this.#identity, successors: all.length > 0 ? all : undefined };
+    this.#identity = { ...this.#identity, successorMembers: all.length > 0 ? all : undefined };
     this.#isDirty = true;
   }
 
@@ -324,7 +324,7 @@ export class DataDirectory {
    *  deletion needs that follows from it. */
   #canAllocate(bytes: number, need: SpacePurpose): boolean {
     if (this.#space === null) return true;
-    const { minSegmentBytes: minSegmentBytes } = this.#options.ground.limits;
+    const { minSegmentBytes } = this.#options.ground.limits;
     const freeBytes = this.#space.freeBytes - bytes;
     const halfBytes = diskReserveBytes(this.#space.diskBytes) / 2;
     const leastBytes = {
@@ -373,7 +373,8 @@ export class DataDirectory {
 
   /** Lets go of the directory after a start that failed. What only that start has made goes. */
   giveUp(): void {
-    if (this.#closed || this.past !== null || this.#identity.founding !== null) return this.close();
+    if (this.#closed || this.past !== null || this.#identity.bootstrapRecord !== null)
+      return this.close();
     this.#closed = true;
     try {
       wipeDisk(this.#disk);
@@ -408,7 +409,7 @@ export class DataDirectory {
       clusterId: logIdOf(founding),
       incarnation: this.#identity.logIncarnation,
       bootstrapRecord: founding,
-      isInitialMember: founding.founders.some(
+      isInitialMember: founding.initialMembers.some(
         ({ incarnation }) => incarnation === this.#identity.incarnation,
       ),
       nowMs: clock.monotonicMs(),

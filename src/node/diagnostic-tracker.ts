@@ -23,7 +23,7 @@ const TOLD_LATER: ReadonlySet<Fact["type"]> = new Set([
 /** What does not make a fact another one: where somebody is, and how much he holds. */
 const DETAILS: ReadonlySet<string> = new Set([
   ...["host", "heard", "tryHost", "ownHost", "address", "userHost", "dataDir"],
-  ...["entries", "foundedMs", "sinceMs", "silentMs"],
+  ...["entries", "createdAtMs", "sinceMs", "silentMs"],
   ...["leftBytes", "logBytes", "diskBytes", "keepBytes"],
 ]);
 

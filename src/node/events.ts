@@ -26,7 +26,7 @@ export type NodeEvent =
       /** The ID of the cluster; null if this node has not bootstrapped or joined one yet. */
       readonly clusterId: ClusterId | null;
       /** The log from which the cluster was restored or recovered, if any. */
-      readonly parent: BootstrapRecord["parent"];
+      readonly predecessor: BootstrapRecord["predecessor"];
       readonly address: Address;
       readonly auth: "open" | "key";
       readonly dataDir: string;
@@ -160,6 +160,6 @@ export type ToldFact =
 /** What a directory held before this start. */
 export interface Past {
   readonly entries: number;
-  readonly foundedMs: WallMs | null;
+  readonly createdAtMs: WallMs | null;
   readonly lastUsedMs: WallMs;
 }

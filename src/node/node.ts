@@ -111,8 +111,8 @@ export class RaftNode implements RunningNode {
       cluster: key.cluster,
       id,
       incarnation: self.incarnation,
-      founders: options.founders,
-      record: identity.founding,
+      initialVoters: options.founders,
+      record: identity.bootstrapRecord,
       member: identity.member,
     });
     const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
@@ -257,7 +257,7 @@ export class RaftNode implements RunningNode {
   start(discovery: Discovery): void {
     this.#discovery = discovery;
     const { identity, isCopy } = this.#resources.directory;
-    if (identity.member || isCopy) this.#startReplica(identity.founding);
+    if (identity.member || isCopy) this.#startReplica(identity.bootstrapRecord);
     this.enter(() => this.#startReplica(this.#bootstrapper.start()));
     this.#scheduler.schedule();
   }

@@ -50,7 +50,7 @@ export function peerReports(
         address,
         rttMs: connection?.rttMs ?? null,
         lastContactMs: lastHeardMs === null ? null : Math.max(0, nowMs - lastHeardMs),
-        lastHeardWallMs: lastHeardMs === null ? null : wallMs - (nowMs - lastHeardMs),
+        lastContactWallMs: lastHeardMs === null ? null : wallMs - (nowMs - lastHeardMs),
         stopped,
         dataDir,
         matchIndex:
@@ -84,7 +84,7 @@ function impostors(
       address: externalAddress(remote.address, remote.hello.addresses),
       rttMs,
       lastContactMs: Math.max(0, nowMs - lastHeardMs),
-      lastHeardWallMs: null,
+      lastContactWallMs: null,
       stopped: false,
       dataDir: remote.hello.dataDir,
       matchIndex: null,

@@ -95,7 +95,7 @@ export class Peers {
   handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
     const { id, bootstrapRecord: founding, userHost, dataDir } = hello;
     const { directory } = this.#deps;
-    const own = directory.identity.founding;
+    const own = directory.identity.bootstrapRecord;
     const incarnation = this.#memberIncarnation(id);
     const isSuccessor = own !== null && founding !== null && isSuccessorOf(founding, own);
     if (!isSuccessor) directory.rememberSuccessor(id, null);
@@ -112,7 +112,7 @@ export class Peers {
 
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
   successorOf(id: NodeId): SuccessorNode | undefined {
-    return this.#deps.directory.identity.successors?.find(
+    return this.#deps.directory.identity.successorMembers?.find(
       (one) => one.id === id && one.incarnation === this.#memberIncarnation(id),
     );
   }
@@ -174,7 +174,7 @@ export class Peers {
 
   /** Of a second cluster under this one's name, such as the one on whose log it was founded. */
   isForeign({ bootstrapRecord: founding }: NodeHello): boolean {
-    const own = this.#deps.directory.identity.founding;
+    const own = this.#deps.directory.identity.bootstrapRecord;
     return own !== null && founding !== null && !sameRecord(own, founding);
   }
 
@@ -309,7 +309,7 @@ export class Peers {
     const members = this.#deps.core()?.configuration.members ?? [];
     const taken = new Set([options.id, ...this.memories.keys(), ...members.map(({ id }) => id)]);
     if (theirs !== null)
-      for (const id of [...options.founders, ...theirs.founders.map((founder) => founder.id)])
+      for (const id of [...options.founders, ...theirs.initialMembers.map((founder) => founder.id)])
         taken.add(id);
     let id = 1;
     while (taken.has(id)) id += 1;

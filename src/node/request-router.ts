@@ -114,12 +114,12 @@ export class RequestRouter {
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
     const policy = request.type === "keep" ? replica?.log.state.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
-    const isPrevious = request.type === "keep" && policy?.index === request.after;
-    const previousRule = isPrevious ? policy.rule : undefined;
+    const isPrevious = request.type === "keep" && policy?.index === request.replacesIndex;
+    const previousRule = isPrevious ? policy.policy : undefined;
     const answer = this.#audit.observe(from, caller, request, respond, previousRule);
     switch (request.type) {
       case "status":
-        if (request.of !== null) return this.#statusOf(request.of, answer, nowMs);
+        if (request.targetId !== null) return this.#statusOf(request.targetId, answer, nowMs);
         return answer({ type: "status", report: this.#deps.description.report() });
       case "leader":
         return answer(this.#leader());
@@ -210,7 +210,7 @@ export class RequestRouter {
     const node = peers.connectionOf(id);
     if (node === undefined)
       return answer(rejection("bad request", `it is not connected to node ${id}`));
-    const request = { type: "status", of: null } as const;
+    const request = { type: "status", targetId: null } as const;
     outgoing.send(node, request, lasting(answer), nowMs + STATUS_OF_MS);
   }
 
@@ -288,7 +288,7 @@ export class RequestRouter {
       return answer({ type: "done", text: "", configuration });
     // What was meant for other members is refused for that: its first copy may have been done.
     if (change.type === "replace" && isSame && configurationIndex === configuration.index) {
-      const founding = directory.identity.founding;
+      const founding = directory.identity.bootstrapRecord;
       const isFirst = founding !== null && namedIncarnation(founding, id) === named?.incarnation;
       const isThere = id === self.id || peers.hasJustResponded(id, nowMs);
       if (!isFirst && isThere) return answer({ type: "done", text: "", configuration });

@@ -69,10 +69,10 @@ export class SelfDescription {
       bootCount: directory.identity.bootCount,
       clusterId: directory.clusterId,
       bootstrapRecord: bootstrapState.record,
-      createdAtMs: directory.identity.foundedMs,
+      createdAtMs: directory.identity.createdAtMs,
       lastIndex: this.#deps.replica()?.log?.lastIndex ?? 0,
       isMember: bootstrapState.member,
-      initialVoters: bootstrapState.founders,
+      initialVoters: bootstrapState.initialVoters,
       timings: options.timings,
       connectedMembers: bootstrapState.met(),
       version: options.version,
@@ -81,7 +81,7 @@ export class SelfDescription {
       userHost,
       uptimeMs: Math.floor(this.#deps.clock.monotonicMs() - this.#startedMs),
       dataDir: toldDirectory(options),
-      successors: directory.identity.children,
+      successors: directory.identity.successors,
     };
   }
 
@@ -109,7 +109,7 @@ export class SelfDescription {
     const replica = this.#deps.replica();
     const status = replica?.core.status() ?? null;
     const sinceMs = peers.leaderSinceMs;
-    const parent = directory.identity.founding?.parent ?? null;
+    const parent = directory.identity.bootstrapRecord?.predecessor ?? null;
     const before = replica?.log.state.configurations.findLast(
       ({ index }) => index <= (parent?.index ?? -1),
     );
@@ -118,16 +118,16 @@ export class SelfDescription {
       cluster: options.key.cluster,
       auth: options.key.auth,
       clusterId: directory.clusterId,
-      foundedMs: directory.identity.foundedMs,
-      parent,
-      parentVoters: before === undefined ? 0 : votersOf(before).length,
+      createdAtMs: directory.identity.createdAtMs,
+      predecessor: parent,
+      predecessorVoters: before === undefined ? 0 : votersOf(before).length,
       id: options.id,
       incarnation: self.incarnation,
       bootId: self.bootId,
       version: options.version,
       state: replica === null ? waits : "member",
       leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
-      founders: bootstrapState.founderIds,
+      initialVoters: bootstrapState.founderIds,
       syncMs: replica?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#deps.pauses.longestMs,
       address: peers.localAddress(),
@@ -139,8 +139,8 @@ export class SelfDescription {
       disk: { ...this.#diskUse(), scrubbedMs: replica?.scrub.endedMs ?? null },
       dataDir: toldDirectory(options),
       dataPath: options.dataDir,
-      awaitedSuccessor: heirOf(directory.identity.children)?.clusterId,
-      troubles: this.#troubles(),
+      awaitedSuccessor: heirOf(directory.identity.successors)?.clusterId,
+      warnings: this.#troubles(),
       // Before it is a member it has no term, no log and no configuration.
       role: status?.role ?? "follower",
       term: status?.term ?? 0,
@@ -150,9 +150,9 @@ export class SelfDescription {
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
-      keep: replica?.log.state.summary.retention ?? NO_RETENTION_POLICY,
+      retention: replica?.log.state.summary.retention ?? NO_RETENTION_POLICY,
       configuration: status?.configuration ?? null,
-      mute: status?.votingDisabledReason ?? null,
+      votingDisabledReason: status?.votingDisabledReason ?? null,
       lostData: status?.hasLostData ?? false,
       peers: peerReports(this.#deps, status),
       health: replica?.health(nowMs),
@@ -171,7 +171,7 @@ export class SelfDescription {
     const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
     const { roomBytes, space } = directory;
-    const { rule } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
+    const { policy: rule } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
       ...space,

@@ -115,7 +115,7 @@ export class Shutdown {
     const peer: PeerName = { id, userHost, address, dataDir };
     if (keeps) return emit({ type: "fact", fact: { type: "second node", peer }, seconds: 0 });
     const sinceMs = clock.wallMs() - theirs.uptimeMs;
-    const record = theirs.bootstrapRecord ?? directory.identity.founding;
+    const record = theirs.bootstrapRecord ?? directory.identity.bootstrapRecord;
     const freeId = peers.freeId(record);
     const fact = { type: "id in use", peer, sinceMs, freeId, founded: record !== null } as const;
     emit({ type: "fact", fact, seconds: 0 });

@@ -60,11 +60,18 @@ export async function startNodeIn(
     directory.describeAddress(address);
     const { id, version, key, dataDir } = options;
     const { past, networkDisk, clusterId } = directory;
-    const parent = directory.identity.founding?.parent ?? null;
+    const parent = directory.identity.bootstrapRecord?.predecessor ?? null;
     // Without a network a node that listens on all interfaces is still not confined to loopback.
     const shown = isLoopback(address.host) ? socket.address : address;
     const opened = { version, id, address: shown, dataDir, past, portTaken, networkDisk };
-    emit({ type: "opened", cluster: key.cluster, auth: key.auth, clusterId, parent, ...opened });
+    emit({
+      type: "opened",
+      cluster: key.cluster,
+      auth: key.auth,
+      clusterId,
+      predecessor: parent,
+      ...opened,
+    });
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
     sayOtherFounders(options, directory, emit);
@@ -134,7 +141,7 @@ async function keepTrying(
 /** Founders that are typed after the founding change nothing, and a person who typed them should
  *  know. */
 function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: Emit): void {
-  const founded = directory.identity.founding?.founders.map(({ id }) => id);
+  const founded = directory.identity.bootstrapRecord?.initialMembers.map(({ id }) => id);
   if (!options.foundersTyped || founded === undefined) return;
   if (founded.join() === options.founders.join()) return;
   const text = advice(

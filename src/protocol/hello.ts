@@ -139,7 +139,8 @@ export const peerInfoSchema = transform(
 export type PeerInfo = ValueOf<typeof peerInfoSchema>;
 
 function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
-  const memberCount = (hello.bootstrapRecord?.founders.length ?? 0) + hello.connectedMembers.length;
+  const memberCount =
+    (hello.bootstrapRecord?.initialMembers.length ?? 0) + hello.connectedMembers.length;
   return memberCount > MAX_MEMBERS_WITH_DIRECTORY ? { ...hello, dataDir: null } : hello;
 }
 

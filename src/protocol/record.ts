@@ -57,7 +57,7 @@ export interface RecordHeader {
   readonly clientId: string;
   readonly firstSequence: number;
   /** CRC of this record seeded with the chain before it. */
-  readonly chain: number;
+  readonly checksum: number;
   /** Bytes of the whole record, chain and length fields included. */
   readonly bytes: number;
 }
@@ -212,7 +212,7 @@ export function writeRecord(
     timeMs,
     clientId,
     firstSequence,
-    chain,
+    checksum: chain,
     bytes: end - at,
   };
 }
@@ -277,7 +277,7 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
     timeMs,
     clientId,
     firstSequence,
-    chain,
+    checksum: chain,
     bytes: size,
   };
 }
@@ -353,7 +353,7 @@ export function verifyRecords(
   chainBefore: number,
   expectedFirstIndex: LogIndex,
 ):
-  | { readonly heads: readonly RecordHeader[]; readonly lastChain: number }
+  | { readonly headers: readonly RecordHeader[]; readonly lastChecksum: number }
   | { readonly reason: string; readonly offset: number } {
   const heads: RecordHeader[] = [];
   let chain = chainBefore;
@@ -367,13 +367,13 @@ export function verifyRecords(
     if (head.term < term)
       return { reason: `the term decreases from ${term} to ${head.term}`, offset };
     chain = computeChecksum(bytes, offset, head.bytes, chain);
-    if (chain !== head.chain) return { reason: "checksum mismatch", offset };
+    if (chain !== head.checksum) return { reason: "checksum mismatch", offset };
     heads.push(head);
     index = head.lastIndex + 1;
     term = head.term;
     offset += head.bytes;
   }
-  return { heads, lastChain: chain };
+  return { headers: heads, lastChecksum: chain };
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -384,7 +384,7 @@ export interface ControlCommand {
   readonly members?: readonly Member[];
   /** Entries below are gone. */
   readonly firstEntry?: LogIndex;
-  readonly keep?: RetentionPolicy;
+  readonly retention?: RetentionPolicy;
   /** What becomes of a name, if it counts for anything (replicated-state.ts). */
   readonly change?: LeaseChange;
   /** What follows may be of that one (format.ts). */
@@ -420,7 +420,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
   }
   if (kind === RECORD_KIND.keep) {
     const keep = decode(retentionPolicy, payload);
-    return typeof keep === "string" ? null : { keep };
+    return typeof keep === "string" ? null : { retention: keep };
   }
   if (kind === RECORD_KIND.format) {
     const format = decode(formatPayload, payload);

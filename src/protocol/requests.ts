@@ -97,7 +97,7 @@ const append = {
   firstSequence: ordinal,
   count: entryCount,
   /** The commitIndex that the client had last heard when its session began. */
-  bornAt: uint,
+  sessionStartIndex: uint,
   /** Refuse unless the last committed user entry is at this index (0: the log is empty of user
    *  entries). */
   ifLast: nullable(uint),
@@ -115,7 +115,7 @@ export const requests = variants({
     1,
     {
       from: uint,
-      bytesMax: uint,
+      maxBytes: uint,
       /** linearizable: after a ReadIndex round; stale: what this node has committed, at once. */
       consistency: choice("linearizable", "stale"),
       /** Hold the answer up to this long while nothing at or after `from` is committed (follow). */
@@ -126,7 +126,7 @@ export const requests = variants({
   readIndex: [2, {}],
   /** Answered by any node, at once: its own view, or that of another one for a client that cannot
    *  reach it. */
-  status: [3, { of: nullable(uint) }],
+  status: [3, { targetId: nullable(uint) }],
   /** Answered by any node, at once: the leader hint and the commitIndex. */
   leader: [4, {}],
   stop: [
@@ -141,9 +141,9 @@ export const requests = variants({
   ],
   transfer: [6, { term: uint, to: nullable(nodeId) }],
   members: [7, { configurationIndex: uint, change }],
-  /** What is kept of the log from now on. `after`: the index of the rule that it replaces, so that
+  /** What is kept of the log from now on. `replacesIndex`: the index of the rule that it replaces, so that
    *  a late copy changes nothing; null: only asks what would be kept. */
-  keep: [8, { after: nullable(uint), rule: retentionPolicy }],
+  keep: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
   /** Entries before that one go, once. */
   trim: [9, { firstEntry: ordinal }],
   /** How names stand, or what is to become of one. */
@@ -233,7 +233,7 @@ const peerReport = struct({
   rttMs: nullable(finiteNumber),
   /** Since the last datagram from it; null: never heard. */
   lastContactMs: nullable(finiteNumber),
-  lastHeardWallMs: jsonKey("lastHeardWallMs", nullable(finiteNumber)),
+  lastContactWallMs: jsonKey("lastHeardWallMs", nullable(finiteNumber)),
   /** It said goodbye and was not heard since. */
   stopped: bool,
   /** Where its data is; null: in the usual place, or nobody knows. */
@@ -257,7 +257,7 @@ const diskUse = struct({
   scrubbedMs: withDefault(nullable(finiteNumber), null),
 });
 const NO_DISK = { freeBytes: 0, diskBytes: 0, logBytes: 0, fullInMs: null, scrubbedMs: null };
-export const NO_RETENTION_POLICY = { index: 0, rule: { bytes: null, ageMs: null } };
+export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
 
 /** The conditions that keep a running member from counting toward fault tolerance. */
 const health = struct({
@@ -286,12 +286,12 @@ export const nodeReport = struct({
   cluster: text,
   auth: choice("open", "key"),
   clusterId: nullable(id16),
-  foundedMs: jsonKey("foundedMs", nullable(finiteNumber)),
+  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
   /** Tells where its log has no entries. */
-  parent: jsonKey("parent", withDefault(nullable(predecessor), null)),
+  predecessor: jsonKey("parent", withDefault(nullable(predecessor), null)),
   /** So many voters had the cluster on whose log this one was founded, as far as that is kept; 0:
    *  nobody knows. */
-  parentVoters: jsonKey("parentVoters", withDefault(uint, 0)),
+  predecessorVoters: jsonKey("parentVoters", withDefault(uint, 0)),
   id: nodeId,
   incarnation: id16,
   bootId: id16,
@@ -310,15 +310,15 @@ export const nodeReport = struct({
   lastTerm: withDefault(uint, 0),
   commitIndex: uint,
   /** What is to be kept, and the index of the record that says so; 0: none does. */
-  keep: jsonKey(
+  retention: jsonKey(
     "keep",
     withDefault(
-      struct({ index: uint, rule: jsonKey("rule", retentionPolicy) }),
+      struct({ index: uint, policy: jsonKey("rule", retentionPolicy) }),
       NO_RETENTION_POLICY,
     ),
   ),
   configuration: nullable(configuration),
-  founders: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
+  initialVoters: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
   syncMs: nullable(finiteNumber),
   /** The longest time since its start in which nothing left it, though something was due. */
   longestPauseMs: finiteNumber,
@@ -327,7 +327,7 @@ export const nodeReport = struct({
   uptimeMs: finiteNumber,
   executable: text,
   /** Why it does not vote (damage, divergence, lost data), or null. */
-  mute: jsonKey("mute", nullable(text)),
+  votingDisabledReason: jsonKey("mute", nullable(text)),
   /** It does not vote because its disk lost what it had acknowledged: it must be replaced. */
   lostData: bool,
   networkDisk: bool,
@@ -343,7 +343,7 @@ export const nodeReport = struct({
   /** The successor cluster for which it withholds its vote, if any. */
   awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
   /** What stands in its way and only it can see, in sentences. */
-  troubles: jsonKey("troubles", withDefault(list(lines, MAX_WARNINGS), [])),
+  warnings: jsonKey("troubles", withDefault(list(lines, MAX_WARNINGS), [])),
   peers: list(peerReport, PEERS_MAX),
   /** Undefined if the node is not a member or runs an older release. */
   health: withDefault<NodeHealth | undefined>(health, undefined),
@@ -373,7 +373,7 @@ export const responses = variants({
       timeMs: uint,
       duplicate: bool,
       /** Voters that hold it durably, as known when it committed; sorted. */
-      holders: list(nodeId, MAX_MEMBERS),
+      persistedOn: list(nodeId, MAX_MEMBERS),
       commitIndex: uint,
     },
   ],
@@ -385,7 +385,7 @@ export const responses = variants({
       firstIndex: uint,
       /** Records beyond commitIndex are never included. lastIndex = firstIndex - 1 when empty. */
       lastIndex: uint,
-      prevChain: u32,
+      prevChecksum: u32,
       /** Linearizable up to here (stale: the commitIndex of this node). */
       commitIndex: uint,
       /** How long ago this node last heard from a leader (0 on the leader); null: never. */
@@ -472,19 +472,28 @@ function decodeAppend(bytes: Uint8Array): Extract<Request, { type: "append" }> |
   const reader = new MsgpackReader(bytes, 4 + ID_BYTES);
   const firstSequence = reader.uint();
   const entries = reader.uint();
-  const bornAt = reader.uint();
+  const sessionStartIndex = reader.uint();
   const ifLast = reader.skipByte(NULL_BYTE) ? null : reader.uint();
   const payloads = reader.bytes();
-  const areCounts = firstSequence >= 1 && entries >= 1 && bornAt >= 0 && (ifLast ?? 0) >= 0;
+  const areCounts =
+    firstSequence >= 1 && entries >= 1 && sessionStartIndex >= 0 && (ifLast ?? 0) >= 0;
   if (!reader.isAtEnd || !areCounts || entries > MAX_ENTRIES_PER_RECORD) return null;
   if (payloads === null || payloads.length > MAX_PAYLOADS_BYTES) return null;
   const clientId = readId(bytes, 4);
-  return { type: "append", clientId, firstSequence, count: entries, bornAt, ifLast, payloads };
+  return {
+    type: "append",
+    clientId,
+    firstSequence,
+    count: entries,
+    sessionStartIndex,
+    ifLast,
+    payloads,
+  };
 }
 
 function encodeAppend(request: AppendRequest): Uint8Array {
-  const { clientId, firstSequence, count, bornAt, ifLast, payloads } = request;
-  const numbers = numberBytes(firstSequence) + numberBytes(count) + numberBytes(bornAt);
+  const { clientId, firstSequence, count, sessionStartIndex, ifLast, payloads } = request;
+  const numbers = numberBytes(firstSequence) + numberBytes(count) + numberBytes(sessionStartIndex);
   const rest = packedBytes(ifLast) + packedBytes(payloads);
   const bytes = new Uint8Array(4 + ID_BYTES + numbers + rest);
   bytes[0] = 0x97;
@@ -494,7 +503,7 @@ function encodeAppend(request: AppendRequest): Uint8Array {
   writeId(bytes, 4, clientId);
   let at = writeNumber(bytes, 4 + ID_BYTES, firstSequence);
   at = writeNumber(bytes, at, count);
-  at = writeNumber(bytes, at, bornAt);
+  at = writeNumber(bytes, at, sessionStartIndex);
   at = write(bytes, at, ifLast);
   write(bytes, at, payloads);
   return bytes;
@@ -521,11 +530,20 @@ function decodeAppended(bytes: Uint8Array): Appended | null {
   const commitIndex = reader.uint();
   if (index < 1 || count < 1 || count > MAX_ENTRIES_PER_RECORD || !reader.isAtEnd) return null;
   if (term < 0 || timeMs < 0 || commitIndex < 0) return null;
-  return { type: "appended", index, count, term, timeMs, duplicate, holders, commitIndex };
+  return {
+    type: "appended",
+    index,
+    count,
+    term,
+    timeMs,
+    duplicate,
+    persistedOn: holders,
+    commitIndex,
+  };
 }
 
 function encodeAppended(response: Appended): Uint8Array {
-  const { index, count, term, timeMs, duplicate, holders, commitIndex } = response;
+  const { index, count, term, timeMs, duplicate, persistedOn: holders, commitIndex } = response;
   const numbers = numberBytes(index) + numberBytes(count) + numberBytes(term) + numberBytes(timeMs);
   const rest = packedBytes(holders) + numberBytes(commitIndex);
   const bytes = new Uint8Array(3 + numbers + rest);

@@ -51,7 +51,7 @@ export const successorCluster = struct({
   clusterId: id16,
   /** True if this cluster continues despite the successor, because it has had a leader since or
    *  because the user has run `raft resume`. */
-  outlived: jsonKey("outlived", bool),
+  resumed: jsonKey("outlived", bool),
 });
 
 /** The schema of `Predecessor`, the log from which a cluster was restored or recovered. */
@@ -59,13 +59,13 @@ export const predecessor = struct({
   clusterId: id16,
   index: uint,
   term: uint,
-  chain: jsonKey("chain", u32),
-  earlier: jsonKey("earlier", list(uint, MAX_EARLIER_INDEXES)),
+  checksum: jsonKey("chain", u32),
+  earlierIndexes: jsonKey("earlier", list(uint, MAX_EARLIER_INDEXES)),
 });
 
 /** The schema of `BootstrapRecord`, which defines a new cluster and its initial members. */
 export const bootstrapRecord = struct({
   cluster: clusterName,
-  founders: jsonKey("founders", list(struct(memberFields), MAX_MEMBERS)),
-  parent: jsonKey("parent", nullable(predecessor)),
+  initialMembers: jsonKey("founders", list(struct(memberFields), MAX_MEMBERS)),
+  predecessor: jsonKey("parent", nullable(predecessor)),
 });

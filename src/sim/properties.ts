@@ -10,7 +10,7 @@ import type { Core } from "../raft/core.ts";
 /** An entry, and with it all that is before it. */
 interface Place {
   readonly index: LogIndex;
-  readonly chain: number;
+  readonly checksum: number;
 }
 
 /** What of a process was there after its last event. */
@@ -21,7 +21,7 @@ interface Sight {
   readonly commitIndex: LogIndex;
 }
 
-const NOTHING: Place = { index: 0, chain: 0 };
+const NOTHING: Place = { index: 0, checksum: 0 };
 
 export class Properties {
   /** Who leads in each term. */
@@ -36,21 +36,22 @@ export class Properties {
   readonly #tips: (Place & { readonly term: Term })[] = [];
 
   /** `parent`: the log on which that cluster was founded: all of it is committed from the start. */
-  constructor(onBroken: (sentence: string) => void, parent: BootstrapRecord["parent"] = null) {
+  constructor(onBroken: (sentence: string) => void, parent: BootstrapRecord["predecessor"] = null) {
     this.#onBroken = onBroken;
     if (parent === null) return;
-    this.#committed.set(parent.index, parent.chain);
+    this.#committed.set(parent.index, parent.checksum);
     this.#tips.push(parent);
   }
 
   /** After each event of a node. */
   look(id: NodeId, { core, log }: Replica): void {
     const { term, commitIndex } = core;
-    const last = { index: log.lastIndex, chain: log.lastChecksum };
+    const last = { index: log.lastIndex, checksum: log.lastChecksum };
     const leads = core.role === "leader" ? term : 0;
     const before = this.#seen.get(core) ?? { leads: 0, last: NOTHING, commitIndex: 0 };
     const isSame = before.leads === leads && before.commitIndex === commitIndex;
-    if (isSame && before.last.index === last.index && before.last.chain === last.chain) return;
+    if (isSame && before.last.index === last.index && before.last.checksum === last.checksum)
+      return;
     this.#seen.set(core, { leads, last, commitIndex });
     if (leads > 0 && leads !== before.leads) this.#elected(id, term, log);
     else if (leads > 0 && !holds(log, before.last))
@@ -76,7 +77,7 @@ export class Properties {
       );
   }
 
-  #compareEnd(term: Term | undefined, { index, chain }: Place): void {
+  #compareEnd(term: Term | undefined, { index, checksum: chain }: Place): void {
     const end = `index ${index} and term ${term}`;
     const known = this.#ends.get(end);
     if (known === undefined) this.#ends.set(end, chain);
@@ -90,7 +91,7 @@ export class Properties {
     const tip = this.#tips.at(-1) ?? { ...NOTHING, term: 0 };
     const index = Math.min(commitIndex, tip.index);
     const chain = this.#committed.get(index);
-    if (chain !== undefined && !holds(log, { index, chain }))
+    if (chain !== undefined && !holds(log, { index, checksum: chain }))
       this.#onBroken(
         `State Machine Safety: node ${id} committed a different entry at index ${index} than was committed before`,
       );
@@ -99,8 +100,8 @@ export class Properties {
     for (let next = from; next <= commitIndex; next = last.index + 1) {
       const record = log.checksumAt(next);
       if (record === undefined) break;
-      last = { index: record.lastIndex, chain: record.checksum };
-      this.#committed.set(last.index, last.chain);
+      last = { index: record.lastIndex, checksum: record.checksum };
+      this.#committed.set(last.index, last.checksum);
     }
     if (last === tip) return;
     if (tip.term >= term) this.#tips.pop();
@@ -109,7 +110,7 @@ export class Properties {
 }
 
 /** True also while the entry would have to be looked for on the disk. */
-function holds(log: Replica["log"], { index, chain }: Place): boolean {
+function holds(log: Replica["log"], { index, checksum: chain }: Place): boolean {
   if (index > log.lastIndex) return false;
   const here = index === 0 ? undefined : log.checksumAt(index);
   return here === undefined || here.checksum === chain;

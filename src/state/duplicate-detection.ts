@@ -30,7 +30,7 @@ export type SequenceCheck = "next" | "duplicate" | "overlap" | "early" | "expire
  * @param evictedUpTo - The last index of the most recently evicted session, or 0 if there is none.
  */
 export function checkSequence(
-  request: Pick<AppendRequest, "firstSequence" | "count" | "bornAt">,
+  request: Pick<AppendRequest, "firstSequence" | "count" | "sessionStartIndex">,
   session: ClientSession | undefined,
   evictedUpTo: LogIndex,
 ): SequenceCheck {
@@ -40,6 +40,6 @@ export function checkSequence(
   if (firstSequence <= lastSequence) return "overlap";
   // All entries of a session come after the index at which the session started. If that index is
   // at least `evictedUpTo`, the session cannot have been evicted, so the client is new.
-  if (session === undefined && request.bornAt < evictedUpTo) return "expired";
+  if (session === undefined && request.sessionStartIndex < evictedUpTo) return "expired";
   return firstSequence > lastSequence + 1 ? "early" : "next";
 }

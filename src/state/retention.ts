@@ -19,7 +19,7 @@ export interface TrimState {
 export interface RetentionState {
   /** The index of the entry that set the policy, or 0 if the log has none. */
   readonly index: LogIndex;
-  readonly rule: RetentionPolicy;
+  readonly policy: RetentionPolicy;
 }
 
 /**
@@ -28,7 +28,7 @@ export interface RetentionState {
  */
 export const INITIAL_RETENTION = {
   trim: { index: 0, firstEntry: 1 },
-  retention: { index: 0, rule: { bytes: null, ageMs: null } },
+  retention: { index: 0, policy: { bytes: null, ageMs: null } },
 };
 
 /**

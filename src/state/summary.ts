@@ -73,7 +73,7 @@ export function copySummary(summary: LogSummary): LogSummary {
 export function summarizeRecord(
   before: LogSummary,
   header: RecordHeader,
-  { firstEntry, keep: policy, format }: ControlCommand,
+  { firstEntry, retention: policy, format }: ControlCommand,
   sessionUndo: SessionUndo | null,
 ): AppliedRecord {
   const index = header.firstIndex;
@@ -86,7 +86,7 @@ export function summarizeRecord(
     lastClientIndex: sessionUndo === null ? before.lastClientIndex : header.lastIndex,
     evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
     trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
-    retention: policy === undefined ? inherited.retention : { index, rule: policy },
+    retention: policy === undefined ? inherited.retention : { index, policy: policy },
     recordBytes: before.recordBytes + header.bytes,
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: format === undefined ? before.format : Math.max(before.format, format),

@@ -117,11 +117,11 @@ function openLog(
   const lostEntries = CorruptionMarker.begin(options.disk, isCorrupt, start.lastIndex);
   // Read before the log may forget it.
   const voteFromCommitIndex = lostEntries.index;
-  const predecessorIndex = options.bootstrapRecord.parent?.index ?? 0;
+  const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;
   const log = new LogStore({
     ...start,
-    predecessorIndex: predecessorIndex,
-    lostEntries: lostEntries,
+    predecessorIndex,
+    lostEntries,
   });
   log.headerScrubber.repaired = repairedHeaders;
   const { newestTimeMs } = start.state.summary;

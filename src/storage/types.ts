@@ -11,7 +11,7 @@ export interface LogRead {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   /** Chain of the entry before firstIndex. */
-  readonly prevChain: number;
+  readonly prevChecksum: number;
 }
 
 /** A part of the log that is written to no more: the log can begin with any of them. */

@@ -104,7 +104,7 @@ it("binds a client that connected before bootstrap, and keeps it out of a recove
   await client.send("before");
   const { clusterId } = client;
   expect((await client.status()).reports.map((report) => report.clusterId)).toContain(clusterId);
-  expect(client.bootstrapRecord?.founders).toHaveLength(2);
+  expect(client.bootstrapRecord?.initialMembers).toHaveLength(2);
 
   await made.node(2).kill();
   await made.must(["wipe", "2", "--yes"]);

@@ -58,7 +58,7 @@ class RottingModel extends Model {
     const gone = this.kept[at + this.pick(8)]?.head;
     if (this.pick(3) === 0 && gone !== undefined && gone.lastIndex <= this.commitIndex)
       return this.log.repair.handleData(this.headBehind(gone), () => {});
-    const before = this.kept[at - 1]?.head.chain ?? checksumSeed(CLUSTER_ID);
+    const before = this.kept[at - 1]?.head.checksum ?? checksumSeed(CLUSTER_ID);
     const other = encodeRecord(right.head, encodePayloads([new Uint8Array(9)]), before);
     const records = bytesOf(this.kept.slice(at, at + 1 + this.pick(5)));
     this.log.repair.handleData(this.pick(5) === 0 ? other : records, () => {});
@@ -102,7 +102,7 @@ class RottingModel extends Model {
     expect(lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
     const origin = [this.kept, ...this.older].find((kept) => {
       const ends = kept.some(
-        ({ head }) => head.lastIndex === lastIndex && head.chain === lastChain,
+        ({ head }) => head.lastIndex === lastIndex && head.checksum === lastChain,
       );
       return ends || lastIndex === 0;
     });

@@ -94,7 +94,7 @@ const looked = new Set<string>();
 function checkEnds({ disk: left, promised }: Left, starts: number): number {
   let count = 0;
   for (const { disk, contents } of powerCuts(left)) {
-    const ends = promised.logs.map((kept) => kept.at(-1)?.head.chain);
+    const ends = promised.logs.map((kept) => kept.at(-1)?.head.checksum);
     const key = [contents, promised.ackedIndex, ...promised.gone, ...ends].join(" ");
     if (looked.has(key)) continue;
     looked.add(key);

@@ -88,7 +88,7 @@ function expectAgreement(disk: MemoryDisk, where: string): boolean {
   // `raft recover` runs the same check as `raft verify` before it changes anything.
   if (ok && disk.exists("identity")) {
     const copy = disk.copy();
-    expect(recover(copy, MEMBER, FOUNDER, LIMITS), where).toHaveProperty("founding");
+    expect(recover(copy, MEMBER, FOUNDER, LIMITS), where).toHaveProperty("bootstrapRecord");
     expect(readAll(copy), where).toEqual(ENTRIES);
   }
   return ok;

@@ -100,7 +100,7 @@ export function summarizeLocalNodes(
       return { text: `${name} ${state}`, startCommand: null, isSuspended: suspended.has(id) };
     }
     const data = tryInspect(directory);
-    if (data === null || (data.identity?.foundedMs ?? null) === null) return [];
+    if (data === null || (data.identity?.createdAtMs ?? null) === null) return [];
     const { entries, lastUsedMs } = data;
     const where = dataDir === null ? "" : ` ${shellQuote(dataDir)}`;
     const used = lastUsedMs === null ? "" : ` and was last used ${dayAndTime(lastUsedMs)}`;

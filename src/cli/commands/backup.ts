@@ -172,7 +172,7 @@ async function copyLog(
   const isNew = lastIndex < copy.firstIndex;
   const entriesUpTo = (index: LogIndex): number =>
     countEntriesBetween(
-      client.bootstrapRecord?.parent ?? null,
+      client.bootstrapRecord?.predecessor ?? null,
       Math.max(lastIndex, copy.firstIndex - 1),
       index,
     );

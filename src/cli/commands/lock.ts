@@ -254,7 +254,7 @@ interface Shown {
   /** Index of the last users' entry; 0: there is none. */
   readonly lastEntry: LogIndex;
   /** The log that the cluster was restored or recovered from, which determines its index gaps. */
-  readonly parent: BootstrapRecord["parent"];
+  readonly predecessor: BootstrapRecord["predecessor"];
 }
 
 const NAME = left<Shown>("NAME", ({ row }) => row.name);
@@ -290,7 +290,7 @@ const COLUMNS: Readonly<Record<LeaseKind, readonly Column<Shown>[]>> = {
 
 function lagOf(shown: Shown): number {
   const after = Math.max(doneUpTo(shown), shown.countFrom - 1);
-  return Math.max(0, countEntriesBetween(shown.parent, after, shown.lastEntry));
+  return Math.max(0, countEntriesBetween(shown.predecessor, after, shown.lastEntry));
 }
 
 /** Behind the last entry lie only the cluster's own. */
@@ -362,11 +362,11 @@ function list(args: ArgumentReader, context: CommandContext, kind: LeaseKind): P
       let lastEntry = 0;
       if (kind === "consumer")
         for await (const { index } of client.log({ last: 1 })) lastEntry = index;
-      const parent = client.bootstrapRecord?.parent ?? null;
+      const parent = client.bootstrapRecord?.predecessor ?? null;
       // Unlike `client.kept`, a status is available even if only a follower is reachable.
       const reports = kind === "consumer" && parent !== null ? (await client.status()).reports : [];
       const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
-      const now = { nowMs: clock.wallMs(), countFrom, lastEntry, parent };
+      const now = { nowMs: clock.wallMs(), countFrom, lastEntry, predecessor: parent };
       const table = renderNames(kind, names, now);
       await terminal.out(`${table}\n`);
       if (kind === "once" && names.some(isSilent)) {

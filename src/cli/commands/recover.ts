@@ -121,9 +121,11 @@ export async function recoverHere(
   const { node, identity, data } = best;
   const next = advice("To start the node:", hints.up(node));
   // It has not been started since it was founded anew: once more would be another cluster.
-  const { founding } = identity;
-  const isFounder = founding?.founders.some((each) => each.incarnation === identity.incarnation);
-  if (isFounder === true && founding?.parent?.index === data.lastIndex) {
+  const { bootstrapRecord: founding } = identity;
+  const isFounder = founding?.initialMembers.some(
+    (each) => each.incarnation === identity.incarnation,
+  );
+  if (isFounder === true && founding?.predecessor?.index === data.lastIndex) {
     await terminal.out(`${recoveredText(identity)}\n${next}\n`);
     return 0;
   }
@@ -186,7 +188,7 @@ function holdersHere(
     if (node === null || node.cluster !== cluster) return [];
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
-    if (data === null || identity === null || identity.founding === null) return [];
+    if (data === null || identity === null || identity.bootstrapRecord === null) return [];
     const holder = node.lock?.holder ?? null;
     if (holder !== null && isElsewhere(holder)) throw nodeRunningError("recover", node, executable);
     return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
@@ -288,7 +290,7 @@ function refuseToLose(
 ): void {
   if (status === null) return;
   const { reachableVoters, voters } = status;
-  if (heirOf(identity.children) === undefined && reachableVoters >= majorityOf(voters)) {
+  if (heirOf(identity.successors) === undefined && reachableVoters >= majorityOf(voters)) {
     const lines = [
       `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
       advice("To check whether they have elected one:", hints.command("status")),
@@ -369,10 +371,14 @@ function checkDamage(
 
 /** Whoever answers and has this log, or what a cluster that was founded on it made of it: the terms
  *  of that one are higher. */
-function answering(status: ClusterStatus | null, { founding }: Identity): readonly NodeReport[] {
+function answering(
+  status: ClusterStatus | null,
+  { bootstrapRecord: founding }: Identity,
+): readonly NodeReport[] {
   const own = founding === null ? null : logIdOf(founding);
   return (status?.reports ?? []).filter(
-    ({ clusterId, parent, lastIndex }) => (parent?.clusterId ?? clusterId) === own && lastIndex > 0,
+    ({ clusterId, predecessor: parent, lastIndex }) =>
+      (parent?.clusterId ?? clusterId) === own && lastIndex > 0,
   );
 }
 
@@ -401,7 +407,7 @@ function whatIsLeft(
     ...(status === null ? [] : factLines(silent, status, hints)),
     "If you can start enough voters to form a quorum, start them instead of recovering, because recovery can lose entries.",
     "Nodes that do not respond may still be running, cut off by a failed switch or a firewall. Check their machines before you recover.",
-    ...(heirOf(best.identity.children) === undefined
+    ...(heirOf(best.identity.successors) === undefined
       ? []
       : [
           advice(
@@ -414,8 +420,8 @@ function whatIsLeft(
   ];
 }
 
-function recoveredText({ cluster, id, founding }: Identity): string {
+function recoveredText({ cluster, id, bootstrapRecord: founding }: Identity): string {
   const now = founding === null ? "" : shortId(clusterIdOf(founding));
-  const index = founding?.parent?.index ?? 0;
+  const index = founding?.predecessor?.index ?? 0;
   return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${now}). New entries start at index ${successorStartIndex(index)}.`;
 }

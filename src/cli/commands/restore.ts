@@ -140,8 +140,8 @@ async function restoreHere(
   } finally {
     lock.release(identity === null);
   }
-  const { founding } = identity;
-  const upTo = founding?.parent?.index ?? 0;
+  const { bootstrapRecord: founding } = identity;
+  const upTo = founding?.predecessor?.index ?? 0;
   const name = founding === null ? "" : shortId(clusterIdOf(founding));
   const access =
     keyPath === null

@@ -112,7 +112,7 @@ async function resume(
 
 /** Returns the successor clusters for which a node withholds its vote. */
 function awaitedBy({ hello }: SurveyedNode): readonly ClusterId[] {
-  return hello.successors.filter(({ outlived }) => !outlived).map(({ clusterId }) => clusterId);
+  return hello.successors.filter(({ resumed }) => !resumed).map(({ clusterId }) => clusterId);
 }
 
 /** Throws a CommandError if a successor is running or has data on this machine. */
@@ -133,7 +133,7 @@ function checkSuccessorsAreGone(
       8,
     );
   for (const node of findLocalNodes(machine)) {
-    const founding = readLocalIdentity(node.directory)?.founding ?? null;
+    const founding = readLocalIdentity(node.directory)?.bootstrapRecord ?? null;
     if (founding === null || !successors.includes(clusterIdOf(founding))) continue;
     const id = shortId(clusterIdOf(founding));
     const lines = [

@@ -148,7 +148,7 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
   ];
   if (data === null) return [...lines, "  Log:       unreadable"];
   const { identity, entries, lastUsedMs } = data;
-  const createdMs = identity?.foundedMs ?? null;
+  const createdMs = identity?.createdAtMs ?? null;
   lines.push(`  Log:       ${entries === null ? "unreadable" : entriesText(entries)}`);
   if (identity !== null)
     lines.push(
@@ -156,7 +156,7 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
     );
   if (lastUsedMs !== null) lines.push(`  Last used: ${dayAndTime(lastUsedMs)}`);
   // A node whose cluster has been replaced is not a member of the new cluster.
-  if (identity?.member === true && heirOf(identity.children) === undefined) {
+  if (identity?.member === true && heirOf(identity.successors) === undefined) {
     lines.push(
       advice(
         `Node ${node.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`,

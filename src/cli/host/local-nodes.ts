@@ -335,7 +335,7 @@ export function savedPeerAddresses(
 
 /** With whom the node of that directory was founded; null: it was not. */
 export function readInitialVoters(directory: string): readonly NodeId[] | null {
-  return readLocalIdentity(directory)?.founding?.founders.map(({ id }) => id) ?? null;
+  return readLocalIdentity(directory)?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? null;
 }
 
 /** Who a directory says that it is; null: nothing of ours, or unreadable. */

@@ -87,10 +87,13 @@ export async function* readOfflineLog(
   const { log, directory } = openOfflineLog(path, context, options.from);
   const { firstIndex, lastIndex, corruption: damage } = log;
   // Answers as a node would that has committed all it holds.
-  const handleRead = async ({ from, bytesMax }: ReadRequest): Promise<RecordsResponse> => {
+  const handleRead = async ({
+    from,
+    maxBytes: bytesMax,
+  }: ReadRequest): Promise<RecordsResponse> => {
     const read =
       from > lastIndex
-        ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChain: 0 }
+        ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChecksum: 0 }
         : withCorruptionReport(directory, () => log.read(from, bytesMax), SKIP_CORRUPTION_ADVICE);
     return { type: "records", ...read, commitIndex: lastIndex, staleMs: null };
   };

@@ -279,7 +279,7 @@ function formatTime(wallMs: WallMs): string | null {
 // Start and shutdown.
 
 function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogRecord[] {
-  const { version, id, cluster, clusterId, parent, dataDir, past, portTaken } = event;
+  const { version, id, cluster, clusterId, predecessor: parent, dataDir, past, portTaken } = event;
   const address = formatAddress(event.address);
   // The nodes of `--local` produce identical text, so that their terminal shows it once.
   const [subject, directory] =
@@ -317,12 +317,14 @@ function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogReco
 
 function describeOrigin(
   clusterId: ClusterId,
-  parent: NonNullable<BootstrapRecord["parent"]>,
+  parent: NonNullable<BootstrapRecord["predecessor"]>,
 ): LogRecord {
   const original = `cluster ${shortId(parent.clusterId)}`;
   // Only the ID of the first cluster is stored, not those of the clusters in between.
   const source =
-    parent.earlier.length === 0 ? original : `an earlier restored or recovered copy of ${original}`;
+    parent.earlierIndexes.length === 0
+      ? original
+      : `an earlier restored or recovered copy of ${original}`;
   return record(
     "cluster.origin",
     `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${parent.index}\nNew entries start at index ${successorStartIndex(parent.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
@@ -333,9 +335,9 @@ function describeOrigin(
 function formatExistingData({ past }: EventOf<"opened">, hints: Hints): string {
   if (past === null) return "new";
   const created =
-    past.foundedMs === null
+    past.createdAtMs === null
       ? "cluster not bootstrapped yet"
-      : `cluster created ${dayAndTime(past.foundedMs)}`;
+      : `cluster created ${dayAndTime(past.createdAtMs)}`;
   if (hints.local !== null) return created;
   return `${entriesText(past.entries)}, ${created}, last used ${dayAndTime(past.lastUsedMs)}`;
 }
@@ -490,7 +492,7 @@ function describeAction(action: AdminRequest, previousRule?: RetentionPolicy): A
       return text("leader.transfer_requested", "transfer", "asked to transfer", rest, fields);
     }
     case "keep": {
-      const { rule } = action;
+      const { policy: rule } = action;
       const fields = { maxBytes: rule.bytes, maxAgeMs: rule.ageMs };
       const rest = `the retention policy to "${retentionText(rule)}"`;
       if (previousRule === undefined) return text("retention.changed", "set", "set", rest, fields);

@@ -17,7 +17,7 @@ import { type Column, left, renderTable, right } from "./table.ts";
 /** What the running nodes of one cluster report about it. */
 export interface ClusterSummary {
   readonly clusterId: ClusterId;
-  readonly founding: BootstrapRecord;
+  readonly bootstrapRecord: BootstrapRecord;
   readonly voters: readonly NodeId[];
   /** The IDs of all members, including learners. */
   readonly members: readonly NodeId[];
@@ -45,7 +45,7 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
     const { configuration, lastIndex } = reports[0]!;
     return {
       clusterId,
-      founding: group[0]!.hello.bootstrapRecord!,
+      bootstrapRecord: group[0]!.hello.bootstrapRecord!,
       voters: votersOf(configuration!).map(({ id }) => id),
       members: configuration!.members.map(({ id }) => id),
       leader: reports.find(({ role }) => role === "leader")?.id ?? null,
@@ -54,7 +54,8 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
       reports,
     };
   });
-  const origin = ({ founding }: ClusterSummary): LogIndex => founding.parent?.index ?? 0;
+  const origin = ({ bootstrapRecord: founding }: ClusterSummary): LogIndex =>
+    founding.predecessor?.index ?? 0;
   return summaries.toSorted((a, b) => origin(a) - origin(b));
 }
 
@@ -89,7 +90,7 @@ export function formatNameConflict(
     "",
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
   ];
-  if (new Set(clusters.map(({ founding }) => logIdOf(founding))).size > 1) {
+  if (new Set(clusters.map(({ bootstrapRecord: founding }) => logIdOf(founding))).size > 1) {
     // The key needs a file of its own, because raft.key may already hold the key that both use.
     const keyFile = `--key-file ${name}-separate.key`;
     lines.push(
@@ -105,18 +106,18 @@ export function formatNameConflict(
 }
 
 function formatOrigin(
-  { clusterId, founding, isSuperseded }: ClusterSummary,
+  { clusterId, bootstrapRecord: founding, isSuperseded }: ClusterSummary,
   all: readonly ClusterSummary[],
 ): readonly string[] {
   const lines: string[] = [];
   const id = shortId(clusterId);
   if (isSuperseded) lines.push(`Cluster ${id} has been replaced, so its nodes do not vote.`);
-  if (founding.parent === null) return lines;
-  const source = all.findLast((other) => isSuccessorOf(founding, other.founding));
+  if (founding.predecessor === null) return lines;
+  const source = all.findLast((other) => isSuccessorOf(founding, other.bootstrapRecord));
   const from = source === undefined ? "" : ` from cluster ${shortId(source.clusterId)}`;
   return [
     ...lines,
-    `Cluster ${id} was restored or recovered${from} at index ${founding.parent.index}.`,
+    `Cluster ${id} was restored or recovered${from} at index ${founding.predecessor.index}.`,
   ];
 }
 
@@ -178,7 +179,9 @@ function formatRemoval(
 
 /** Returns the nodes of related clusters whose IDs no running node of `kept` uses. */
 function rejoining(kept: ClusterSummary, removed: readonly ClusterSummary[]): readonly PeerName[] {
-  const related = removed.filter(({ founding }) => logIdOf(founding) === logIdOf(kept.founding));
+  const related = removed.filter(
+    ({ bootstrapRecord: founding }) => logIdOf(founding) === logIdOf(kept.bootstrapRecord),
+  );
   const nodes = new Map(related.flatMap(({ reports }) => reports.map((one) => [one.id, one])));
   for (const { id } of kept.reports) nodes.delete(id);
   return byId([...nodes.values()]);

@@ -47,14 +47,14 @@ const NO_NETWORK = labeled(
  *  members know that only if they have seen the recovered node running. */
 function withLocalSuccessors(status: ClusterStatus, near: readonly LocalNode[]): ClusterStatus {
   const leader = status.reports.find(({ id }) => id === status.leader);
-  const logId = leader?.parent?.clusterId ?? leader?.clusterId;
+  const logId = leader?.predecessor?.clusterId ?? leader?.clusterId;
   const rows = status.nodes.map((row) => {
     const node = near.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
     const founding =
-      node === undefined ? null : (readLocalIdentity(node.directory)?.founding ?? null);
-    const parent = founding?.parent ?? null;
+      node === undefined ? null : (readLocalIdentity(node.directory)?.bootstrapRecord ?? null);
+    const parent = founding?.predecessor ?? null;
     if (node === undefined || founding === null || parent === null) return row;
-    if (parent.clusterId !== logId || parent.index <= (leader?.parent?.index ?? 0)) return row;
+    if (parent.clusterId !== logId || parent.index <= (leader?.predecessor?.index ?? 0)) return row;
     const { dataDir } = node;
     return {
       ...row,

@@ -132,7 +132,7 @@ function dash(value: number | null, text: (value: number) => string = String): s
 function localHints({ cluster, nodes: rows, reports }: ClusterStatus, hints: Hints): Hints {
   const addresses = rows.flatMap(({ address }) => address?.host ?? []);
   if (addresses.length > 0 && addresses.every(isLoopback)) {
-    const together = togetherHints(cluster, reports[0]?.founders ?? [], rows, hints);
+    const together = togetherHints(cluster, reports[0]?.initialVoters ?? [], rows, hints);
     if (together !== null) return together;
   }
   return hints.with({

@@ -128,15 +128,15 @@ function otherClusters(
 /** What stands between the founders before anybody has signed. */
 function unmet(formation: BootstrapState, hellos: readonly NodeHello[]): readonly Fact[] {
   const found: Fact[] = [];
-  const others = formation.founders.filter((id) => id !== formation.id);
+  const others = formation.initialVoters.filter((id) => id !== formation.id);
   const fresh = hellos.filter(
     (hello) => hello.bootstrapRecord === null && others.includes(hello.id),
   );
-  const proposals = fresh.map(({ id, initialVoters }) => ({ id, founders: initialVoters }));
+  const proposals = fresh.map(({ id, initialVoters }) => ({ id, initialVoters }));
   const said = foundersSaid([formation, ...proposals]);
   if (said.length > 1) found.push({ type: "other founders", said });
   for (const peer of fresh) {
-    if (!sameIds(peer.initialVoters, formation.founders)) continue;
+    if (!sameIds(peer.initialVoters, formation.initialVoters)) continue;
     for (const id of others) {
       const hearsIt = peer.connectedMembers.some((other) => other.id === id);
       if (hearsIt && formation.metAs(id).length === 0)
@@ -171,28 +171,36 @@ function strangers(
     const holders = members.filter(
       (hello) => hello.bootstrapRecord !== null && sameRecord(hello.bootstrapRecord, founding),
     );
-    const { clusterId, createdAtMs: foundedMs, lastIndex: entries } = first;
+    const { clusterId, createdAtMs, lastIndex: entries } = first;
     const shown = cluster?.clusterId === clusterId ? cluster : null;
-    const ids = (shown?.members ?? founding.founders).map(({ id }) => id);
+    const ids = (shown?.members ?? founding.initialMembers).map(({ id }) => id);
     const voters = votersOf(founding, shown).map(({ id }) => id);
     const fresh = hellos.filter((hello) => hello.bootstrapRecord === null).map(({ id }) => id);
     const holding = holders.map(({ id }) => id);
     const past = shown?.lives === true ? null : pastOf(voters, holding, [id, ...fresh]);
     if (past !== null && standing === "waiting") {
       const peer = nameOf(first);
-      found.push({ type: "older cluster", peer, foundedMs, entries, selfIsOlder: false, ...past });
-    } else if (ids.includes(formation.id)) found.push({ type: "fenced", id, foundedMs });
+      found.push({
+        type: "older cluster",
+        peer,
+        createdAtMs,
+        entries,
+        selfIsOlder: false,
+        ...past,
+      });
+    } else if (ids.includes(formation.id)) found.push({ type: "fenced", id, createdAtMs });
     else found.push({ type: "outside", id, members: ids });
   } else if (standing === "outside") {
-    const founders = signed[0]?.bootstrapRecord?.founders.map(({ id }) => id) ?? formation.founders;
-    found.push({ type: "not a founder", id, founders });
+    const founders =
+      signed[0]?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? formation.initialVoters;
+    found.push({ type: "not a founder", id, initialVoters: founders });
   }
   return found;
 }
 
 /** Those who decide now; the founders, where nothing later is known. */
 function votersOf(founding: BootstrapRecord, cluster: PresentCluster | null): readonly Founder[] {
-  return cluster?.members.filter(({ role }) => role === "voter") ?? founding.founders;
+  return cluster?.members.filter(({ role }) => role === "voter") ?? founding.initialMembers;
 }
 
 /** A member, or a copy of one: it has entries, and nobody may be told to wipe it. */
@@ -251,7 +259,7 @@ function newFounders(
   );
   const ids = voters.map(({ id }) => id);
   if (!member) {
-    const all = cluster?.members ?? record.founders;
+    const all = cluster?.members ?? record.initialMembers;
     const originals = holding.map((hello) => hello.id);
     const past = pastOf(ids, originals, [id, ...hellos.map((hello) => hello.id)]);
     if (all.some((one) => one.id === id))
@@ -267,7 +275,7 @@ function newFounders(
   const renewed = fresh.map(({ id }) => id);
   const past = cluster?.lives === true ? null : pastOf(ids, present, renewed);
   // What this node holds it has said at its start.
-  const known = { foundedMs: null, entries: null, selfIsOlder: true };
+  const known = { createdAtMs: null, entries: null, selfIsOlder: true };
   if (peer !== undefined && past !== null)
     found.push({ type: "older cluster", peer: nameOf(peer), ...known, ...past });
   return found;

@@ -7,7 +7,7 @@ import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import { canonicalBootstrapText } from "../../storage/directory/identity.ts";
 
 /** One founder as the record names it. */
-export type Founder = BootstrapRecord["founders"][number];
+export type Founder = BootstrapRecord["initialMembers"][number];
 
 /** The record of a first founding. Every founder makes the same one by itself: it is sorted by
  *  id and holds nothing local. */
@@ -17,7 +17,7 @@ export function foundingRecord(cluster: string, founders: readonly Founder[]): B
     .map(({ id, incarnation }) => ({ id, incarnation }))
     .sort((a, b) => a.id - b.id);
   assert(new Set(sorted.map(({ id }) => id)).size === sorted.length, "a record names an id once");
-  return { cluster, founders: sorted, parent: null };
+  return { cluster, initialMembers: sorted, predecessor: null };
 }
 
 /** True when both are one founding: name, pairs and parent. */
@@ -27,7 +27,7 @@ export function sameRecord(a: BootstrapRecord, b: BootstrapRecord): boolean {
 
 /** The incarnation under which a record names `id`, or null when it does not name it. */
 export function namedIncarnation(record: BootstrapRecord, id: NodeId): Incarnation | null {
-  return record.founders.find((founder) => founder.id === id)?.incarnation ?? null;
+  return record.initialMembers.find((founder) => founder.id === id)?.incarnation ?? null;
 }
 
 /** Both lists are sorted. */

@@ -20,7 +20,7 @@ export interface BootstrapStateOptions {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
   /** Ids that this node was told to found with; sorted. Counts only while there is no record. */
-  readonly founders: readonly NodeId[];
+  readonly initialVoters: readonly NodeId[];
   /** What the data directory holds. */
   readonly record: BootstrapRecord | null;
   /** True when the directory has ever been a member's: it never founds again. */
@@ -36,7 +36,7 @@ export class BootstrapState {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: Incarnation;
-  readonly founders: readonly NodeId[];
+  readonly initialVoters: readonly NodeId[];
   /** Signed: whoever asked makes it durable before anything is said (bootstrapper.ts). It never
    *  changes. */
   record: BootstrapRecord | null;
@@ -52,7 +52,7 @@ export class BootstrapState {
     this.cluster = options.cluster;
     this.id = options.id;
     this.incarnation = options.incarnation;
-    this.founders = [...options.founders].sort((a, b) => a - b);
+    this.initialVoters = [...options.initialVoters].sort((a, b) => a - b);
     this.record = options.record;
     this.member = options.member;
   }
@@ -84,12 +84,12 @@ export class BootstrapState {
     if (this.member) return "member";
     if (this.record !== null)
       return namedIncarnation(this.record, this.id) === this.incarnation ? "signed" : "copy";
-    return this.founders.includes(this.id) ? "waiting" : "outside";
+    return this.initialVoters.includes(this.id) ? "waiting" : "outside";
   }
 
   /** The record's founders, or those this node was told to found with; sorted. */
   get founderIds(): readonly NodeId[] {
-    return this.record?.founders.map(({ id }) => id) ?? this.founders;
+    return this.record?.initialMembers.map(({ id }) => id) ?? this.initialVoters;
   }
 
   /** Founders that were not met; of one who has signed: not yet seen holding the record. */
@@ -129,14 +129,14 @@ export class BootstrapState {
    *  forbids). Each has met this one, and no second process of anybody: of two that start under
    *  one id some founders hear the one first and some the other, and would sign two records. */
   #ownRecord(): BootstrapRecord | null {
-    if (!this.founders.includes(this.id)) return null;
+    if (!this.initialVoters.includes(this.id)) return null;
     const peers: NodeHello[] = [];
-    for (const id of this.founders) {
+    for (const id of this.initialVoters) {
       if (id === this.id) continue;
       const [peer, second] = this.metAs(id);
       if (peer === undefined || second !== undefined) return null;
       if (peer.bootstrapRecord !== null || peer.isMember) return null;
-      if (!sameIds(peer.initialVoters, this.founders)) return null;
+      if (!sameIds(peer.initialVoters, this.initialVoters)) return null;
       peers.push(peer);
     }
     const record = foundingRecord(this.cluster, [this, ...peers]);
@@ -160,6 +160,8 @@ export class BootstrapState {
       else if (hello.isMember) return true;
       else if (named === hello.incarnation) this.signers.add(hello.id);
     }
-    return !rival && record.founders.every(({ id }) => id === this.id || this.signers.has(id));
+    return (
+      !rival && record.initialMembers.every(({ id }) => id === this.id || this.signers.has(id))
+    );
   }
 }

@@ -136,8 +136,8 @@ export class Bootstrapper {
     if (clusterId !== (core === undefined ? hello.clusterId : directory.clusterId)) return null;
     if (clusterId === this.#shown.clusterId && index < this.#shown.index) return null;
     if (core !== undefined && core.configuration.index > index) return null;
-    const { createdAtMs: foundedMs, bootstrapRecord: founding } = hello;
-    this.#shown = { clusterId, createdAtMs: foundedMs, ...configuration };
+    const { createdAtMs, bootstrapRecord: founding } = hello;
+    this.#shown = { clusterId, createdAtMs, ...configuration };
     const named = members.find((member) => isSame(member, self));
     if (named === undefined) core?.reportRemoved(index);
     if (
@@ -148,7 +148,7 @@ export class Bootstrapper {
     )
       return null;
     bootstrapState.admitted(founding);
-    const record = this.#makeDurable(foundedMs);
+    const record = this.#makeDurable(createdAtMs);
     emit({ type: "admitted", role: named.role });
     return record;
   }
@@ -158,14 +158,14 @@ export class Bootstrapper {
   get #removal(): Fact | null {
     const { self, directory } = this.#deps;
     const own = this.#deps.core()?.configuration;
-    const { clusterId, createdAtMs: foundedMs, index, members } = this.#shown;
+    const { clusterId, createdAtMs, index, members } = this.#shown;
     const names = (of: Configuration): boolean => of.members.some((one) => isSame(one, self));
     if (own === undefined || clusterId !== directory.clusterId || names(this.#shown)) return null;
     if (own.index > index && names(own)) return null;
     const { id } = self;
     const ids = members.map((member) => member.id);
     return ids.includes(id)
-      ? { type: "fenced", id, foundedMs }
+      ? { type: "fenced", id, createdAtMs }
       : { type: "outside", id, members: ids };
   }
 
@@ -174,7 +174,7 @@ export class Bootstrapper {
   }
 
   get #heir(): Child | undefined {
-    return heirOf(this.#deps.directory.identity.children);
+    return heirOf(this.#deps.directory.identity.successors);
   }
 
   /** This node gives no vote while its cluster may be over: it waits for a child, or listens for
@@ -183,7 +183,7 @@ export class Bootstrapper {
   #heedChildren(): void {
     const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;
     const core = this.#deps.core();
-    const { founding, children: known } = directory.identity;
+    const { bootstrapRecord: founding, successors: known } = directory.identity;
     if (core === undefined || founding === null) return;
     const nowMs = clock.monotonicMs();
     const leads = core.role === "leader";
@@ -223,9 +223,9 @@ export class Bootstrapper {
       if (isRunning && clusterId !== null && successors.includes(clusterId)) return clusterId;
     }
     directory.writeChildren(
-      directory.identity.children.map(({ clusterId, outlived }) => ({
+      directory.identity.successors.map(({ clusterId, resumed }) => ({
         clusterId,
-        outlived: outlived || successors.includes(clusterId),
+        resumed: resumed || successors.includes(clusterId),
       })),
     );
     endpoint.helloChanged(nowMs);
@@ -310,13 +310,14 @@ export class Bootstrapper {
 
   /** What the formation has decided: before anybody hears of it, and once each. `createdAtMs`: when
    *  the cluster was founded, as the member has it that admits this node; null: now. */
-  #makeDurable(foundedMs: WallMs | null): BootstrapRecord | null {
+  #makeDurable(createdAtMs: WallMs | null): BootstrapRecord | null {
     const { bootstrapState, directory, endpoint, clock } = this.#deps;
     const { record, member } = bootstrapState;
     const { identity } = directory;
     const becomesMember = member && !identity.member;
-    if (record === null || (identity.founding !== null && !becomesMember)) return null;
-    if (identity.founding === null) directory.writeFounding(record, foundedMs ?? clock.wallMs());
+    if (record === null || (identity.bootstrapRecord !== null && !becomesMember)) return null;
+    if (identity.bootstrapRecord === null)
+      directory.writeFounding(record, createdAtMs ?? clock.wallMs());
     if (becomesMember) directory.becomeMember(record);
     endpoint.helloChanged(clock.monotonicMs());
     return becomesMember ? record : null;
@@ -324,7 +325,7 @@ export class Bootstrapper {
 
   #sayFounded(record: BootstrapRecord): void {
     const { peers, directory, emit } = this.#deps;
-    const founders = record.founders.map(({ id }) => peers.nameOf(id));
+    const founders = record.initialMembers.map(({ id }) => peers.nameOf(id));
     const users = new Set(founders.map(({ userHost }) => splitUserHost(userHost ?? "").user));
     assert(directory.clusterId !== null, "founded with a cluster id");
     emit({

@@ -36,22 +36,19 @@ export function childrenHeard(
     if (founding === null) continue;
     if (sameRecord(founding, own)) all.push(...children);
     else if (isSuccessorOf(founding, own))
-      all.push({ clusterId: clusterIdOf(founding), outlived: false });
+      all.push({ clusterId: clusterIdOf(founding), resumed: false });
   }
-  const outlived = new Map<ClusterId, boolean>();
+  const resumed = new Map<ClusterId, boolean>();
   for (const child of all)
-    outlived.set(
-      child.clusterId,
-      leads || child.outlived || outlived.get(child.clusterId) === true,
-    );
+    resumed.set(child.clusterId, leads || child.resumed || resumed.get(child.clusterId) === true);
   // Those for which members wait are kept before all others.
-  return [...outlived]
-    .map(([clusterId, outlived]) => ({ clusterId, outlived }))
-    .sort((a, b) => Number(a.outlived) - Number(b.outlived))
+  return [...resumed]
+    .map(([clusterId, resumed]) => ({ clusterId, resumed }))
+    .sort((a, b) => Number(a.resumed) - Number(b.resumed))
     .slice(0, MAX_SUCCESSOR_CLUSTERS);
 }
 
 /** The child because of which a member waits; undefined: it does not. */
 export function heirOf(children: readonly Child[]): Child | undefined {
-  return children.find(({ outlived }) => !outlived);
+  return children.find(({ resumed }) => !resumed);
 }

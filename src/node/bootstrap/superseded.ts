@@ -63,17 +63,17 @@ export class SupersededReport {
     for (const connection of endpoint.nodes()) {
       const { bootstrapRecord: founding } = connection.remote.hello;
       if (founding === null || clusterIdOf(founding) !== clusterId) continue;
-      const from = Math.min(log.lastIndex, founding.parent?.index ?? 0);
+      const from = Math.min(log.lastIndex, founding.predecessor?.index ?? 0);
       const here = log.checksumAt(from);
       // It is looked for meanwhile.
       if (here === undefined) return;
-      const request = { type: "read", from, bytesMax: 1, consistency: "stale", waitMs: 0 } as const;
+      const request = { type: "read", from, maxBytes: 1, consistency: "stale", waitMs: 0 } as const;
       this.#askAtMs = nowMs + ASK_AGAIN_MS;
       const asker: ResponseHandler = (response) => {
         if (response?.type !== "records" || response.bytes.length === 0) return;
         const there = readRecordHeader(response.bytes, 0);
         this.#isCompared = true;
-        if (typeof there !== "string" && there.chain === here.checksum) this.#sharedTo = from;
+        if (typeof there !== "string" && there.checksum === here.checksum) this.#sharedTo = from;
       };
       outgoing.send(connection, request, asker, this.#askAtMs);
       return;

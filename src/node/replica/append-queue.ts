@@ -455,7 +455,7 @@ export class AppendQueue {
     const type = "appended" as const;
     for (const { answer, offset, count, duplicate } of requesters) {
       const index = firstIndex + offset;
-      answer({ type, index, count, term, timeMs, duplicate, holders, commitIndex });
+      answer({ type, index, count, term, timeMs, duplicate, persistedOn: holders, commitIndex });
     }
   }
 

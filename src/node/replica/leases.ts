@@ -221,9 +221,10 @@ export class Names {
    * value bounds the delay if the clock is behind.
    */
   #mayBeHeldInPredecessor({ kind, ttlMs }: Extract<LeaseChange, { type: "acquire" }>): boolean {
-    const { founding, foundedMs } = this.#deps.directory.identity;
-    if (kind === "once" || (founding?.parent ?? null) === null || foundedMs === null) return false;
-    return Math.abs(this.#deps.clock.wallMs() - foundedMs) < ttlMs;
+    const { bootstrapRecord: founding, createdAtMs } = this.#deps.directory.identity;
+    if (kind === "once" || (founding?.predecessor ?? null) === null || createdAtMs === null)
+      return false;
+    return Math.abs(this.#deps.clock.wallMs() - createdAtMs) < ttlMs;
   }
 
   /** As they are committed. Null while the asker's release is in the log and not committed: it may

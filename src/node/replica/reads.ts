@@ -107,7 +107,7 @@ export class Reads {
           : response,
       );
     const consistency = "linearizable";
-    this.offer({ type: "read", from, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
+    this.offer({ type: "read", from, maxBytes: 0, consistency, waitMs: 0 }, respond, nowMs);
   }
 
   /** Accepts a read of the session table. Like a linearizable read of the log, it waits until this
@@ -121,7 +121,7 @@ export class Reads {
       );
     const from = Number.MAX_SAFE_INTEGER;
     const consistency = "linearizable";
-    this.offer({ type: "read", from, bytesMax: 0, consistency, waitMs: 0 }, respond, nowMs);
+    this.offer({ type: "read", from, maxBytes: 0, consistency, waitMs: 0 }, respond, nowMs);
   }
 
   /** Returns the payloads for a prefix of `indexes`, given the record that holds the first. */
@@ -226,7 +226,7 @@ export class Reads {
   }
 
   /** Null: the log still looks for them. */
-  #records({ from, bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
+  #records({ from, maxBytes: bytesMax }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
     if (from < log.firstEntry) return rejection("trimmed", "", log.firstEntry);
@@ -247,7 +247,7 @@ export class Reads {
       bytes: whole.bytes,
       firstIndex: read?.firstIndex ?? from,
       lastIndex: whole.lastIndex,
-      prevChain: read?.prevChain ?? 0,
+      prevChecksum: read?.prevChecksum ?? 0,
       commitIndex,
       staleMs: this.#staleMs(nowMs),
     };

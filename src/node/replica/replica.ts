@@ -243,7 +243,7 @@ export class Replica {
    *  refused. */
   offerKeep(request: RetentionRequest, answer: Respond): void {
     const pending = this.#keeping.offer(request);
-    const isTrial = request.type === "keep" && request.after === null;
+    const isTrial = request.type === "keep" && request.replacesIndex === null;
     if (isTrial) answer(pending.response);
     else this.#answerWhenTrue(pending, answer);
   }
@@ -413,7 +413,7 @@ export class Replica {
   /** Counts the entries in an inclusive range, without the index gaps of restores and recoveries. A
    *  range that only covers a gap counts as the one record that spans it. */
   #countEntries(from: LogIndex, to: LogIndex): number {
-    const parent = this.#deps.directory.identity.founding?.parent ?? null;
+    const parent = this.#deps.directory.identity.bootstrapRecord?.predecessor ?? null;
     return Math.max(1, countEntriesBetween(parent, from - 1, to));
   }
 
@@ -459,7 +459,7 @@ export class Replica {
     return {
       writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
       diverged: core.isDiverged,
-      superseded: heirOf(this.#deps.directory.identity.children) !== undefined,
+      superseded: heirOf(this.#deps.directory.identity.successors) !== undefined,
       corrupt: log.repair.corruptRanges.length > 0,
       corruptHeader: log.headerScrubber.corrupt.length > 0,
       intactFrom: log.repair.intactFrom,

@@ -83,20 +83,20 @@ export class Replication {
     const prevIndex = read === null ? order.fromIndex - 1 : read.firstIndex - 1;
     const lastIndex = read === null ? prevIndex : read.lastIndex;
     const prevTerm = core.termAt(prevIndex);
-    const prevChain = read === null ? log.checksumAt(prevIndex)?.checksum : read.prevChain;
+    const prevChecksum = read === null ? log.checksumAt(prevIndex)?.checksum : read.prevChecksum;
     const bytes = read === null ? 0 : read.bytes.length;
     if (read !== null) assertTermIs(core, read.firstIndex, termOf(read.bytes));
     // Inside a run both ends are of one term, and so is what lies between.
     if (read === null || prevTerm !== core.termAt(read.firstIndex))
       assertTermHeld(core, log, prevIndex);
-    if (connection !== undefined && prevTerm !== undefined && prevChain !== undefined) {
+    if (connection !== undefined && prevTerm !== undefined && prevChecksum !== undefined) {
       const { term, round, commitIndex } = order;
       const place = { prevLogIndex: prevIndex, prevLogTerm: prevTerm, leaderCommit: commitIndex };
       const message: AppendEntries = { type: "append", term, round, ...place, records: [] };
       const frame: Frame =
         read === null
-          ? { type: "raft", message, prevChecksum: prevChain }
-          : { type: "raft", message, prevChecksum: prevChain, bytes: read.bytes };
+          ? { type: "raft", message, prevChecksum }
+          : { type: "raft", message, prevChecksum, bytes: read.bytes };
       endpoint.send(connection, frame, isBackground);
     }
     core.reportSent(order.to, order.term, prevIndex, lastIndex, bytes, nowMs);
@@ -129,13 +129,13 @@ export class Replication {
     nowMs: MonotonicMs,
   ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
     const { core, log } = this.#deps;
-    const { bytes = EMPTY, prevChecksum: prevChain = 0 } = frame;
+    const { bytes = EMPTY, prevChecksum = 0 } = frame;
     const { prevLogIndex: prevIndex } = message;
     let heads: readonly RecordHeader[] = [];
     if (bytes.length > 0) {
-      const verified = verifyRecords(bytes, prevChain, prevIndex + 1);
+      const verified = verifyRecords(bytes, prevChecksum, prevIndex + 1);
       if ("reason" in verified) return verified.reason;
-      heads = verified.heads;
+      heads = verified.headers;
     }
     const outlined = outlineOf(heads, bytes);
     if (typeof outlined === "string") return outlined;
@@ -144,13 +144,13 @@ export class Replication {
     // sent again.
     const isOlder = prevIndex < log.lastIndex && log.checksumAt(prevIndex) === undefined;
     if (isOlder && log.isReadPending(prevIndex)) return { appended: false, lastIndex };
-    const differsAt = chainDiffersAt(core, log, message, prevChain, heads);
+    const differsAt = chainDiffersAt(core, log, message, prevChecksum, heads);
     const order = core.step(from, { ...message, records: outlined }, nowMs, differsAt);
     if (order === null) return { appended: false, lastIndex };
     const { truncateFrom, appendFrom } = order;
     if (truncateFrom !== null) {
       const before = heads.find((head) => head.lastIndex + 1 === truncateFrom);
-      log.truncate(truncateFrom, before?.chain ?? prevChain);
+      log.truncate(truncateFrom, before?.checksum ?? prevChecksum);
     }
     if (appendFrom !== null) {
       // A view: the log copies.
@@ -239,11 +239,11 @@ function chainDiffersAt(
   core: Core,
   log: LogStore,
   message: AppendEntries,
-  prevChain: number,
+  prevChecksum: number,
   heads: readonly RecordHeader[],
 ): LogIndex | null {
   let index = message.prevLogIndex;
-  let chain = prevChain;
+  let chain = prevChecksum;
   if (index > core.lastIndex) return null;
   if (core.termAt(index) !== message.prevLogTerm) {
     assertTermHeld(core, log, index);
@@ -257,7 +257,7 @@ function chainDiffersAt(
     }
     if (head.lastIndex > core.lastIndex || core.termAt(head.lastIndex) !== head.term) break;
     index = head.lastIndex;
-    chain = head.chain;
+    chain = head.checksum;
   }
   const here = index === log.lastIndex ? log.lastChecksum : log.checksumAt(index)?.checksum;
   return here !== undefined && here !== chain ? index : null;

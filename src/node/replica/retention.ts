@@ -48,14 +48,14 @@ export class Keeping {
     // Until then nobody knows which of the inherited records stay.
     if (!this.#isSettled()) return refusal("busy", UNSETTLED);
     if (request.type === "trim") return this.#offerTrim(request.firstEntry);
-    const { after, rule } = request;
+    const { replacesIndex: after, policy: rule } = request;
     const firstEntry = this.#firstRetained(rule, clusterClock.agreedTimeMs());
     if (firstEntry === null)
       return refusal("busy", "the leader is still searching the log for expired entries");
     const response = { type: "kept", firstEntry } as const;
     const before = log.state.summary.retention;
     if (after === null) return { index: 0, response };
-    const isRepeated = isSame(before.rule, rule);
+    const isRepeated = isSame(before.policy, rule);
     if (!isRepeated && before.index !== after)
       return refusal(
         "outdated",
@@ -73,7 +73,7 @@ export class Keeping {
   /** Lets go of what the rule no longer keeps. Call once a second. */
   look(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
-    const { index, rule } = log.state.summary.retention;
+    const { index, policy: rule } = log.state.summary.retention;
     this.#isDelayed = false;
     if (!this.#isSettled() || index > core.commitIndex) return;
     const steadyMs = clusterClock.steadyTimeMs(nowMs, rule.ageMs ?? 0);
@@ -98,14 +98,16 @@ export class Keeping {
   /** The reasons why this leader does not delete entries by age. */
   get facts(): readonly Fact[] {
     if (this.isTimeless) return [{ type: "clocks apart" }];
-    const { rule } = this.#deps.log.state.summary.retention;
-    return this.#isDelayed ? [{ type: "retention delayed", rule }] : [];
+    const { policy: rule } = this.#deps.log.state.summary.retention;
+    return this.#isDelayed ? [{ type: "retention delayed", policy: rule }] : [];
   }
 
   /** True while entries should go by their age, and do not, for nobody knows what time it is. */
   get isTimeless(): boolean {
     const { log, clusterClock } = this.#deps;
-    return log.state.summary.retention.rule.ageMs !== null && clusterClock.agreedTimeMs() === null;
+    return (
+      log.state.summary.retention.policy.ageMs !== null && clusterClock.agreedTimeMs() === null
+    );
   }
 
   /** Returns the first index that a policy retains, or null while that is being determined. If

@@ -83,15 +83,15 @@ const identityFields = struct({
   logIncarnation: id16,
   /** Rises at every start; the hello says it, so that copied directories are detected. */
   bootCount: uint,
-  founding: jsonKey("founding", nullable(bootstrapRecord)),
+  bootstrapRecord: jsonKey("founding", nullable(bootstrapRecord)),
   /** When this directory learned of the founding. */
-  foundedMs: jsonKey("foundedMs", nullable(finiteNumber)),
+  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
   /** True once this node has been a member (signed by all, or admitted): it never founds again. */
   member: bool,
   /** Clusters that were founded on this one's log (src/node/bootstrap/bootstrap-record.ts). */
-  children: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
+  successors: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
   /** Used only for advice in `raft status`. Omitted if there are none. */
-  successors: jsonKey(
+  successorMembers: jsonKey(
     "successors",
     withDefault<readonly SuccessorMember[] | undefined>(list(successor, MAX_MEMBERS), undefined),
   ),
@@ -189,11 +189,11 @@ export function freshIdentity(wanted: IdentityWanted): Identity {
     incarnation: wanted.freshIncarnation,
     logIncarnation: wanted.freshIncarnation,
     bootCount: 1,
-    founding: null,
-    foundedMs: null,
+    bootstrapRecord: null,
+    createdAtMs: null,
     member: false,
-    children: [],
-    successors: undefined,
+    successors: [],
+    successorMembers: undefined,
     addresses: {},
     port: defaultPort(wanted.id) === DISCOVERY_PORT + wanted.id ? null : defaultPort(wanted.id),
     lastUsedMs: wanted.nowMs,
@@ -352,13 +352,13 @@ export function endWipe(disk: Disk): void {
  *
  *  An INDEX of each earlier founding on that log, oldest first, stands in front of the last one. */
 export function canonicalBootstrapText(record: BootstrapRecord): string {
-  const founders = [...record.founders].sort((a, b) => a.id - b.id);
+  const founders = [...record.initialMembers].sort((a, b) => a.id - b.id);
   const lines = founders.map((founder) => `${founder.id} ${founder.incarnation}\n`).join("");
-  const from = record.parent;
+  const from = record.predecessor;
   const parent =
     from === null
       ? "none"
-      : [from.clusterId, ...from.earlier, from.index, from.term, from.chain].join(" ");
+      : [from.clusterId, ...from.earlierIndexes, from.index, from.term, from.checksum].join(" ");
   return `raft founding 1\n${record.cluster}\n${lines}parent ${parent}\n`;
 }
 
@@ -376,13 +376,13 @@ export function clusterIdOf(record: BootstrapRecord): ClusterId {
 /** The cluster that began a log, which seeds its checksums: this one, unless it was founded on the
  *  log of another. */
 export function logIdOf(record: BootstrapRecord): ClusterId {
-  return record.parent?.clusterId ?? clusterIdOf(record);
+  return record.predecessor?.clusterId ?? clusterIdOf(record);
 }
 
 /** What lies before the first entry. */
 export function initialStateOf(record: BootstrapRecord): StateSnapshot {
   // The configuration that a founding record puts in force: every founder a voter.
-  const founders = record.founders.toSorted((a, b) => a.id - b.id);
+  const founders = record.initialMembers.toSorted((a, b) => a.id - b.id);
   const members = founders.map(({ id, incarnation }): Member => ({
     id,
     incarnation,

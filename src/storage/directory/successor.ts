@@ -31,15 +31,15 @@ export function successorStartIndex(index: LogIndex): LogIndex {
 
 /** Returns the ranges of indexes that restores and recoveries have skipped, oldest first. */
 export function indexGaps(
-  parent: BootstrapRecord["parent"],
+  parent: BootstrapRecord["predecessor"],
 ): readonly { readonly from: LogIndex; readonly to: LogIndex }[] {
-  const ends = parent === null ? [] : [...parent.earlier, parent.index];
+  const ends = parent === null ? [] : [...parent.earlierIndexes, parent.index];
   return ends.map((end) => ({ from: end + 1, to: successorStartIndex(end) - 1 }));
 }
 
 /** How many entries there are behind `after`, up to `to`: none has an index of a gap. */
 export function countEntriesBetween(
-  parent: BootstrapRecord["parent"],
+  parent: BootstrapRecord["predecessor"],
   after: LogIndex,
   to: LogIndex,
 ): number {
@@ -50,9 +50,12 @@ export function countEntriesBetween(
 
 /** Whether a cluster was founded on what another one had added to its log, be it by way of a third.
  *  Two that were founded on the same are none of each other's. */
-export function isSuccessorOf({ cluster, parent }: BootstrapRecord, of: BootstrapRecord): boolean {
+export function isSuccessorOf(
+  { cluster, predecessor: parent }: BootstrapRecord,
+  of: BootstrapRecord,
+): boolean {
   if (parent === null || cluster !== of.cluster || parent.clusterId !== logIdOf(of)) return false;
-  return of.parent === null || parent.earlier.includes(of.parent.index);
+  return of.predecessor === null || parent.earlierIndexes.includes(of.predecessor.index);
 }
 
 /** Which of two clusters is a child of the other; null: neither. */
@@ -73,9 +76,9 @@ export function maybeAppendSuccessorRecord(
   term: Term,
   timeMs: WallMs,
 ): void {
-  const { parent } = founding;
+  const { predecessor: parent } = founding;
   if (parent === null || log.lastIndex > parent.index) return;
-  if (log.lastChecksum !== parent.chain) {
+  if (log.lastChecksum !== parent.checksum) {
     const reason = `the log ends at index ${log.lastIndex}, but entries up to ${parent.index} had been synced to disk`;
     throw new CorruptionError(reason, log.activeSegmentName, 0);
   }
@@ -88,5 +91,5 @@ export function maybeAppendSuccessorRecord(
     clientId: NO_CLIENT,
     firstSequence: successorStartIndex(parent.index) - 1,
   };
-  log.append(encodeRecord(head, encodePayloads([encodeMembers(members)]), parent.chain));
+  log.append(encodeRecord(head, encodePayloads([encodeMembers(members)]), parent.checksum));
 }

@@ -76,7 +76,7 @@ export class LogCache {
         to += header.bytes;
         at += 1;
         this.lastIndex = header.lastIndex;
-        this.lastChecksum = header.chain;
+        this.lastChecksum = header.checksum;
       }
       page.bytes.set(records.subarray(from, to), page.usedBytes);
       page.usedBytes += to - from;
@@ -95,7 +95,7 @@ export class LogCache {
     page.usedBytes += header.bytes;
     this.bytes += header.bytes;
     this.lastIndex = header.lastIndex;
-    this.lastChecksum = header.chain;
+    this.lastChecksum = header.checksum;
     return header;
   }
 
@@ -179,7 +179,7 @@ export class LogCache {
       bytes: page.bytes.subarray(from, recordEnd(page, end - 1)),
       firstIndex: page.firstIndexes[row] ?? 0,
       lastIndex: this.lastIndexOfRow(page, end - 1),
-      prevChain: row === 0 ? page.checksumBefore : checksumOfRow(page, row - 1),
+      prevChecksum: row === 0 ? page.checksumBefore : checksumOfRow(page, row - 1),
     };
   }
 

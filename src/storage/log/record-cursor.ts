@@ -67,10 +67,10 @@ export class RecordCursor {
     const head = readRecordHeader(window, at);
     if (
       typeof head === "string" ||
-      computeChecksum(window, at, head.bytes, this.checksum) !== head.chain
+      computeChecksum(window, at, head.bytes, this.checksum) !== head.checksum
     )
       return null;
-    this.checksum = head.chain;
+    this.checksum = head.checksum;
     this.offset += head.bytes;
     return { bytes: window.subarray(at, at + head.bytes), header: head };
   }

@@ -152,12 +152,12 @@ export class SegmentRepair {
       const isNext = typeof first !== "string" && first.lastIndex >= firstIndex;
       return (isNext ? progress.previous : null) ?? progress;
     }
-    const headers = verified.heads.filter(({ lastIndex }) => lastIndex <= range.to);
+    const headers = verified.headers.filter(({ lastIndex }) => lastIndex <= range.to);
     const last = headers.at(-1);
     if (last === undefined) return progress;
     const size = headers.reduce((sum, { bytes: length }) => sum + length, 0);
     chunks.set(firstIndex, bytes.slice(0, size));
-    const next = { firstIndex: last.lastIndex + 1, checksumBefore: last.chain };
+    const next = { firstIndex: last.lastIndex + 1, checksumBefore: last.checksum };
     return { ...progress, ...next, previous: progress };
   }
 
@@ -187,8 +187,8 @@ export class SegmentRepair {
         const isFirst = number === firstBatch;
         const batch = { isFirst, length: records.length, number, firstIndex, checksumBefore };
         parts.push(encodeBatchHeader(batch, segment.seed), new Uint8Array(records));
-        firstIndex = verified.heads.at(-1)!.lastIndex + 1;
-        checksumBefore = verified.lastChain;
+        firstIndex = verified.headers.at(-1)!.lastIndex + 1;
+        checksumBefore = verified.lastChecksum;
         number += 1;
       } else if (otherRange !== undefined) {
         // Skip one batch number, so that a scan of the new file finds this corrupt range again.

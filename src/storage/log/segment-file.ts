@@ -208,7 +208,7 @@ export class SegmentFile {
     const records: StoredRecord[] = [];
     let size = 0;
     let skippedBytes = 0;
-    let prevChain = start.checksumBefore;
+    let prevChecksum = start.checksumBefore;
     for (;;) {
       const before = cursor.checksum;
       const next = cursor.next(records.length === 0 ? MAX_RECORD_BYTES : maxBytes - size);
@@ -221,7 +221,7 @@ export class SegmentFile {
         return null;
       }
       if (records.length === 0 && next.header.firstIndex > index) return null;
-      if (records.length === 0) prevChain = before;
+      if (records.length === 0) prevChecksum = before;
       records.push(next);
       size += next.header.bytes;
       this.lastReadEnd = cursor.position(next.header.lastIndex + 1);
@@ -239,7 +239,7 @@ export class SegmentFile {
       bytes: joinRecords(records, size, memory),
       firstIndex: first.header.firstIndex,
       lastIndex: last.header.lastIndex,
-      prevChain,
+      prevChecksum,
     };
   }
 

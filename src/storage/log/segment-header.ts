@@ -132,8 +132,8 @@ function writeSummary(bytes: Uint8Array, { trim, retention: keep, ...summary }: 
   writeU64(bytes, 132, trim.index);
   writeU64(bytes, 140, trim.firstEntry);
   writeU64(bytes, 148, keep.index);
-  writeU64(bytes, 156, keep.rule.bytes ?? NO_LIMIT);
-  writeU64(bytes, 164, keep.rule.ageMs ?? NO_LIMIT);
+  writeU64(bytes, 156, keep.policy.bytes ?? NO_LIMIT);
+  writeU64(bytes, 164, keep.policy.ageMs ?? NO_LIMIT);
   writeU64(bytes, 172, summary.recordBytes);
   writeU64(bytes, 180, summary.newestTimeMs);
 }
@@ -149,7 +149,7 @@ function readSummary(bytes: Uint8Array): LogSummary {
     trim: { index: readU64(bytes, 132), firstEntry: readU64(bytes, 140) },
     retention: {
       index: readU64(bytes, 148),
-      rule: { bytes: readLimit(156), ageMs: readLimit(164) },
+      policy: { bytes: readLimit(156), ageMs: readLimit(164) },
     },
     recordBytes: readU64(bytes, 172),
     newestTimeMs: readU64(bytes, 180),
@@ -245,7 +245,7 @@ function decodeFields(bytes: Uint8Array, size: number): BriefHeader | string {
     return "invalid values in the segment header";
   if (readU32(bytes, BRIEF_CHECKSUM_OFFSET) === 0) return { ...header, snapshot: null };
   const snapshot = decodeBriefSnapshot(bytes, size);
-  return typeof snapshot === "string" ? snapshot : { ...header, snapshot: snapshot };
+  return typeof snapshot === "string" ? snapshot : { ...header, snapshot };
 }
 
 function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snapshot"] | string {

@@ -105,7 +105,7 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
       const header = verifyRecordAt(input, offset, batchEnd, index, checksum);
       if (typeof header !== "string") {
         records.push({ header, offset, checksumBefore: checksum, batchEnd });
-        ({ chain: checksum } = header);
+        ({ checksum } = header);
         index = header.lastIndex + 1;
         offset += header.bytes;
         continue;
@@ -147,7 +147,7 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
         from: index,
         to,
         checksumBefore: checksum,
-        checksumAfter: checksumAfter,
+        checksumAfter,
         offset,
         reason,
       });

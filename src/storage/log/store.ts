@@ -178,7 +178,7 @@ export class LogStore {
       );
       this.state.apply(header, decodeCommand(records, offset, header));
       this.lastIndex = header.lastIndex;
-      this.lastChecksum = header.chain;
+      this.lastChecksum = header.checksum;
       offset += header.bytes;
     }
     assert(offset === records.length, "cannot append a partial record");
@@ -201,7 +201,7 @@ export class LogStore {
     const header = this.cache.appendNew(fields, payloads);
     this.state.apply(header, NO_COMMAND);
     this.lastIndex = header.lastIndex;
-    this.lastChecksum = header.chain;
+    this.lastChecksum = header.checksum;
     this.appendedBytes += header.bytes;
   }
 
@@ -355,7 +355,7 @@ export class LogStore {
     if (stored === null) return undefined;
     const header = readRecordHeader(stored.bytes, 0);
     if (typeof header === "string") return undefined;
-    return { checksum: header.chain, lastIndex: header.lastIndex };
+    return { checksum: header.checksum, lastIndex: header.lastIndex };
   }
 
   /** Returns the first segment's header, which is the snapshot (§7), or null if it is corrupt. */

@@ -106,7 +106,7 @@ export function logOwnerOf(
   identity: Identity | null = tryReadIdentity(disk),
 ): LogOwner | null {
   if (identity !== null) {
-    const { founding, logIncarnation: incarnation } = identity;
+    const { bootstrapRecord: founding, logIncarnation: incarnation } = identity;
     return founding === null ? null : { clusterId: logIdOf(founding), incarnation };
   }
   // A node's that has lost its identity is no backup.
@@ -328,7 +328,7 @@ export class BackupWriter {
     const held = heldBy(disk, owner);
     // A successor shares its predecessor's entries, so matching checksums do not prove that a
     // backup of only those entries is its own.
-    const isInherited = held.lastIndex <= (founding.parent?.index ?? 0);
+    const isInherited = held.lastIndex <= (founding.predecessor?.index ?? 0);
     if (isInherited && !wasStartedBy(disk, founding)) return PREDECESSOR_REASON;
     return new BackupWriter(disk, owner, held, runId);
   }
@@ -336,7 +336,7 @@ export class BackupWriter {
   /** Reports whether `page`, which starts with the record that contains `lastIndex`, shows the same
    *  history as this backup. */
   matches({ bytes }: LogRead): boolean {
-    return recordHeadersOf(bytes)[0]?.chain === this.#held.lastChain;
+    return recordHeadersOf(bytes)[0]?.checksum === this.#held.lastChain;
   }
 
   get firstIndex(): LogIndex {
@@ -369,7 +369,7 @@ export class BackupWriter {
    *  entries that made them. `firstEntry`: for the first call, the first index that the source has
    *  not trimmed. Throws DiskError. */
   add(
-    { bytes, firstIndex, prevChain }: LogRead,
+    { bytes, firstIndex, prevChecksum }: LogRead,
     names: readonly Lease[] = [],
     firstEntry = firstIndex,
   ): string | null {
@@ -380,19 +380,19 @@ export class BackupWriter {
         firstIndex,
         firstEntry,
         lastIndex: firstIndex - 1,
-        lastChain: prevChain,
+        lastChain: prevChecksum,
       });
       if (firstIndex > 1) held.derived.leases.seedFromLater(names, firstIndex);
     }
     const verified = verifyRecords(bytes, held.lastChain, held.lastIndex + 1);
     if ("reason" in verified) return verified.reason;
     let offset = 0;
-    for (const { kind, bytes: size } of verified.heads) {
+    for (const { kind, bytes: size } of verified.headers) {
       const decision = readControlCommand(kind, bytes, offset);
       if (typeof decision === "string") return decision;
       offset += size;
     }
-    const last = verified.heads.at(-1)!;
+    const last = verified.headers.at(-1)!;
     if (this.#begun === null) {
       this.#begun = this.#begin();
       this.#excludeOtherRuns(this.#begun);
@@ -402,7 +402,7 @@ export class BackupWriter {
     held.derived.applyRecords(bytes);
     held.derived.settle(last.lastIndex);
     held.lastIndex = last.lastIndex;
-    held.lastChain = last.chain;
+    held.lastChain = last.checksum;
     held.lastTerm = last.term;
     if (segment.offset >= SEGMENT_BYTES) this.close();
     return null;
@@ -509,7 +509,7 @@ export class BackupWriter {
 
 /** Reports whether the given cluster wrote the first segment of a backup. That segment's header
  *  records the initial members of the cluster, whose incarnations are unique. */
-function wasStartedBy(disk: Disk, { founders }: BootstrapRecord): boolean {
+function wasStartedBy(disk: Disk, { initialMembers: founders }: BootstrapRecord): boolean {
   const file = disk.open(listSegmentNames(disk)[0]!, false);
   const head = readSegmentHeader(file, true);
   file.close();
@@ -588,7 +588,7 @@ export function* restore(
   }
   copy.close();
   const founding = foundingOn(source, earlier, founder);
-  createHardState(disk, { term: founding.parent?.term ?? 0, votedFor: null });
+  createHardState(disk, { term: founding.predecessor?.term ?? 0, votedFor: null });
   const identity = identityOf(founding, founder.incarnation, founder);
   writeIdentity(disk, identity);
   endWipe(disk);
@@ -604,7 +604,7 @@ export function recover(
   born: Pick<Founder, "incarnation" | "nowMs">,
   limits = LOG_LIMITS,
 ): Identity | StoreProblem {
-  const { founding, logIncarnation, cluster, id } = before;
+  const { bootstrapRecord: founding, logIncarnation, cluster, id } = before;
   assert(founding !== null, "cannot recover a node that was never bootstrapped");
   const clusterId = logIdOf(founding);
   const onFatal = ({ message }: DiskError): void => {
@@ -633,7 +633,10 @@ export function recover(
     const reason = [MISSING, ...store.notes].join("; ");
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
-  const { earlier, index } = founding.parent ?? { earlier: [], index: 0 };
+  const { earlierIndexes: earlier, index } = founding.predecessor ?? {
+    earlierIndexes: [],
+    index: 0,
+  };
   const ends = [...earlier, index].filter((end) => end > 0 && end < log.lastIndex);
   const founder = { ...born, cluster, id };
   const identity = identityOf(foundingOn(log, ends, founder), logIncarnation, founder);
@@ -651,9 +654,15 @@ function foundingOn(
   const { clusterId, lastIndex: index } = log;
   const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
   assert(last?.lastIndex === index, "the log ends in the middle of a record");
-  const { term, chain } = last;
-  const parent = { clusterId, index, term, chain, earlier: earlier.slice(-MAX_EARLIER_INDEXES) };
-  return { cluster, founders: [{ id, incarnation }], parent };
+  const { term, checksum: chain } = last;
+  const parent = {
+    clusterId,
+    index,
+    term,
+    checksum: chain,
+    earlierIndexes: earlier.slice(-MAX_EARLIER_INDEXES),
+  };
+  return { cluster, initialMembers: [{ id, incarnation }], predecessor: parent };
 }
 
 function identityOf(
@@ -662,5 +671,11 @@ function identityOf(
   { incarnation: freshIncarnation, ...node }: Founder,
 ): Identity {
   const fresh = freshIdentity({ ...node, freshIncarnation });
-  return { ...fresh, logIncarnation, founding, foundedMs: node.nowMs, member: true };
+  return {
+    ...fresh,
+    logIncarnation,
+    bootstrapRecord: founding,
+    createdAtMs: node.nowMs,
+    member: true,
+  };
 }

@@ -79,7 +79,7 @@ export function inspectDisk(disk: Disk): Inspection | null {
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
-  const parent = identity?.founding?.parent ?? null;
+  const parent = identity?.bootstrapRecord?.predecessor ?? null;
   return { ...about, ...(owner === null ? NOTHING : endOfLog(disk, owner, parent)) };
 }
 
@@ -96,7 +96,7 @@ function lastUseOf(disk: Disk, identity: Identity): WallMs {
 function endOfLog(
   disk: Disk,
   owner: LogOwner,
-  parent: BootstrapRecord["parent"],
+  parent: BootstrapRecord["predecessor"],
 ): Pick<Inspection, "entries" | "lastIndex" | "lastTerm"> & {
   readonly unsupportedReason?: string;
 } {

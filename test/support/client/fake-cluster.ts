@@ -422,8 +422,8 @@ export class FakeCluster {
       .filter((head) => head.lastIndex >= from && head.lastIndex <= commitIndex)
       .slice(0, 5);
     const records: Uint8Array[] = [];
-    const prevChain = this.#chainBefore(heads[0]?.firstIndex ?? 0);
-    let chain = prevChain;
+    const prevChecksum = this.#chainBefore(heads[0]?.firstIndex ?? 0);
+    let chain = prevChecksum;
     for (const head of heads) {
       const record = this.#record(head, chain);
       chain = new DataView(record.buffer).getUint32(0);
@@ -435,7 +435,7 @@ export class FakeCluster {
       bytes,
       firstIndex: heads[0]?.firstIndex ?? from,
       lastIndex: heads.at(-1)?.lastIndex ?? from - 1,
-      prevChain,
+      prevChecksum,
       commitIndex,
       staleMs: 0,
     });
@@ -468,9 +468,9 @@ export class FakeCluster {
       role: this.leader === node.id ? "leader" : "follower",
       leader: node.leader?.id ?? null,
       ...{ term, lastIndex, commitIndex },
-      keep: { index: 3, rule: { bytes: null, ageMs: null } },
+      retention: { index: 3, policy: { bytes: null, ageMs: null } },
       configuration: { index: 0, members },
-      founders: members.map(({ id }) => id),
+      initialVoters: members.map(({ id }) => id),
       peers: others.map(({ id, alive }) =>
         peerOf(id, { lastContactMs: alive ? 3 : 60_000, matchIndex: commitIndex, term }),
       ),
@@ -544,11 +544,11 @@ export function reportOf(id: number, fields: Partial<NodeReport> = {}): NodeRepo
     leaderSinceMs: null,
     lastIndex: 57,
     commitIndex: 57,
-    keep: { index: 0, rule: { bytes: null, ageMs: null } },
+    retention: { index: 0, policy: { bytes: null, ageMs: null } },
     configuration: { index: 0, members: [1, 2, 3].map((member) => memberOf(member)) },
     address: addressOf(id),
     userHost: `ana@lab-0${id}`,
-    troubles: [],
+    warnings: [],
     peers: [],
     ...fields,
   };
@@ -562,7 +562,7 @@ export function peerOf(id: number, fields: Partial<PeerReport> = {}): PeerReport
     address: addressOf(id),
     rttMs: 0.3,
     lastContactMs: 12,
-    lastHeardWallMs: 5,
+    lastContactWallMs: 5,
     stopped: false,
     dataDir: null,
     matchIndex: 57,

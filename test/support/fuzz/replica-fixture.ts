@@ -101,7 +101,12 @@ export class MemberWorld {
     const member = this.leader?.member;
     if (member === undefined) return;
     const firstSequence = (member.log.state.sessions.get(clientId)?.lastSequence ?? 0) + 1;
-    const rest = { count: 1, bornAt: 0, ifLast: null, payloads: encodePayloads([payload]) };
+    const rest = {
+      count: 1,
+      sessionStartIndex: 0,
+      ifLast: null,
+      payloads: encodePayloads([payload]),
+    };
     const request = { type: "append", clientId, firstSequence, ...rest } as const;
     member.appends.offer(request, () => {}, this.nowMs);
   }
@@ -134,7 +139,7 @@ export class MemberWorld {
         leaderConnection: () => connections.get(member.core.leader ?? 0),
       },
       outgoing: { send: (to, _, onResponse) => this.#askReadIndex(id, to, onResponse) },
-      directory: { identity: { founding: FOUNDING }, roomBytes: Infinity },
+      directory: { identity: { bootstrapRecord: FOUNDING }, roomBytes: Infinity },
       scheduler: { schedule: ignore },
       emit: ignore,
     });
@@ -203,7 +208,7 @@ function loopAround(
 }
 
 function identityOf(id: number): NodeIdentity {
-  const incarnation = FOUNDING.founders[id - 1]?.incarnation ?? "00".repeat(16);
+  const incarnation = FOUNDING.initialMembers[id - 1]?.incarnation ?? "00".repeat(16);
   return { id, incarnation, bootId: `b${id}`.repeat(16) };
 }
 

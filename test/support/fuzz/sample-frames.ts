@@ -54,11 +54,17 @@ const messages: readonly RaftMessage[] = [
 ];
 export const founding: BootstrapRecord = {
   cluster: "g4",
-  founders: [
+  initialMembers: [
     { id: 1, incarnation: hex16(0x11) },
     { id: 2, incarnation: hex16(0x22) },
   ],
-  parent: { clusterId: hex16(0xaa), index: 12, term: 3, chain: 0xfedc_ba98, earlier: [5] },
+  predecessor: {
+    clusterId: hex16(0xaa),
+    index: 12,
+    term: 3,
+    checksum: 0xfedc_ba98,
+    earlierIndexes: [5],
+  },
 };
 const hello: NodeHello = {
   id: 2,
@@ -79,7 +85,7 @@ const hello: NodeHello = {
   userHost: "zoë@lab-07",
   uptimeMs: 12_345,
   dataDir: "/home/zoë/d2",
-  successors: [{ clusterId: hex16(0xdd), outlived: true }],
+  successors: [{ clusterId: hex16(0xdd), resumed: true }],
 };
 
 export const frames: readonly WireFrame[] = [
@@ -140,7 +146,7 @@ const append = {
   clientId: hex16(0xc1),
   firstSequence: index,
   count: 300,
-  bornAt: 5,
+  sessionStartIndex: 5,
   ifLast: 4,
   payloads: bytes,
 } as const;
@@ -148,10 +154,10 @@ export const holder = { process: hex16(0xa1), userHost: "zoë@lab-07" };
 const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
 export const requests: readonly Request[] = [
   append,
-  { type: "read", from: index, bytesMax: 65_536, consistency: "stale", waitMs: 100 },
+  { type: "read", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
   { type: "readIndex" },
-  { type: "status", of: null },
-  { type: "status", of: 2 },
+  { type: "status", targetId: null },
+  { type: "status", targetId: 2 },
   { type: "leader" },
   { type: "stop", bootId: hex16(0xbb), kill: true, by: "zoë@lab-07", asLeader: false },
   { type: "transfer", term: 4, to: null },
@@ -162,8 +168,8 @@ export const requests: readonly Request[] = [
   { type: "members", ...change, change: { type: "remove", id: 4 } },
   { type: "members", ...change, change: { type: "replace", id: 4, incarnation: "" } },
   { type: "members", ...change, change: { type: "add", id: 4, incarnation: "" } },
-  { type: "keep", after: 3, rule: { bytes: 30_000_000_000, ageMs: null } },
-  { type: "keep", after: null, rule: { bytes: null, ageMs: 5 } },
+  { type: "keep", replacesIndex: 3, policy: { bytes: 30_000_000_000, ageMs: null } },
+  { type: "keep", replacesIndex: null, policy: { bytes: null, ageMs: 5 } },
   { type: "trim", firstEntry: index },
   { type: "names", ask: { type: "get", name: null, token: 0 } },
   { type: "names", ask: { type: "get", name: "vip", token: index } },
@@ -198,7 +204,7 @@ export const responses: readonly Response[] = [
     term: 4,
     timeMs: 1_700_000_000_000,
     duplicate: true,
-    holders: [1, 999],
+    persistedOn: [1, 999],
     commitIndex: 5,
   },
   {
@@ -206,7 +212,7 @@ export const responses: readonly Response[] = [
     bytes,
     firstIndex: 5,
     lastIndex: index,
-    prevChain: 0xfedc_ba98,
+    prevChecksum: 0xfedc_ba98,
     commitIndex: 6,
     staleMs: 7,
   },
@@ -276,9 +282,9 @@ export const REPORT: NodeReport = {
   cluster: "test",
   auth: "open",
   clusterId: hex16(0xcc),
-  foundedMs: 1_700_000_000_000,
-  parent: null,
-  parentVoters: 0,
+  createdAtMs: 1_700_000_000_000,
+  predecessor: null,
+  predecessorVoters: 0,
   health: undefined,
   id: 1,
   incarnation: hex16(1),
@@ -294,16 +300,16 @@ export const REPORT: NodeReport = {
   lastIndex: 42,
   lastTerm: 7,
   commitIndex: 42,
-  keep: { index: 9, rule: { bytes: 30_000_000_000, ageMs: null } },
+  retention: { index: 9, policy: { bytes: 30_000_000_000, ageMs: null } },
   configuration: CONFIGURATION,
-  founders: [1, 2, 3],
+  initialVoters: [1, 2, 3],
   syncMs: 0.4,
   longestPauseMs: 12,
   address: { host: "10.0.0.1", port: 7_401 },
   userHost: "ana@lab-07",
   uptimeMs: 12_000,
   executable: "./raft",
-  mute: null,
+  votingDisabledReason: null,
   lostData: false,
   networkDisk: false,
   acceptsEntries: true,
@@ -311,7 +317,7 @@ export const REPORT: NodeReport = {
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: undefined,
   awaitedSuccessor: undefined,
-  troubles: ["10.0.0.9 is heard"],
+  warnings: ["10.0.0.9 is heard"],
   peers: [
     {
       id: 2,
@@ -320,7 +326,7 @@ export const REPORT: NodeReport = {
       address: { host: "10.0.0.2", port: 7_402 },
       rttMs: 0.2,
       lastContactMs: 12,
-      lastHeardWallMs: 1_700_000_000_000,
+      lastContactWallMs: 1_700_000_000_000,
       stopped: true,
       dataDir: "/home/bia/d2",
       matchIndex: 42,

@@ -24,7 +24,15 @@ export class QueueStage {
   readonly offer = (clientId: string, firstSequence: number, offered: Offered = {}): void => {
     const { name = `${clientId[0]}${firstSequence}`, nowMs = 0, lock, ...rest } = offered;
     const payloads = payloadsOf(rest.count ?? 1);
-    const given = { clientId, firstSequence, count: 1, bornAt: 1, ifLast: null, payloads, ...rest };
+    const given = {
+      clientId,
+      firstSequence,
+      count: 1,
+      sessionStartIndex: 1,
+      ifLast: null,
+      payloads,
+      ...rest,
+    };
     const request: AppendRequest =
       lock === undefined ? { type: "append", ...given } : { type: "lockedAppend", ...given, lock };
     this.queue.offer(request, (response) => void this.told.push({ name, response }), nowMs);

@@ -214,7 +214,7 @@ function run(held: Held): Machine {
 /** The production object that stands where this machine does, when it has heard these. */
 function formationOf({ hello, signers }: Held, processes: readonly NodeHello[]): BootstrapState {
   const { id, incarnation, bootstrapRecord: record, isMember: member } = hello;
-  const who = { cluster: CLUSTER, id, incarnation, founders: IDS };
+  const who = { cluster: CLUSTER, id, incarnation, initialVoters: IDS };
   const formation = new BootstrapState({ ...who, record, member });
   for (const signer of signers) formation.signers.add(signer);
   // Whoever says it has met the one that hears it, and nobody else: so nothing that others have met
@@ -311,7 +311,7 @@ function helloText(hello: NodeHello, ids: string = NAMINGS[0]): string {
 
 /** The directories that it names. */
 function recordText({ bootstrapRecord: founding }: NodeHello, ids: string = NAMINGS[0]): string {
-  const names = founding?.founders.map(({ incarnation }) => named(incarnation, ids));
+  const names = founding?.initialMembers.map(({ incarnation }) => named(incarnation, ids));
   return names?.sort().join("") ?? "-";
 }
 

@@ -114,7 +114,7 @@ export class FakeLeader {
       bytes: new Uint8Array(Buffer.concat(records)),
       firstIndex,
       lastIndex,
-      prevChain: 0,
+      prevChecksum: 0,
     };
   }
   termAt(index: number): number | undefined {
@@ -163,7 +163,7 @@ export class FakeLeader {
       timeMs: firstIndex * 10,
       clientId,
       firstSequence,
-      chain: 0,
+      checksum: 0,
       bytes: 0,
     };
     this.heads.push(head);

@@ -122,7 +122,7 @@ class WorstDay {
     const made = recover(heir.disk, before, born, this.#cluster.plan.limits);
     if ("ok" in made) throw new Error(`node ${source.id} cannot be recovered: ${made.reason}`);
     const tell = (sentence: string): void => void this.#broken.push(`new cluster: ${sentence}`);
-    this.#properties = new Properties(tell, made.founding?.parent);
+    this.#properties = new Properties(tell, made.bootstrapRecord?.predecessor);
     this.#cutPower(heir);
     heir.start();
     return heir;
@@ -212,7 +212,7 @@ const memberOf = ({ process }: Pick<Machine, "process">): Replica | null =>
   process?.replica ?? null;
 
 function knowsChild({ disk }: Machine): boolean {
-  return (tryReadIdentity(disk)?.children.length ?? 0) > 0;
+  return (tryReadIdentity(disk)?.successors.length ?? 0) > 0;
 }
 
 function leads(machines: readonly Machine[]): boolean {

@@ -253,10 +253,10 @@ class DurableLog {
       if (typeof head === "string" || head.firstIndex !== index) return false;
       assert(!startsSuccessorCluster(head), "nothing of a cluster's child comes to its own disks");
       if (offset + head.bytes > end) return false;
-      if (computeChecksum(bytes, offset, head.bytes, chain) !== head.chain) return false;
+      if (computeChecksum(bytes, offset, head.bytes, chain) !== head.checksum) return false;
       before = this.#tree.intern(bytes, offset, head, before, place.base);
       records.push(before);
-      ({ chain } = head);
+      ({ checksum: chain } = head);
       index = head.lastIndex + 1;
       offset += head.bytes;
     }
@@ -341,7 +341,8 @@ class RecordTree {
   find(lastIndex: LogIndex, term: Term, chain: number): DurableRecord | null {
     for (const record of this.#holding[lastIndex] ?? []) {
       const { head } = record;
-      if (head.lastIndex === lastIndex && head.term === term && head.chain === chain) return record;
+      if (head.lastIndex === lastIndex && head.term === term && head.checksum === chain)
+        return record;
     }
     return null;
   }
@@ -360,7 +361,7 @@ class RecordTree {
 
 function isCopy(a: RecordHeader, b: RecordHeader): boolean {
   return (
-    a.chain === b.chain &&
+    a.checksum === b.checksum &&
     a.term === b.term &&
     a.firstIndex === b.firstIndex &&
     a.lastIndex === b.lastIndex

@@ -27,7 +27,15 @@ export function recordOf(
   const { sequence = index, ...rest } = more;
   const clientId = "c".repeat(32);
   const place = { firstIndex: index, lastIndex: index, count: 1, firstSequence: sequence };
-  const head = { ...place, term, chain, clientId, kind: RECORD_KIND.user, timeMs: 0, bytes: 80 };
+  const head = {
+    ...place,
+    term,
+    checksum: chain,
+    clientId,
+    kind: RECORD_KIND.user,
+    timeMs: 0,
+    bytes: 80,
+  };
   const configuration = configurationOf(0, 1, 2, 3);
   const nothing = { before: null, firstEntry: null, change: null, payloads: [] };
   return { head, configuration, bodyHash: `${chain}`, ...nothing, ...rest };

@@ -32,8 +32,8 @@ export const CLIENT = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";
 
 export const FOUNDING = {
   cluster: "raft",
-  founders: [1, 2, 3].map((id) => ({ id, incarnation: String(id).repeat(32) })),
-  parent: null,
+  initialMembers: [1, 2, 3].map((id) => ({ id, incarnation: String(id).repeat(32) })),
+  predecessor: null,
 };
 
 export const CLUSTER_ID = clusterIdOf(FOUNDING);
@@ -43,18 +43,18 @@ export const FRESH_IDENTITY = {
   incarnation: INCARNATION,
   logIncarnation: INCARNATION,
   bootCount: 1,
-  founding: null,
-  foundedMs: null,
+  bootstrapRecord: null,
+  createdAtMs: null,
   member: false,
-  children: [],
-  successors: undefined,
+  successors: [],
+  successorMembers: undefined,
   addresses: {},
   port: null,
   lastUsedMs: 0,
 };
 
 /** What a founding adds to an identity. */
-export const FOUNDED = { founding: FOUNDING, foundedMs: 1, member: true };
+export const FOUNDED = { bootstrapRecord: FOUNDING, createdAtMs: 1, member: true };
 
 /** The identity of node 1 of that cluster. */
 export const MEMBER = { ...FRESH_IDENTITY, ...FOUNDED, cluster: "raft", id: 1 };

@@ -230,7 +230,7 @@ export class Model {
     this.truncations += 1;
     const { firstIndex } = from.head;
     this.kept = this.kept.filter((record) => record.head.firstIndex < firstIndex);
-    this.log.truncate(firstIndex, this.kept.at(-1)?.head.chain);
+    this.log.truncate(firstIndex, this.kept.at(-1)?.head.checksum);
     this.ackedIndex = Math.min(this.ackedIndex, firstIndex - 1);
     this.term += 1;
   }
@@ -262,7 +262,7 @@ export class Model {
       clusterId: CLUSTER_ID,
       firstIndex,
       termBefore: before.term,
-      checksumBefore: before.chain,
+      checksumBefore: before.checksum,
       firstBatch: 1 + this.pick(1_000),
       logStart: 1 + this.pick(firstIndex),
       firstEntry: 1 + this.pick(firstIndex),
@@ -398,9 +398,9 @@ function summaryOf(records: readonly Kept[]): Omit<LogSummary, "lastClientIndex"
   let { trim, retention: keep, format } = initialStateOf(FOUNDING).summary;
   for (const record of records) {
     const { firstIndex: index } = record.head;
-    const { firstEntry, keep: rule, format: raised = format } = decisionOf(record);
+    const { firstEntry, retention: rule, format: raised = format } = decisionOf(record);
     format = raised;
-    if (rule !== undefined) keep = { index, rule };
+    if (rule !== undefined) keep = { index, policy: rule };
     if (firstEntry !== undefined)
       trim = { index, firstEntry: Math.max(firstEntry, trim.firstEntry) };
   }

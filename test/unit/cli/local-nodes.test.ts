@@ -30,7 +30,7 @@ describe("stopped nodes that were founded together", () => {
   const start = (cluster: string, ...path: string[]) => {
     const nodes = [1, 2, 3].map((id) => {
       const founding = { ...FOUNDING, cluster };
-      const node = { cluster, id, founding, foundedMs: 1 };
+      const node = { cluster, id, bootstrapRecord: founding, createdAtMs: 1 };
       const directory = makeNode(join(folder, ...path, String(id)), node);
       const dataDir = path[0] === "together" ? null : directory;
       return { cluster, id, directory, dataDir, lock: null };

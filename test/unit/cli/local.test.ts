@@ -33,7 +33,7 @@ it("nodes that are started together say nothing of their handshakes, and all els
       id,
       cluster: "local",
       clusterId: null,
-      parent: null,
+      predecessor: null,
       address: { host: "127.0.0.1", port: 7_400 + id },
       auth: "key",
       dataDir: `/home/ana/lab/${id}`,

@@ -23,11 +23,11 @@ it("a week later it says what its data holds and that its port was taken", () =>
     id: 1,
     cluster: "g4",
     clusterId: founded.clusterId,
-    parent: null,
+    predecessor: null,
     address: { host: "10.0.0.7", port: 7401 },
     auth: "open",
     dataDir: "/home/ana/.local/state/raft/g4/1",
-    past: { entries: 42, foundedMs: at(14, 5), lastUsedMs: at(15, 31) },
+    past: { entries: 42, createdAtMs: at(14, 5), lastUsedMs: at(15, 31) },
     portTaken: 7400,
     networkDisk: false,
   };
@@ -76,7 +76,7 @@ it("logs a second loss of the quorum, however soon it follows the first", () => 
 it("logs a new retention policy with its age in days", () => {
   const changed: NodeEvent = {
     type: "admin",
-    action: { type: "keep", after: 0, rule: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+    action: { type: "keep", replacesIndex: 0, policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
     caller: { userHost: "ana@lab-07", address: { host: "10.0.0.7", port: 50_000 }, via: null },
     outcome: { type: "done", firstIndex: null },
   };

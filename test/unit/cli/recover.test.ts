@@ -37,7 +37,7 @@ interface Around {
   readonly isSure?: boolean;
   /** Of three voters, so many answer at each look; then nobody does. */
   readonly answering?: readonly number[];
-  readonly children?: Identity["children"];
+  readonly children?: Identity["successors"];
   /** What other nodes say at each look. */
   readonly reports?: readonly Partial<NodeReport>[];
   /** Node 1 runs, with its data not in the usual place. */
@@ -66,7 +66,7 @@ async function recover(
   await written(log, 1, ["two"]);
   log.close();
   hardStates.close();
-  makeNode(directory, { ...MEMBER, children });
+  makeNode(directory, { ...MEMBER, successors: children });
   const lock = runsElsewhere ? lockDataDirectory(directory, systemClock) : null;
   const others = runsElsewhere ? [{ id: 1, dataDir: directory, lastIndex: 2 }] : reports;
   const clusterId = clusterIdOf({ ...FOUNDING, cluster: "raft" });
@@ -93,11 +93,11 @@ async function recover(
   const run = () => recoverHere(session, null, isSure, context);
   const ended = await endOf(run());
   lock?.release();
-  const founding = tryReadIdentity(disk)?.founding;
-  const isChild = (founding?.parent ?? null) !== null;
+  const founding = tryReadIdentity(disk)?.bootstrapRecord;
+  const isChild = (founding?.predecessor ?? null) !== null;
   if (isChild) {
     expect(await run(), "typed again it founds nothing").toBe(0);
-    expect(tryReadIdentity(disk)?.founding).toEqual(founding);
+    expect(tryReadIdentity(disk)?.bootstrapRecord).toEqual(founding);
   }
   return { ...ended, said: said.join("\n"), isChild };
 }
@@ -108,7 +108,7 @@ const MORE =
   /node 2 has a more up-to-date log[^]* on lab-08:\n {4}\.\/raft recover --data-dir \/disk\/2\n/;
 const LESS = /Node 3 \(running on lab-09\): last index 9, term 0/;
 const HERE = /Node 1 \(on this machine\): last index 2, term 1, last used/;
-const child = { clusterId: "7".repeat(32), outlived: false };
+const child = { clusterId: "7".repeat(32), resumed: false };
 const other = { id: 2, userHost: "ana@lab-08", dataDir: "/disk/2" };
 
 /** Nobody is asked; so many voters answer at each look, and say this. */
@@ -116,7 +116,7 @@ function sure(answering: readonly number[], ...reports: readonly Partial<NodeRep
   return { isSure: true, answering, reports };
 }
 
-const waiting = { ...sure([3, 3]), children: [child] };
+const waiting = { ...sure([3, 3]), successors: [child] };
 const longer = sure([0], { ...other, lastIndex: 3 });
 const later = sure([0], { ...other, lastIndex: 1, lastTerm: 2 });
 const less = sure([0, 0], { id: 3, userHost: "ana@lab-09", lastIndex: 9, lastTerm: 0 });

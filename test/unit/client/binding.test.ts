@@ -150,7 +150,7 @@ describe("a bound client", () => {
   it("does not ask a node of another cluster to forward a write", async () => {
     const { cluster, client } = await connectedWith("before");
     for (const id of [2, 3]) cluster.kill(id);
-    const children = [{ clusterId: OLD, outlived: false }];
+    const children = [{ clusterId: OLD, resumed: false }];
     Object.assign(cluster.node(3), {
       alive: true,
       clusterId: NEW,
@@ -177,11 +177,17 @@ describe("a bound client", () => {
 });
 
 describe("a long-running client whose node 3 was recovered while node 2 keeps running", () => {
-  const first: BootstrapRecord = { cluster: "raft", founders: [], parent: null };
-  const superseded = { bootstrapRecord: first, successors: [{ clusterId: NEW, outlived: false }] };
+  const first: BootstrapRecord = { cluster: "raft", initialMembers: [], predecessor: null };
+  const superseded = { bootstrapRecord: first, successors: [{ clusterId: NEW, resumed: false }] };
 
   async function recover(): ReturnType<typeof connectedWith> {
-    const parent = { clusterId: clusterIdOf(first), index: 2, term: 1, chain: 0, earlier: [] };
+    const parent = {
+      clusterId: clusterIdOf(first),
+      index: 2,
+      term: 1,
+      checksum: 0,
+      earlierIndexes: [],
+    };
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: first };
     cluster.elect(1);
@@ -189,7 +195,7 @@ describe("a long-running client whose node 3 was recovered while node 2 keeps ru
     await cluster.time.settled(client.send("before"));
     await cluster.time.run(5_000);
     for (const id of [1, 3]) cluster.kill(id);
-    const hello = { bootstrapRecord: { ...first, parent } };
+    const hello = { bootstrapRecord: { ...first, predecessor: parent } };
     Object.assign(cluster.node(3), { alive: true, clusterId: NEW, hello });
     return { cluster, client };
   }
@@ -220,7 +226,7 @@ describe("a new client", () => {
   it("reads from the successor although a superseded node responds first", async () => {
     const cluster = new FakeCluster(2);
     cluster.elect(2);
-    const children = [{ clusterId: NEW, outlived: false }];
+    const children = [{ clusterId: NEW, resumed: false }];
     Object.assign(cluster.node(1), { leader: null, hello: { successors: children } });
     cluster.answer("read", () => refusal("bad request", "read from the old cluster"), 1);
     cluster.node(2).clusterId = NEW;

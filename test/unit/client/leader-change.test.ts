@@ -9,7 +9,7 @@ import { connectedWith, FakeCluster, KEY } from "../../support/client/fake-clust
 /** Of the last request for an entry. */
 function lastBirth({ requests }: FakeCluster): number | undefined {
   return requests
-    .flatMap(({ request }) => (request.type === "append" ? [request.bornAt] : []))
+    .flatMap(({ request }) => (request.type === "append" ? [request.sessionStartIndex] : []))
     .at(-1);
 }
 

@@ -226,8 +226,8 @@ describe("an operator", () => {
       message: `${why}\nNothing was changed. It is safe to retry.`,
     });
     expect(asked.slice(0, 2)).toEqual([
-      { type: "keep", after: null, rule },
-      { type: "keep", after: 3, rule },
+      { type: "keep", replacesIndex: null, policy: rule },
+      { type: "keep", replacesIndex: 3, policy: rule },
     ]);
   });
 });

@@ -24,8 +24,8 @@ describe("request ids", () => {
       fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
     );
     fc.assert(
-      fc.property(place, place, (firstSequence, bornAt) => {
-        const id = { clientId: generateClientId(systemEntropy), firstSequence, bornAt };
+      fc.property(place, place, (firstSequence, sessionStartIndex) => {
+        const id = { clientId: generateClientId(systemEntropy), firstSequence, sessionStartIndex };
         expect(parseRequestId(formatRequestId(id))).toEqual(id);
       }),
     );
@@ -40,7 +40,7 @@ describe("request ids", () => {
     expect(parseRequestId("order 66")).toEqual({
       clientId: parseRequestId("order 66").clientId,
       firstSequence: 1,
-      bornAt: 0,
+      sessionStartIndex: 0,
     });
     expect(parseRequestId("order 66").clientId).toMatch(/^[0-9a-f]{32}$/);
     expect(parseRequestId("order 67").clientId).not.toBe(parseRequestId("order 66").clientId);
@@ -52,7 +52,7 @@ describe("request ids", () => {
       "9F2C81D07A6B5C4D-1-1",
       "9f2c81d07a6b5c4d-zzzzzzzzzzz-1",
     ]) {
-      expect(parseRequestId(text)).toMatchObject({ firstSequence: 1, bornAt: 0 });
+      expect(parseRequestId(text)).toMatchObject({ firstSequence: 1, sessionStartIndex: 0 });
     }
   });
 });

@@ -231,14 +231,14 @@ describe("follow", () => {
 
 describe("a page", () => {
   const fields = { term: 1, kind: RECORD_KIND.user, timeMs: 1, clientId: "a".repeat(32) };
-  /** Entries first..last, each a record of its own, behind `prevChain`. */
+  /** Entries first..last, each a record of its own, behind `prevChecksum`. */
   function page(
     first: number,
     last: number,
-    prevChain: number,
+    prevChecksum: number,
   ): RecordsResponse & { readonly chain: number } {
     const records: number[] = [];
-    let chain = prevChain;
+    let chain = prevChecksum;
     for (let index = first; index <= last; index++) {
       const at = { ...fields, firstIndex: index, firstSequence: index };
       const record = encodeRecord(at, encodePayloads([Uint8Array.of(index)]), chain);
@@ -250,7 +250,7 @@ describe("a page", () => {
       bytes: Uint8Array.from(records),
       firstIndex: first,
       lastIndex: last,
-      prevChain,
+      prevChecksum,
       commitIndex: last,
       staleMs: 0,
       chain,

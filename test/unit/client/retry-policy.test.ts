@@ -6,12 +6,12 @@ import { createAppendRequest } from "../../../src/client/unknown-calls.ts";
 import type { ReadRequest, Request } from "../../../src/protocol/requests.ts";
 
 const QUERY: Request = { type: "leader" };
-const POSITION = { clientId: "0".repeat(32), firstSequence: 1, bornAt: 1 };
+const POSITION = { clientId: "0".repeat(32), firstSequence: 1, sessionStartIndex: 1 };
 const APPEND = createAppendRequest(POSITION, [new Uint8Array(1)], null, null);
 const LONG_POLL: ReadRequest = {
   type: "read",
   from: 1,
-  bytesMax: 1_000,
+  maxBytes: 1_000,
   consistency: "stale",
   waitMs: 1_000,
 };

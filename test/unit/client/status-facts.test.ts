@@ -48,7 +48,7 @@ it("a stranger by what he is: not let in, or under the id of a member", () => {
   ]);
   // One advice, not two: nobody is told to start the member.
   expect(of(row(1, {}), away(2), row(3, {}), stranger(2))).toEqual([
-    { type: "fenced", id: 2, foundedMs: null },
+    { type: "fenced", id: 2, createdAtMs: null },
   ]);
 });
 
@@ -97,7 +97,7 @@ it("who does not vote, is cut off, or has no room", () => {
 });
 
 it("what single nodes see, once", () => {
-  const reports = [1, 2].map((id) => ({ id, troubles: ["10.0.0.9 is heard"] }));
+  const reports = [1, 2].map((id) => ({ id, warnings: ["10.0.0.9 is heard"] }));
   const seen = status(voters, { reports: reports as unknown as ClusterStatus["reports"] });
   expect(diagnoseCluster(seen)).toEqual([{ type: "trouble", id: 2, text: "10.0.0.9 is heard" }]);
 });
@@ -108,8 +108,8 @@ it("before founding who is missing and who is no founder, unless founders disagr
     diagnoseCluster(status(rows, { bootstrapped: false, leader: null, ...changes }));
   expect(of({ waitingFor: [3] })).toEqual([
     { type: "not founded", ids: [3] },
-    { type: "not a founder", id: 5, founders: [1, 2, 3] },
+    { type: "not a founder", id: 5, initialVoters: [1, 2, 3] },
   ]);
-  const said = [1, 5].map((id) => ({ founders: [id], by: [id] }));
+  const said = [1, 5].map((id) => ({ initialVoters: [id], by: [id] }));
   expect(of({ disagreement: said })).toEqual([{ type: "other founders", said }]);
 });

@@ -45,8 +45,8 @@ it("a member that said goodbye is shown as stopped, with its place, and not wait
 });
 
 it("a member that is silent was there when anybody heard it last, not only the leader", () => {
-  const early = peer(2, { lastContactMs: 20_000, lastHeardWallMs: 1_000, matchIndex: 42 });
-  const late = peer(2, { lastContactMs: 13_000, lastHeardWallMs: 8_000, stopped: true });
+  const early = peer(2, { lastContactMs: 20_000, lastContactWallMs: 1_000, matchIndex: 42 });
+  const late = peer(2, { lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
   const seen = { ...leader, peers: [early, peer(3)] };
   const row = merge(seen, report(3, { peers: [late] })).nodes.find(({ id }) => id === 2);
   expect(row).toMatchObject({ lastContactMs: 13_000, lastContactWallMs: 8_000, stopped: true });
@@ -87,13 +87,18 @@ it.each([
 });
 
 it("a cluster that was founded anew is well once it can lose a voter, if the one before could", () => {
-  const isWell = (voters: number, parentVoters: number): boolean => {
+  const isWell = (voters: number, predecessorVoters: number): boolean => {
     const configuration = { index: 0, members: MEMBERS.slice(0, voters) };
     const [one, ...others] = [1, 2, 3].slice(0, voters);
     const peers = others.map((id) => peer(id));
     const leads = { role: "leader", leaderSinceMs: 500, peers } as const;
-    const told = others.map((id) => report(id, { configuration, parentVoters }));
-    return merge(report(one!, { configuration, parentVoters, ...leads }), ...told).healthy;
+    const told = others.map((id) =>
+      report(id, { configuration, predecessorVoters: predecessorVoters }),
+    );
+    return merge(
+      report(one!, { configuration, predecessorVoters: predecessorVoters, ...leads }),
+      ...told,
+    ).healthy;
   };
   expect([1, 2, 3].map((voters) => isWell(voters, 3))).toEqual([false, false, true]);
   expect([isWell(1, 0), isWell(1, 1), isWell(3, 5)]).toEqual([true, true, true]);
@@ -137,13 +142,13 @@ describe("before founding", () => {
   const waits = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
 
   it("what most were told counts, and the others are told apart", () => {
-    const odd = report(3, { ...waits, founders: [1, 2, 3, 4, 5] });
+    const odd = report(3, { ...waits, initialVoters: [1, 2, 3, 4, 5] });
     const status = merge(odd, report(1, waits), report(2, waits));
     expect(status).toMatchObject({
       waitingFor: [],
       disagreement: [
-        { founders: [1, 2, 3], by: [1, 2] },
-        { founders: [1, 2, 3, 4, 5], by: [3] },
+        { initialVoters: [1, 2, 3], by: [1, 2] },
+        { initialVoters: [1, 2, 3, 4, 5], by: [3] },
       ],
     });
     expect(status.nodes.map(({ id }) => id)).toEqual([1, 2, 3]);
@@ -216,7 +221,7 @@ describe("status", () => {
   });
 
   it("a voter that does not vote is reachable but does not count", () => {
-    const status = merge(leader, report(2, { mute: "damage" }), report(3));
+    const status = merge(leader, report(2, { votingDisabledReason: "damage" }), report(3));
     expect(status).toMatchObject({ healthy: false, reachableVoters: 2, failureTolerance: 0 });
   });
 
@@ -243,14 +248,14 @@ describe("status", () => {
     expect(diagnoseJoining(4, told(0, [0, 0, 9_000]))).toEqual({ ...fact, entries: 0 });
     expect(diagnoseJoining(3, told(35))).toBeNull();
     // No entry has a number between the log that a cluster was founded on and its own.
-    const parent = { clusterId: "", index: 57, term: 2, chain: 0, earlier: [] };
-    const child = { ...told(35), parent, commitIndex: 1_000_000_003 };
+    const parent = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
+    const child = { ...told(35), predecessor: parent, commitIndex: 1_000_000_003 };
     expect(diagnoseJoining(4, child)).toEqual({ ...fact, of: 60 });
     expect(merge(child).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
     // The backup of a second restore began after the gap of the first one, so that gap is unknown.
     const trimmed = {
       ...child,
-      parent: { ...parent, index: 1_000_000_009 },
+      predecessor: { ...parent, index: 1_000_000_009 },
       firstIndex: 1_000_000_005,
       commitIndex: 2_000_000_003,
     };

@@ -65,8 +65,8 @@ const EXAMPLES: readonly Fact[] = [
   {
     type: "other founders",
     said: [
-      { founders: [1, 2, 3], by: [1, 2] },
-      { founders: [3, 4, 5], by: [3] },
+      { initialVoters: [1, 2, 3], by: [1, 2] },
+      { initialVoters: [3, 4, 5], by: [3] },
     ],
   },
   {
@@ -96,7 +96,7 @@ const EXAMPLES: readonly Fact[] = [
   { type: "joining", id: 4, entries: 0, of: 0, missing: [4] },
   { type: "fewer voters", voters: 1, meant: 3 },
   { type: "clocks apart" },
-  { type: "retention delayed", rule: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+  { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
   { type: "rot", repaired: 3, left: 0, keepFrom: null },
   { type: "rot", repaired: 3, left: 1, keepFrom: 5_000 },
   { type: "let go", from: 17, first: 5_000 },
@@ -144,21 +144,21 @@ const EXAMPLES: readonly Fact[] = [
   { type: "second node", peer: lab[2] },
   { type: "id in use", peer: lab[1], sinceMs: at(14, 5), freeId: 4, founded: true },
   // An odd number of founders, three or more.
-  { type: "not a founder", id: 1, founders: [2, 3, 4] },
-  { type: "not a founder", id: 5, founders: [1] },
-  { type: "not a founder", id: 3, founders: [1, 2] },
-  { type: "not a founder", id: 9, founders: [1, 2, 3, 4] },
-  { type: "not a founder", id: 9, founders: [1, 2, 3, 4, 5] },
+  { type: "not a founder", id: 1, initialVoters: [2, 3, 4] },
+  { type: "not a founder", id: 5, initialVoters: [1] },
+  { type: "not a founder", id: 3, initialVoters: [1, 2] },
+  { type: "not a founder", id: 9, initialVoters: [1, 2, 3, 4] },
+  { type: "not a founder", id: 9, initialVoters: [1, 2, 3, 4, 5] },
   { type: "outside", id: 1, members: [2, 3, 4] },
   // Another node, which is ended from here.
   { type: "outside", id: 4, members: [1] },
-  { type: "fenced", id: 1, foundedMs: at(14, 5) },
-  { type: "fenced", id: 4, foundedMs: null },
+  { type: "fenced", id: 1, createdAtMs: at(14, 5) },
+  { type: "fenced", id: 4, createdAtMs: null },
   { type: "copied", id: 1, lost: [] },
   { type: "copied", id: 1, lost: [1, 2] },
-  { ...older, peer: lab[2], foundedMs: at(14, 5), entries: 42, selfIsOlder: false },
-  { ...older, peer: lab[2], foundedMs: null, entries: null, selfIsOlder: true },
-  { ...older, peer: lab[3], foundedMs: null, entries: 42, selfIsOlder: false, lost: [1, 2] },
+  { ...older, peer: lab[2], createdAtMs: at(14, 5), entries: 42, selfIsOlder: false },
+  { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true },
+  { ...older, peer: lab[3], createdAtMs: null, entries: 42, selfIsOlder: false, lost: [1, 2] },
   { ...behind, entries: 14 },
   { ...behind, entries: 0 },
   { ...behind, entries: null },
@@ -208,7 +208,7 @@ it("says what is deleted or lost before each destructive command", () => {
 });
 
 it("includes the command that stops a node without a terminal before it suggests a wipe", () => {
-  const fact = { ...older, peer: lab[2], foundedMs: null, entries: null, selfIsOlder: true };
+  const fact = { ...older, peer: lab[2], createdAtMs: null, entries: null, selfIsOlder: true };
   const voice = { ...commandVoice("raft", hints), self: 1, ending: "./raft stop 1" };
   expect(sentenceOf(fact, voice)).toContain(":\n    ./raft stop 1\n    ./raft wipe 1\n");
 });

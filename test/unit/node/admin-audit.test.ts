@@ -61,7 +61,11 @@ describe("AdminAudit", () => {
 
   it("does not report a request that changed nothing", () => {
     expect(outcomesOf(REMOVE, done(4))).toEqual([]);
-    const dryRun = { type: "keep", after: null, rule: { bytes: 1e9, ageMs: null } } as const;
+    const dryRun = {
+      type: "keep",
+      replacesIndex: null,
+      policy: { bytes: 1e9, ageMs: null },
+    } as const;
     expect(outcomesOf(dryRun, { type: "kept", firstEntry: 5 })).toEqual([]);
   });
 

@@ -46,7 +46,7 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
     const consistency = rolls.pick(["stale", "linearizable"] as const);
     const from = core.commitIndex + rolls.below(3);
     const waitMs = rolls.below(500);
-    reads.offer({ type: "read", from, bytesMax: 1_000, consistency, waitMs }, answer, nowMs);
+    reads.offer({ type: "read", from, maxBytes: 1_000, consistency, waitMs }, answer, nowMs);
     return true;
   }
   if (core.role !== "leader") return false;
@@ -66,7 +66,7 @@ function ask(world: MemberWorld, step: number, answer: Respond): boolean {
     ? Math.max(0, log.state.summary.lastClientIndex - rolls.below(2))
     : null;
   const payloads = encodePayloads([new Uint8Array(isLarge ? 400_000 : 10)]);
-  const request = { clientId, firstSequence, count: 1, bornAt: 0, ifLast, payloads };
+  const request = { clientId, firstSequence, count: 1, sessionStartIndex: 0, ifLast, payloads };
   member.appends.offer({ type: "append", ...request }, answer, nowMs);
   return true;
 }
@@ -81,7 +81,7 @@ it("a read that a follower asked of a leader that died is answered by the next o
   const follower = world.parts.find(({ member }) => member.core.role === "follower");
   world.cut = world.leader?.self.id ?? 0;
   const told: Response[] = [];
-  const read = { type: "read", from: 1, bytesMax: 1, consistency: "linearizable" } as const;
+  const read = { type: "read", from: 1, maxBytes: 1, consistency: "linearizable" } as const;
   const answer = (response: Response): void => void told.push(response);
   follower?.member.reads.offer({ ...read, waitMs: 0 }, answer, world.nowMs);
   pass(world, 1_900);

@@ -46,12 +46,16 @@ describe("the leader's append queue", () => {
 
   it("refuses a name that was used for other text, committed or not, and says where that is", () => {
     const { told, offer, commit, answers } = new QueueStage();
-    offer(A, 1, { bornAt: 0 });
-    offer(A, 1, { bornAt: 0, name: "other", payloads: encodePayloads([Buffer.from("x")]) });
+    offer(A, 1, { sessionStartIndex: 0 });
+    offer(A, 1, {
+      sessionStartIndex: 0,
+      name: "other",
+      payloads: encodePayloads([Buffer.from("x")]),
+    });
     expect(answers()).toEqual(["other bad request 1"]);
     commit();
     expect(answers()).toEqual(["a1 at 1 t1"]);
-    offer(A, 1, { bornAt: 0, name: "more", count: 2 });
+    offer(A, 1, { sessionStartIndex: 0, name: "more", count: 2 });
     expect(told[0]?.response).toMatchObject({
       code: "bad request",
       text: "this request ID was already used for a request with fewer entries, which ended at index 1; choose a different request ID",
@@ -180,9 +184,9 @@ describe("the leader's append queue", () => {
     for (let at = 0; at < 10; at++) leader.noop();
     leader.evictedUpTo = 5;
     leader.commitIndex = 5;
-    offer(A, 1, { bornAt: 4, name: "old" });
-    offer(A, 3, { bornAt: 4, name: "old too" });
-    offer(B, 1, { bornAt: 5, name: "new" });
+    offer(A, 1, { sessionStartIndex: 4, name: "old" });
+    offer(A, 3, { sessionStartIndex: 4, name: "old too" });
+    offer(B, 1, { sessionStartIndex: 5, name: "new" });
     expect(answers()).toEqual(["old forgotten", "old too forgotten"]);
     expect(leader.lastIndex).toBe(11);
   });
@@ -192,7 +196,7 @@ describe("the leader's append queue", () => {
     for (let at = 0; at < 10; at++) leader.noop();
     leader.evictedUpTo = 5;
     leader.commitIndex = 4;
-    offer(A, 1, { bornAt: 4, name: "as late as can be" });
+    offer(A, 1, { sessionStartIndex: 4, name: "as late as can be" });
     expect(answers()).toEqual(["as late as can be busy"]);
     expect(leader.lastIndex).toBe(10);
   });
@@ -254,7 +258,7 @@ function leader(disk = new MemoryDisk(), firstIndex = 1) {
   );
   /** Null: it was taken, and is not committed. */
   const offer = (clientId: string, firstSequence: number, payload: Uint8Array): Response | null => {
-    const given = { clientId, firstSequence, bornAt: 1, count: 1, ifLast: null };
+    const given = { clientId, firstSequence, sessionStartIndex: 1, count: 1, ifLast: null };
     const told: Response[] = [];
     const request = { type: "append", ...given, payloads: encodePayloads([payload]) } as const;
     queue.offer(request, (response) => void told.push(response), 1);

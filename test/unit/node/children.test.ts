@@ -11,16 +11,17 @@ type Said = Pick<NodeHello, "bootstrapRecord" | "successors">;
 
 function childOf(of: BootstrapRecord, index: number, digit: string): BootstrapRecord {
   const founders = [{ id: 3, incarnation: digit.repeat(32) }];
-  const earlier = of.parent === null ? [] : [...of.parent.earlier, of.parent.index];
-  const parent = { clusterId: logIdOf(of), index, term: 1, chain: 1, earlier };
-  return { cluster: "raft", founders, parent };
+  const earlier =
+    of.predecessor === null ? [] : [...of.predecessor.earlierIndexes, of.predecessor.index];
+  const parent = { clusterId: logIdOf(of), index, term: 1, checksum: 1, earlierIndexes: earlier };
+  return { cluster: "raft", initialMembers: founders, predecessor: parent };
 }
 
 const CHILD = childOf(FOUNDING, 20, "7");
 const ID = clusterIdOf(CHILD);
 const hears = (founding: BootstrapRecord): Said => ({ bootstrapRecord: founding, successors: [] });
-const WAITS = [{ clusterId: ID, outlived: false }];
-const OUTLIVED = [{ clusterId: ID, outlived: true }];
+const WAITS = [{ clusterId: ID, resumed: false }];
+const OUTLIVED = [{ clusterId: ID, resumed: true }];
 
 describe("a member that hears a child of its cluster", () => {
   it("waits while it has no leader, also when the child is silent again", () => {

@@ -159,7 +159,7 @@ describe("a start on a disk of whatever size", () => {
   /** What a member's first start writes, as far as an earlier one has not. */
   function start(disk: MemoryDisk): void {
     const directory = open(disk, SMALL);
-    if (directory.identity.founding === null) directory.writeFounding(FOUNDING, 0);
+    if (directory.identity.bootstrapRecord === null) directory.writeFounding(FOUNDING, 0);
     if (!directory.identity.member) directory.becomeMember(FOUNDING);
     directory.openStore(FOUNDING, expect.unreachable);
     directory.abandon();

@@ -59,7 +59,7 @@ describe("a fresh process that hears its id from another one", () => {
       options: { dataDir: "d2" },
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
       description: { hello: () => helloOf({ ...own, bootstrapRecord: founding }) },
-      directory: { identity: { founding: null }, abandon: () => {} },
+      directory: { identity: { bootstrapRecord: null }, abandon: () => {} },
       peers: { freeId: () => 4 },
       discovery: () => null,
       log: () => undefined,

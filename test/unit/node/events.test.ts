@@ -57,7 +57,7 @@ it("and stands in the report of that node as long as it holds", () => {
 });
 
 it("as the same where only its details change, and as another one when others are meant", () => {
-  const fenced = (foundedMs: number): Fact => ({ type: "fenced", id: 2, foundedMs });
+  const fenced = (createdAtMs: number): Fact => ({ type: "fenced", id: 2, createdAtMs });
   expect(toldAt(9, fenced)).toEqual([2]);
   expect(toldAt(9, (second) => ({ ...outside, members: [second < 5 ? 1 : 2] }))).toEqual([2, 7]);
 });

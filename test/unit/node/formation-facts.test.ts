@@ -31,7 +31,7 @@ function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): Di
 }
 
 function formationOf(id: number): BootstrapState {
-  const options = { cluster: CLUSTER, id, incarnation: `${id}a`, founders: [1, 2, 3] };
+  const options = { cluster: CLUSTER, id, incarnation: `${id}a`, initialVoters: [1, 2, 3] };
   return new BootstrapState({ ...options, record: null, member: false });
 }
 
@@ -82,7 +82,7 @@ it("a founder that left before it had signed is waited for", () => {
 it("who is no founder is told so, but not beside a cluster that it hears", () => {
   const heard = heardFrom("10.0.0.8", { clusterId: "5f".repeat(16) });
   expect(factsOf(formationOf(5), quiet)).toEqual([
-    { type: "not a founder", id: 5, founders: [1, 2, 3] },
+    { type: "not a founder", id: 5, initialVoters: [1, 2, 3] },
   ]);
   expect(factsOf(formationOf(5), hears(heard))).toEqual([]);
 });
@@ -90,7 +90,7 @@ it("who is no founder is told so, but not beside a cluster that it hears", () =>
 it("a member is told of another key where it meets nobody, or where another member has it", () => {
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
   const record = foundingRecord(CLUSTER, founders);
-  const options = { cluster: CLUSTER, id: 1, incarnation: "1a", founders: [1, 2, 3] };
+  const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
   const member = new BootstrapState({ ...options, record, member: true });
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
   const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };

@@ -34,7 +34,7 @@ function founder(
     cluster: CLUSTER,
     id,
     incarnation,
-    founders,
+    initialVoters: founders,
     record,
     member,
   });
@@ -93,8 +93,8 @@ describe("signing", () => {
   it("waits for founders that disagree on the founders, and names both sets", () => {
     const one = founder(1);
     const said = [
-      { founders: [1, 2, 3], by: [1, 3] },
-      { founders: [1, 2], by: [2] },
+      { initialVoters: [1, 2, 3], by: [1, 3] },
+      { initialVoters: [1, 2], by: [2] },
     ];
     const hellos = [metOne({ id: 2, initialVoters: [1, 2] }), metOne({ id: 3 })];
     expect(told(one, hellos)).toContainEqual({ type: "other founders", said });
@@ -112,7 +112,7 @@ describe("signing", () => {
   it("never signs when the id is not a founder's", () => {
     const four = founder(4);
     const hellos = [1, 2, 3].map((id) => helloOf({ id }));
-    const fact = { type: "not a founder", id: 4, founders: [1, 2, 3] };
+    const fact = { type: "not a founder", id: 4, initialVoters: [1, 2, 3] };
     expect([told(four, hellos), four.record, four.standing]).toEqual([[fact], null, "outside"]);
   });
 });
@@ -153,7 +153,7 @@ describe("what people are told", () => {
       "... that a majority does, and knows it by other data",
       wipedTwo(),
       [member(1), member(3)],
-      [{ type: "fenced", id: 2, foundedMs: null }],
+      [{ type: "fenced", id: 2, createdAtMs: null }],
     ],
     [
       "... whose data is lost when too few are left to go on without it",
@@ -282,9 +282,9 @@ describe("an id claimed twice", () => {
   const founderOf2 = { ...member, bootId: "f", incarnation: "2a", uptimeMs: 90_000 };
   const elsewhere = { ...founderOf2, bootstrapRecord: recordOf("1b", "2a", "3b") };
   const twin = helloOf({ id: 2, bootId: "t", incarnation: "2x", uptimeMs: 70_000 });
-  const parent = { clusterId: clusterIdOf(R), index: 9, term: 1, chain: 1, earlier: [] };
-  const heir = { ...member, bootstrapRecord: { ...recordOf("1h"), parent } };
-  const copy = { ...member, bootstrapRecord: { ...recordOf("2m"), parent } };
+  const parent = { clusterId: clusterIdOf(R), index: 9, term: 1, checksum: 1, earlierIndexes: [] };
+  const heir = { ...member, bootstrapRecord: { ...recordOf("1h"), predecessor: parent } };
+  const copy = { ...member, bootstrapRecord: { ...recordOf("2m"), predecessor: parent } };
   const together = helloOf({ id: 2, bootId: "w", incarnation: "2w", uptimeMs: 60_500 });
 
   it.each([

@@ -29,9 +29,9 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   const done: string[] = [];
   const met: NodeHello[] = [];
   const member = own !== null;
-  const who = { cluster: CLUSTER, id, incarnation, founders: [1, 2, 3] };
+  const who = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
   const formation = new BootstrapState({ ...who, record: member ? RECORD : null, member });
-  const identity = { founding: null, foundedMs: 0, member, children: [] };
+  const identity = { bootstrapRecord: null, createdAtMs: 0, member, successors: [] };
   const core = { configuration: own ?? configuration(0, []), reportRemoved: () => {} };
   const deps = stub<BootstrapperDependencies>({
     options: { key: KEY, timings: DEFAULT_TIMINGS },
@@ -41,8 +41,8 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
     directory: {
       clusterId: "A",
       identity,
-      writeFounding: (founding: object, foundedMs: number) =>
-        void Object.assign(identity, { founding, foundedMs }),
+      writeFounding: (founding: object, createdAtMs: number) =>
+        void Object.assign(identity, { bootstrapRecord: founding, createdAtMs }),
       becomeMember: () => {},
     },
     endpoint: {
@@ -114,7 +114,7 @@ it("a configuration of one cluster does not hide that of another, which lets thi
   show("B", configuration(7, [1, 2, 3]));
   expect(show("B", configuration(3, [1, 2, 3, 4]))).toBeNull();
   expect(show("B", configuration(8, [1, 2, 3, 4]))).toEqual(RECORD);
-  expect(identity.foundedMs).toBe(42);
+  expect(identity.createdAtMs).toBe(42);
 });
 
 it("a cluster lives from when one of its nodes that are here has known a leader", () => {

@@ -29,7 +29,7 @@ function logOf(closed: readonly number[], inUse: number, firstEntry = 1) {
     commitIndex: 0,
     state: {
       leases: { active: [] },
-      summary: { trim: { index: 0, firstEntry }, retention: { index: 0, rule: ALL } },
+      summary: { trim: { index: 0, firstEntry }, retention: { index: 0, policy: ALL } },
     },
   };
 }
@@ -76,12 +76,12 @@ function leader(log = logOf([4, 4, 4], 2)) {
 
 describe("a rule that is typed", () => {
   const rule = { bytes: 8, ageMs: null };
-  const request = { type: "keep", after: 0, rule } as const;
+  const request = { type: "keep", replacesIndex: 0, policy: rule } as const;
 
   it("is told what it would let go, and changes nothing while it is tried", () => {
     const { keeping, written } = leader();
     const answer = { index: 0, response: { type: "kept", firstEntry: 11 } };
-    expect(keeping.offer({ ...request, after: null })).toEqual(answer);
+    expect(keeping.offer({ ...request, replacesIndex: null })).toEqual(answer);
     expect(written).toEqual([]);
   });
 
@@ -89,24 +89,24 @@ describe("a rule that is typed", () => {
     const { keeping, written, log } = leader();
     const answer = { index: 34, response: { type: "kept", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
-    log.state.summary.retention = { index: 33, rule };
+    log.state.summary.retention = { index: 33, policy: rule };
     log.state.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([
       { kind: RECORD_KIND.keep, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
-    log.state.summary.retention = { index: 40, rule: ALL };
+    log.state.summary.retention = { index: 40, policy: ALL };
     expect(keeping.offer(request).response).toMatchObject({ code: "outdated" });
     expect(written).toHaveLength(2);
   });
 
   it("lets entries go once it is committed, and does not say so twice", () => {
     const { keeping, written, log } = leader();
-    log.state.summary.retention = { index: 33, rule };
+    log.state.summary.retention = { index: 33, policy: rule };
     keeping.look(0);
     expect(written).toEqual([]);
-    log.state.summary.retention = { index: 32, rule };
+    log.state.summary.retention = { index: 32, policy: rule };
     keeping.look(0);
     expect(written).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
     log.state.summary.trim = { index: 33, firstEntry: 11 };
@@ -116,7 +116,7 @@ describe("a rule that is typed", () => {
 
   it("waits for a leader that knows what it inherited", () => {
     const { keeping, written, log, core } = leader();
-    log.state.summary.retention = { index: 5, rule };
+    log.state.summary.retention = { index: 5, policy: rule };
     core.commitIndex = 31;
     keeping.look(0);
     expect(keeping.offer(request).response).toMatchObject({ code: "busy" });
@@ -149,7 +149,7 @@ describe("entries that are let go once", () => {
 it("entries go by their age once most voters have agreed on the time for long enough", () => {
   const { keeping, log, written, time } = leader();
   expect(keeping.isTimeless).toBe(false);
-  log.state.summary.retention = { index: 5, rule: { bytes: null, ageMs: 5 } };
+  log.state.summary.retention = { index: 5, policy: { bytes: null, ageMs: 5 } };
   keeping.look(0);
   expect([keeping.isTimeless, written.length]).toEqual([false, 0]);
   time.steady = 8;

@@ -26,8 +26,8 @@ it("tells an operator what became of an order once that is decided, or that nobo
   const keep = (bytes: number): void => {
     const request = {
       type: "keep",
-      after: member.log.state.summary.retention.index,
-      rule: { bytes, ageMs: null },
+      replacesIndex: member.log.state.summary.retention.index,
+      policy: { bytes, ageMs: null },
     };
     const answer = (response: Response): void =>
       void answers.push(response.type === "refused" ? response.code : response.type);
@@ -35,7 +35,7 @@ it("tells an operator what became of an order once that is decided, or that nobo
   };
   keep(7);
   world.turn(10);
-  expect([answers, member.log.state.summary.retention.rule.bytes]).toEqual([[], 7]);
+  expect([answers, member.log.state.summary.retention.policy.bytes]).toEqual([[], 7]);
   world.until(() => answers.length > 0);
   keep(8);
   // Nothing is delivered any more.

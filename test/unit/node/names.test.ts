@@ -49,8 +49,8 @@ class Leader {
   /** Its wall clock may be set. */
   wallMs = 2 * HOUR_MS;
   readonly identity = {
-    founding: { parent: null as Stub<BootstrapRecord["parent"]> },
-    foundedMs: 2 * HOUR_MS,
+    bootstrapRecord: { predecessor: null as Stub<BootstrapRecord["predecessor"]> },
+    createdAtMs: 2 * HOUR_MS,
   };
   readonly names = new Names(
     stub<NamesDependencies>({
@@ -284,8 +284,8 @@ describe("a question", () => {
 describe("the leader of a restored cluster", () => {
   function restoredLeader(ageMs: number): Leader {
     const leader = new Leader();
-    leader.identity.founding.parent = {};
-    leader.wallMs = leader.identity.foundedMs + ageMs;
+    leader.identity.bootstrapRecord.predecessor = {};
+    leader.wallMs = leader.identity.createdAtMs + ageMs;
     return leader;
   }
 

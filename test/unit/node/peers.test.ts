@@ -45,7 +45,7 @@ function setUp(
     clock: { monotonicMs: () => NOW_MS, wallMs: () => NOW_MS },
     endpoint: { nodes: () => connections, nodeConnection },
     directory: {
-      identity: { founding: null },
+      identity: { bootstrapRecord: null },
       rememberAddress: () => {},
       rememberSuccessor: () => {},
       rememberedAddress: () => remembered,
@@ -113,7 +113,7 @@ it.each([
     members?.map((id) => ({ id, incarnation: `${id}a` })),
   );
   peers.handleHello(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
-  const theirs = founders === null ? null : { founders: founders.map((id) => ({ id })) };
+  const theirs = founders === null ? null : { initialMembers: founders.map((id) => ({ id })) };
   expect(peers.freeId(theirs as BootstrapRecord | null)).toBe(free);
 });
 

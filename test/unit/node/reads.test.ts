@@ -13,7 +13,7 @@ function setUp(...sizes: readonly number[]) {
   const reads = new Reads(leader.deps);
   const answers: Response[] = [];
   const offer = (change: Partial<ReadRequest> = {}): void => {
-    const from = { from: 1, bytesMax: 1 << 20, waitMs: 0 };
+    const from = { from: 1, maxBytes: 1 << 20, waitMs: 0 };
     const request = { type: "read", consistency: "linearizable", ...from, ...change } as const;
     reads.offer(request, (response) => void answers.push(response), 0);
   };

@@ -95,14 +95,14 @@ function follower(
 function append(
   prevIndex: number,
   prevTerm: number,
-  prevChain: number,
+  prevChecksum: number,
   records: readonly Uint8Array[],
 ): Extract<Frame, { type: "raft" }> {
   const bytes = new Uint8Array(records.flatMap((one) => [...one]));
   return {
     type: "raft",
     message: appendMessage(2, prevIndex, prevTerm, []),
-    prevChecksum: prevChain,
+    prevChecksum,
     bytes,
   };
 }
@@ -225,7 +225,7 @@ describe("a leader's send order", () => {
         lastIndex: 3,
         read: (index: number, bytesMax: number) => {
           read.push(index, bytesMax);
-          return { bytes: second, firstIndex: 2, lastIndex: 2, prevChain: 9 };
+          return { bytes: second, firstIndex: 2, lastIndex: 2, prevChecksum: 9 };
         },
         checksumAt: (index: number) => ({ checksum: 77, lastIndex: index }),
       },

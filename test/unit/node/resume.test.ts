@@ -9,16 +9,16 @@ import type { Child } from "../../../src/node/bootstrap/successors.ts";
 import { stub } from "../../support/stub.ts";
 
 const NOW_MS = 100_000;
-const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, outlived: false }));
+const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, resumed: false }));
 
 /** Returns a node that waits for clusters A and B, and last had contact with A `ageMs` ago. */
 function waitingNode(ageMs: number) {
-  const identity: { children: readonly Child[] } = { children: WAITING };
+  const identity: { successors: readonly Child[] } = { successors: WAITING };
   const connection = { remote: { hello: { clusterId: "A" } }, lastContactMs: NOW_MS - ageMs };
   const founding = new Bootstrapper(
     stub<BootstrapperDependencies>({
       clock: { monotonicMs: () => NOW_MS },
-      directory: { identity, writeChildren: (children) => (identity.children = children) },
+      directory: { identity, writeChildren: (children) => (identity.successors = children) },
       endpoint: { nodes: () => [connection], helloChanged: () => {} },
     }),
   );
@@ -29,12 +29,12 @@ describe("Founding.resume", () => {
   it("changes nothing if the successor responded within one keep-alive interval", () => {
     const { founding, identity } = waitingNode(8_000);
     expect(founding.resume(["A", "B"], NOW_MS)).toBe("A");
-    expect(identity.children).toEqual(WAITING);
+    expect(identity.successors).toEqual(WAITING);
   });
 
   it("keeps waiting for a successor that the user did not confirm", () => {
     const { founding, identity } = waitingNode(10_000);
     expect(founding.resume(["A"], NOW_MS)).toBeNull();
-    expect(identity.children).toEqual([{ clusterId: "A", outlived: true }, WAITING[1]]);
+    expect(identity.successors).toEqual([{ clusterId: "A", resumed: true }, WAITING[1]]);
   });
 });

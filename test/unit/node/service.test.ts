@@ -47,7 +47,7 @@ function answerTo(request: Request, asked: Asked): Response | string | null {
     emit: () => {},
     clock: { monotonicMs: () => 0 },
     outgoing: asked.outgoing ?? {},
-    directory: { identity: { founding: asked.founding ?? null } },
+    directory: { identity: { bootstrapRecord: asked.founding ?? null } },
     self: { id: 2, incarnation: incarnationOf(2) },
     userHost: "ana@lab-a",
   });
@@ -124,7 +124,13 @@ it("whoever may send may use locks", () => {
     appends: { offer: ({ type }: { type: string }) => void asked.push(type) },
   };
   const lock = { name: "vip", token: 4 };
-  const append = { clientId: "c1".repeat(16), firstSequence: 1, count: 1, bornAt: 0, ifLast: null };
+  const append = {
+    clientId: "c1".repeat(16),
+    firstSequence: 1,
+    count: 1,
+    sessionStartIndex: 0,
+    ifLast: null,
+  };
   const payloads = new Uint8Array(7);
   const requests: readonly Request[] = [
     { type: "names", ask: { type: "get", ...lock } },
@@ -188,7 +194,9 @@ describe("members replace", () => {
           connectionTo: () => undefined,
           hasJustResponded: () => hasJustResponded,
         },
-        founding: { founders: founders.map((of) => ({ id: of, incarnation: incarnationOf(of) })) },
+        founding: {
+          initialMembers: founders.map((of) => ({ id: of, incarnation: incarnationOf(of) })),
+        },
         member: {
           core: { role: "leader", configuration: { index: 1, members } },
           offerConfiguration: (_: unknown, index: number, answer: (response: Response) => void) =>

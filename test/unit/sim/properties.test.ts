@@ -35,7 +35,7 @@ it.each<[broken: string, node1: Partial<DoctoredMember>, node2: Partial<Doctored
 
 it("Leader Completeness: leader 2 misses what its cluster was founded on", () => {
   const found: string[] = [];
-  const parent = { clusterId: "", index: 2, term: 1, chain: 12, earlier: [] };
+  const parent = { clusterId: "", index: 2, term: 1, checksum: 12, earlierIndexes: [] };
   const properties = new Properties((sentence) => found.push(sentence), parent);
   properties.look(1, new DoctoredMember({ ...leads, term: 2, chains: [11, 12, 13] }).asMember);
   expect(found).toEqual([]);

@@ -296,7 +296,7 @@ describe("a truncation", () => {
     // Begins a new segment with a copy of the last batch.
     open(disk, LOG_LIMITS).log.close();
     const { log } = open(disk, LOG_LIMITS);
-    const chain = found(log, 18 * 60)?.prevChain;
+    const chain = found(log, 18 * 60)?.prevChecksum;
     log.truncate(17 * 60 + 1, chain);
     expect(log.isStateKnown).toBe(false);
     for (let turn = 1; turn <= 30; turn += 1) {
@@ -314,7 +314,7 @@ describe("a truncation", () => {
     const entries = Array.from({ length: 40 }, (_, at) => `${at} ${"x".repeat(3_000)}`);
     const { log } = open(await sealedLog(entries, limits), limits);
     const empty = open(await sealedLog([])).log.readSnapshot()!;
-    const chain = found(log, 17)?.prevChain;
+    const chain = found(log, 17)?.prevChecksum;
     setBuggify((place) => place === "short step");
     log.truncate(17, chain);
     expect(log.isStateKnown).toBe(false);
@@ -341,7 +341,7 @@ describe("a truncation", () => {
             for (let turn = 1; turn <= count; turn += 1) log.tick(turn);
           };
           const right = found(log, rotten)?.bytes.slice() ?? new Uint8Array();
-          const chain = found(log, from)?.prevChain;
+          const chain = found(log, from)?.prevChecksum;
           flipInside(copy, right);
           setBuggify((place) => place === "short step");
           log.read(rotten, 1);

@@ -76,9 +76,9 @@ describe("an identity", () => {
   it("is born once, counts its boots and keeps what is written to it", () => {
     const disk = openRealDisk(temporaryFolder("identity"), true);
     const first = born(disk);
-    expect(first).toMatchObject({ bootCount: 1, founding: null, member: false });
+    expect(first).toMatchObject({ bootCount: 1, bootstrapRecord: null, member: false });
     const addresses = { 2: "10.0.0.8:7402" };
-    const founded = { founding: FOUNDING, foundedMs: 7, member: true, addresses };
+    const founded = { bootstrapRecord: FOUNDING, createdAtMs: 7, member: true, addresses };
     writeIdentity(disk, { ...first, ...founded });
     const identity = { ...founded, bootCount: 2, incarnation: INCARNATION };
     expect(openIdentity(disk, SECOND)).toMatchObject({ ok: true, fresh: false, identity });
@@ -151,7 +151,11 @@ describe("a copy of a directory", () => {
       disk = disk.copy();
       const incarnation = digit.repeat(32);
       const identity = { incarnation, logIncarnation: INCARNATION, member: false };
-      const found = { ok: true, fresh: false, identity: { ...identity, founding: FOUNDING } };
+      const found = {
+        ok: true,
+        fresh: false,
+        identity: { ...identity, bootstrapRecord: FOUNDING },
+      };
       for (const freshIncarnation of [incarnation, "4".repeat(32)])
         expect(openIdentity(disk, { ...WANTED, freshIncarnation })).toMatchObject(found);
       expect(inspectDisk(disk)).toMatchObject({ entries: 2 });
@@ -183,8 +187,8 @@ describe("a copy of a directory", () => {
 
   it("in which no member's log is begins anew", () => {
     const original = new MemoryDisk();
-    writeIdentity(original, { ...born(original), founding: FOUNDING, foundedMs: 7 });
-    const identity = { incarnation: SECOND.freshIncarnation, founding: null };
+    writeIdentity(original, { ...born(original), bootstrapRecord: FOUNDING, createdAtMs: 7 });
+    const identity = { incarnation: SECOND.freshIncarnation, bootstrapRecord: null };
     expect(openIdentity(original.copy(), SECOND)).toMatchObject({ fresh: true, identity });
   });
 });
@@ -364,7 +368,7 @@ describe("looking at a directory", () => {
   it("tells entries, founding, last use and votes, and verifies every file", async () => {
     const disk = await memberDisk();
     expect(inspectDisk(disk)).toMatchObject({
-      identity: { foundedMs: 7, lastUsedMs: WANTED.nowMs },
+      identity: { createdAtMs: 7, lastUsedMs: WANTED.nowMs },
       entries: 2,
       lastIndex: 2,
     });
@@ -390,7 +394,7 @@ describe("looking at a directory", () => {
 /** A member's directory after an orderly stop. */
 async function memberDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
-  writeIdentity(disk, { ...born(disk), founding: FOUNDING, foundedMs: 7, member: true });
+  writeIdentity(disk, { ...born(disk), bootstrapRecord: FOUNDING, createdAtMs: 7, member: true });
   create(disk);
   const store = open(disk);
   await written(store.log, 3, ["a", "b"]);

@@ -30,7 +30,7 @@ describe("records in memory", () => {
       if (typeof head === "string") throw new Error(head);
       copied.append(record, [head]);
       expect(made.appendNew(fieldsAt(index), PAYLOADS)).toEqual(head);
-      chain = head.chain;
+      chain = head.checksum;
       expect(made.read(index, 0)).toEqual(copied.read(index, 0));
     }
     expect(made.collect(1, 3, Infinity)).toEqual(copied.collect(1, 3, Infinity));

@@ -65,7 +65,7 @@ describe("a record", () => {
         expect(head).toMatchObject({ ...FIELDS, count: lengths.length, bytes: record.length });
         expect(payloadsOf(record, 0)?.map((payload) => payload.length)).toEqual(lengths);
         expect(verifyRecords(record, 9, FIELDS.firstIndex)).toMatchObject({
-          lastChain: typeof head === "string" ? 0 : head.chain,
+          lastChecksum: typeof head === "string" ? 0 : head.checksum,
         });
       }),
       { numRuns: 60 },
@@ -82,7 +82,7 @@ describe("a record", () => {
       expect(verifyRecords(bad, 1, 1)).toHaveProperty("reason");
     }
     const head = readRecordHeader(first, 0);
-    const chain = typeof head === "string" ? 0 : head.chain;
+    const chain = typeof head === "string" ? 0 : head.checksum;
     const third = record(3, "three", chain);
     expect(verifyRecords(Buffer.concat([first, third]), 1, 1)).toMatchObject({
       offset: first.length,
@@ -136,7 +136,7 @@ describe("members and the cluster id", () => {
   });
 
   it("do not depend on the order of the founders, only on name and record", () => {
-    const turned = { ...FOUNDING, founders: [...FOUNDING.founders].reverse() };
+    const turned = { ...FOUNDING, initialMembers: [...FOUNDING.initialMembers].reverse() };
     expect(clusterIdOf(turned)).toBe(CLUSTER_ID);
     expect(clusterIdOf({ ...FOUNDING, cluster: "g4" })).not.toBe(CLUSTER_ID);
     expect(canonicalBootstrapText(FOUNDING).split("\n")[0]).toBe("raft founding 1");

@@ -95,7 +95,7 @@ function recovered(disk: Disk, before: Identity, digit = "7"): Identity {
   return made;
 }
 
-function foundingOf({ founding }: Identity): BootstrapRecord {
+function foundingOf({ bootstrapRecord: founding }: Identity): BootstrapRecord {
   if (founding === null) throw new Error("a founded node");
   return founding;
 }
@@ -108,7 +108,7 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
     clusterId: logIdOf(founding),
     incarnation: identity.logIncarnation,
     bootstrapRecord: founding,
-    isInitialMember: founding.founders.some(
+    isInitialMember: founding.initialMembers.some(
       ({ incarnation }) => incarnation === identity.incarnation,
     ),
   };
@@ -135,7 +135,10 @@ describe.each([
 ] as const)("a %s log", (_how, make) => {
   it("is the parent's, with this node as the only voter, and goes on far behind it", async () => {
     const { disk, entries, identity } = await make();
-    expect(identity).toMatchObject({ member: true, founding: { parent: { index: 31 } } });
+    expect(identity).toMatchObject({
+      member: true,
+      bootstrapRecord: { predecessor: { index: 31 } },
+    });
     expect(inspectDisk(disk)).toMatchObject({ entries: 31, lastIndex: 31, lastTerm: 3 });
     const started = openIdentity(disk, { ...START, id: identity.id });
     expect(started).toMatchObject({ ok: true, fresh: false });
@@ -154,7 +157,10 @@ describe.each([
       for (const index of [20, 31, log.lastIndex]) log.markCommitted(index);
       await flushed(log);
       expect(log.firstEntry).toBe(1);
-      expect(log.state.summary.retention).toEqual({ index: 0, rule: { bytes: null, ageMs: null } });
+      expect(log.state.summary.retention).toEqual({
+        index: 0,
+        policy: { bytes: null, ageMs: null },
+      });
       expect(texts(log).at(-1)).toBe(`new ${start}`);
       log.close();
       expect(inspectDisk(disk)).toMatchObject({ entries: 31 + start });
@@ -170,7 +176,7 @@ describe.each([
     const newcomer = opened(other);
     for (let next = 1; next <= log.lastIndex; next = newcomer.lastIndex + 1) {
       const page = found(log, next, 1_000);
-      expect(page?.prevChain).toBe(newcomer.lastChecksum);
+      expect(page?.prevChecksum).toBe(newcomer.lastChecksum);
       newcomer.append(page?.bytes ?? new Uint8Array(0));
       newcomer.markCommitted(newcomer.lastIndex);
       await flushed(newcomer);
@@ -265,7 +271,7 @@ describe("a log that is recovered", () => {
       const copy = disk.copy();
       copy.faults.push({ operation: "sync", path, code: "EIO", after: 0 });
       expect(() => recovered(copy, MEMBER)).toThrow("EIO");
-      expect(readIdentity(copy)).toMatchObject({ identity: { founding: FOUNDING } });
+      expect(readIdentity(copy)).toMatchObject({ identity: { bootstrapRecord: FOUNDING } });
     }
   });
 
@@ -294,7 +300,10 @@ describe("a log that is recovered", () => {
     const { disk } = await parent();
     const identity = recovered(disk, MEMBER);
     const founding = foundingOf(identity);
-    const longer = { ...founding, parent: { ...founding.parent!, index: 32, chain: 1 } };
+    const longer = {
+      ...founding,
+      predecessor: { ...founding.predecessor!, index: 32, checksum: 1 },
+    };
     expect(openStore({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
       problem: "damaged",
       reason: "the log ends at index 31, but entries up to 32 had been synced to disk",
@@ -305,12 +314,15 @@ describe("a log that is recovered", () => {
     const { disk, entries } = await parent();
     const first = recovered(disk, MEMBER);
     const second = recovered(disk, first, "8");
-    expect(foundingOf(second).parent).toMatchObject({ index: 31, earlier: [] });
+    expect(foundingOf(second).predecessor).toMatchObject({ index: 31, earlierIndexes: [] });
     const log = opened(optionsOf(disk, second));
     await written(log, 2_000, ["one more"]);
     log.close();
     const third = recovered(disk, second, "9");
-    expect(foundingOf(third).parent).toMatchObject({ index: GAP_END + 1, earlier: [31] });
+    expect(foundingOf(third).predecessor).toMatchObject({
+      index: GAP_END + 1,
+      earlierIndexes: [31],
+    });
     const again = opened(optionsOf(disk, third));
     expect(again.lastIndex).toBe(2 * GAP_END);
     expect(texts(again).filter((text) => text.startsWith("entry "))).toEqual(entries.slice(1, 29));
@@ -318,7 +330,7 @@ describe("a log that is recovered", () => {
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
     const copied = runToCompletion(restore(offline(disk), new MemoryDisk(), CHILD));
-    expect(foundingOf(copied).parent?.earlier).toEqual([31, GAP_END + 1]);
+    expect(foundingOf(copied).predecessor?.earlierIndexes).toEqual([31, GAP_END + 1]);
 
     const [one, two, three] = [first, second, third].map(foundingOf);
     expect([one, two, three].map((record) => isSuccessorOf(record!, FOUNDING))).toEqual([
@@ -346,8 +358,8 @@ describe("a log that is recovered", () => {
     [0, 2 * GAP_END + 3, 31 + 1 + 3],
     [GAP_END + 1, 2 * GAP_END + 3, 3],
   ])("has none in its gaps: behind %i up to %i there are %i", (after, to, entries) => {
-    const at = { clusterId: "", term: 0, chain: 0 };
-    const twice = { ...at, index: GAP_END + 1, earlier: [31] };
+    const at = { clusterId: "", term: 0, checksum: 0 };
+    const twice = { ...at, index: GAP_END + 1, earlierIndexes: [31] };
     expect(countEntriesBetween(twice, after, to)).toBe(entries);
   });
 });

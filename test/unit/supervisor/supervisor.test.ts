@@ -478,9 +478,12 @@ describe("raft consume", () => {
 
 describe("the list of", () => {
   const list = (kind: LeaseKind, rows: readonly Lease[], lastEntry = 4_112): readonly string[] =>
-    renderNames(kind, rows, { nowMs: at(14, 10), countFrom: 1, lastEntry, parent: null }).split(
-      "\n",
-    );
+    renderNames(kind, rows, {
+      nowMs: at(14, 10),
+      countFrom: 1,
+      lastEntry,
+      predecessor: null,
+    }).split("\n");
   const live = { lastContactMs: 400, waiting: 1 };
 
   it("jobs tells which ones run, and which nobody can tell of any more", () => {

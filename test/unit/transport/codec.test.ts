@@ -40,14 +40,20 @@ describe("a hello", () => {
   ])("of %d founders fits one datagram of 1,200 bytes", (count, told) => {
     const pairs = Array.from({ length: count }, (_, i) => ({ id: 984 + i, incarnation: hex16(i) }));
     const big = 2 ** 40;
-    const parent = { clusterId: hex16(1), index: big, term: big, chain: 0xffff_ffff, earlier: [] };
+    const parent = {
+      clusterId: hex16(1),
+      index: big,
+      term: big,
+      checksum: 0xffff_ffff,
+      earlierIndexes: [],
+    };
     const said: NodeHello = {
       id: 999,
       incarnation: hex16(1),
       bootId: hex16(2),
       bootCount: big,
       clusterId: hex16(3),
-      bootstrapRecord: { cluster: "x".repeat(32), founders: pairs, parent },
+      bootstrapRecord: { cluster: "x".repeat(32), initialMembers: pairs, predecessor: parent },
       createdAtMs: big,
       lastIndex: big,
       isMember: true,

@@ -85,7 +85,14 @@ describe("the test vectors", () => {
   it.each([
     [
       "append",
-      encodeRequest({ type: "append", ...entry, count: 1, bornAt: 0, ifLast: null, payloads }),
+      encodeRequest({
+        type: "append",
+        ...entry,
+        count: 1,
+        sessionStartIndex: 0,
+        ifLast: null,
+        payloads,
+      }),
     ],
     [
       "appended",
@@ -96,7 +103,7 @@ describe("the test vectors", () => {
         term: 1,
         timeMs,
         duplicate: false,
-        holders: [1, 2],
+        persistedOn: [1, 2],
         commitIndex: 2,
       }),
     ],
@@ -105,7 +112,7 @@ describe("the test vectors", () => {
       encodeRequest({
         type: "read",
         from: 2,
-        bytesMax: 1_000,
+        maxBytes: 1_000,
         consistency: "linearizable",
         waitMs: 0,
       }),
@@ -117,7 +124,7 @@ describe("the test vectors", () => {
         bytes: encodeRecord({ ...record, ...entry }, payloads, 0),
         firstIndex: 2,
         lastIndex: 2,
-        prevChain: 0,
+        prevChecksum: 0,
         commitIndex: 2,
         staleMs: 0,
       }),

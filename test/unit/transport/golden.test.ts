@@ -78,11 +78,11 @@ const identity: Identity = {
   incarnation: hex16(0x22),
   logIncarnation: hex16(0x23),
   bootCount: 4,
-  founding,
-  foundedMs: 1_700_000_000_000,
+  bootstrapRecord: founding,
+  createdAtMs: 1_700_000_000_000,
   member: true,
-  children: [{ clusterId: hex16(0xdd), outlived: false }],
-  successors: undefined,
+  successors: [{ clusterId: hex16(0xdd), resumed: false }],
+  successorMembers: undefined,
   addresses: { 1: "10.0.0.7:7401" },
   port: 7_402,
   lastUsedMs: 1_700_000_000_001,
@@ -102,7 +102,11 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
-  ["keep", [encodeRetention({ bytes: 30e9, ageMs: null })], { keep: { bytes: 30e9, ageMs: null } }],
+  [
+    "keep",
+    [encodeRetention({ bytes: 30e9, ageMs: null })],
+    { retention: { bytes: 30e9, ageMs: null } },
+  ],
   ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
   ["format", [encodeFormat(10_203)], { format: 10_203 }],
 ];
@@ -123,7 +127,7 @@ const segmentHead: Omit<SegmentHeader, "headerBytes"> = {
       lastClientIndex: 69_999,
       evictedUpTo: 500,
       trim: { index: 600, firstEntry: 400 },
-      retention: { index: 550, rule: { bytes: 30e9, ageMs: null } },
+      retention: { index: 550, policy: { bytes: 30e9, ageMs: null } },
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
@@ -184,9 +188,15 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
   };
   const lastIndex = index + payloads.length - 1;
   const chain = new DataView(written.buffer).getUint32(0);
-  const whole = { ...fields, lastIndex, count: payloads.length, chain, bytes: written.length };
+  const whole = {
+    ...fields,
+    lastIndex,
+    count: payloads.length,
+    checksum: chain,
+    bytes: written.length,
+  };
   const value = {
-    verified: { heads: [whole], lastChain: chain },
+    verified: { headers: [whole], lastChecksum: chain },
     held: payloads,
     decided: decides,
   };

@@ -65,14 +65,14 @@ describe("requests and responses as bytes", () => {
   });
 
   it("what troubles a node keeps its lines, and each is harmless", () => {
-    const said = { ...REPORT, troubles: ["two clusters:\n  one\u001b[2J\n  other"] };
-    const heard = { ...REPORT, troubles: ["two clusters:\n  one\\x1b[2J\n  other"] };
+    const said = { ...REPORT, warnings: ["two clusters:\n  one\u001b[2J\n  other"] };
+    const heard = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
     const response = { type: "status", report: said } as const;
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: heard });
   });
 
   it("a report of an older node names no troubles", () => {
-    const read = { type: "status", report: { ...REPORT, troubles: [] } };
+    const read = { type: "status", report: { ...REPORT, warnings: [] } };
     expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });
 

@@ -181,7 +181,7 @@ export const durableIndex: Invariant = {
         const own = log.checksumAt(index);
         if (own === undefined) return hiddenText(machine, log, index);
         const held = disks.of(machine).log.at(index);
-        if (held?.head.chain === own.checksum) return null;
+        if (held?.head.checksum === own.checksum) return null;
         const has = held === null ? "holds nothing there" : "holds another entry there";
         return `node ${machine.id} counts entry ${index} as durable; its disk ${has}`;
       },
@@ -245,7 +245,7 @@ function hasIt(
   const machine = cluster.machines.get(id);
   if ((machine?.process?.replica?.core.term ?? 0) > term) return true;
   for (const { log, hardState } of disks.had(id, incarnation)) {
-    if (log.at(index)?.head.chain === chain) return true;
+    if (log.at(index)?.head.checksum === chain) return true;
     if ((hardState?.hardState.term ?? 0) > term) return true;
   }
   return false;

@@ -118,8 +118,9 @@ interface LogPlace {
  *  member will find them. */
 export function provenRecords(disk: MemoryDisk, limits: LogLimits): readonly LogPlace[] {
   const read = disk.spare(() => readIdentity(disk));
-  if (read?.ok !== true || read.identity.founding === null || !read.identity.member) return [];
-  const { founding, logIncarnation: incarnation } = read.identity;
+  if (read?.ok !== true || read.identity.bootstrapRecord === null || !read.identity.member)
+    return [];
+  const { bootstrapRecord: founding, logIncarnation: incarnation } = read.identity;
   const clusterId = clusterIdOf(founding);
   // A copy: looking at a directory may make it durable.
   const { segments, scan } = findLog({ disk: disk.copy(), clusterId, incarnation, limits });
