@@ -58,7 +58,7 @@ export const leaderCommand: RaftCommand = {
       const leftMs = endMs - clock.monotonicMs();
       // Not so that a moment would be left for the last try.
       const isLast = !waits || leftMs < 2 * tryMs;
-      const timeoutMs = isLast ? leftMs : tryMs;
+      const timeoutMs = isLast ? Math.max(0, leftMs) : tryMs;
       const saysWait = tryMs === CLIENT_TIMEOUT_MS;
       const show = async ({ client }: ClientSession): Promise<ExitCode> => {
         const leader = await client.leader(waits ? { wait: true, timeoutMs } : {});
