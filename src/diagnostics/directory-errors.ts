@@ -152,8 +152,9 @@ export function noRoomSentence(error: DiskFailure, { path, hints }: Refused): st
   return `${unusableSentence(path, error)}\n${advice("Do not delete any files in the data directory. To read the log in the meantime:", read)}`;
 }
 
-/** What an error says of a path that was named already, or of a file below it. */
+/** Returns the message of an error for a text that already names `path`. The path in the error is
+ *  omitted if it is `path` or lies below it. */
 export function reasonAt(path: string, error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  return text.startsWith(path) ? text.slice(path.length).replace(/^[^:]*: /, "") : text;
+  if (error instanceof DiskFailure && error.path.startsWith(path)) return error.reason;
+  return error instanceof Error ? error.message : String(error);
 }

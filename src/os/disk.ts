@@ -68,12 +68,18 @@ export interface DiskError {
 export class DiskFailure extends Error implements DiskError {
   override readonly name = "DiskFailure";
   readonly code: string;
+  /** The file or directory on which the operation failed. */
+  readonly path: string;
+  /** The cause of the failure, without the path. */
+  readonly reason: string;
   /** Another user, who may do what was refused to this one; null: that is not the reason. */
   readonly owner: string | null;
 
-  constructor(code: string, message: string, owner: string | null = null) {
-    super(message);
+  constructor(code: string, path: string, reason: string, owner: string | null = null) {
+    super(`${path}: ${reason}`);
     this.code = code;
+    this.path = path;
+    this.reason = reason;
     this.owner = owner;
   }
 }
@@ -82,11 +88,10 @@ export class DiskFailure extends Error implements DiskError {
  *  no code is a bug of ours and is thrown on. */
 export function toDiskError(thrown: unknown, path: string): DiskFailure {
   if (thrown instanceof DiskFailure) return thrown;
-  if (thrown instanceof CorruptionError)
-    return new DiskFailure("EIO", `${thrown.file}: ${thrown.message}`);
+  if (thrown instanceof CorruptionError) return new DiskFailure("EIO", thrown.file, thrown.message);
   if (typeof thrown !== "object" || thrown === null || !("code" in thrown)) throw thrown;
   const text = "message" in thrown ? String(thrown.message) : "unknown file system error";
-  return new DiskFailure(String(thrown.code), `${path}: ${withoutCall(text)}`);
+  return new DiskFailure(String(thrown.code), path, withoutCall(text));
 }
 
 /** True when the disk is full: the one refusal that is waited out. */

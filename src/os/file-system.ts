@@ -40,7 +40,7 @@ export function openRealDisk(
   enter: CallbackRunner = (run) => run(),
 ): Disk {
   if (create) makeDirectory(directory);
-  if (!isDirectory(directory)) throw new DiskFailure("ENOENT", `${directory}: no such directory`);
+  if (!isDirectory(directory)) throw new DiskFailure("ENOENT", directory, "no such directory");
   return new RealDisk(directory, enter, false);
 }
 
@@ -56,7 +56,7 @@ export function openRealDisk(
  * @throws {DiskFailure} If the directory does not exist.
  */
 export function openOfflineDisk(directory: string): Disk {
-  if (!isDirectory(directory)) throw new DiskFailure("ENOENT", `${directory}: no such directory`);
+  if (!isDirectory(directory)) throw new DiskFailure("ENOENT", directory, "no such directory");
   return new RealDisk(directory, (run) => run(), true);
 }
 
@@ -214,7 +214,7 @@ class RealFile implements DiskFile {
 
   /** Another file may have the descriptor of a closed one. */
   private get fd(): number {
-    if (this.closed) throw new DiskFailure("EBADF", `${this.full}: the file is closed`);
+    if (this.closed) throw new DiskFailure("EBADF", this.full, "the file is closed");
     return this.descriptor;
   }
 
@@ -292,7 +292,8 @@ class RealFile implements DiskFile {
       else if (!fullSync(this.fd))
         throw new DiskFailure(
           "EIO",
-          `${this.path}: cannot sync the file to disk (F_FULLFSYNC failed)`,
+          this.path,
+          "cannot sync the file to disk (F_FULLFSYNC failed)",
         );
     });
   }
@@ -427,7 +428,7 @@ function explained(
   { isNew = false, whole = path } = {},
 ): DiskFailure {
   const { code } = failure;
-  const because = (reason: string): DiskFailure => new DiskFailure(code, `${path}: ${reason}`);
+  const because = (reason: string): DiskFailure => new DiskFailure(code, path, reason);
   switch (code) {
     case "ENOSPC":
       return because(
@@ -459,10 +460,10 @@ function denied(failure: DiskFailure, path: string, isNew: boolean, whole: strin
   const place = existingPart(path);
   if (isOpen(place)) return failure;
   const { uid } = fs.statSync(place);
-  const head = `${path}: permission denied`;
+
   const shown = place === whole ? "it" : place;
   const because = (reason: string, owner: string | null = null): DiskFailure =>
-    new DiskFailure(failure.code, `${head} ${reason}`, owner);
+    new DiskFailure(failure.code, path, `permission denied ${reason}`, owner);
   if (uid === self)
     return because(
       `although you own ${shown}\nTo give yourself access:\n    chmod u+rwx ${shellQuote(place)}`,
@@ -568,7 +569,7 @@ export function makeDirectory(directory: string): boolean {
     const file = fileOnTheWay(directory);
     if (file === null) throw explained(toDiskError(thrown, directory), directory, { isNew: true });
     const what = file === directory ? "it" : file;
-    throw new DiskFailure("ENOTDIR", `${directory}: ${what} is a file, not a directory`);
+    throw new DiskFailure("ENOTDIR", directory, `${what} is a file, not a directory`);
   }
 }
 
@@ -612,7 +613,8 @@ export function checkAccess(path: string, write: boolean): void {
 export function checkFreeSpace(path: string): void {
   // Where nobody can tell there is room.
   const free = orNull(() => freeAt(path)) ?? { bytes: 1, hasInodes: true };
-  if (free.bytes <= 0 || !free.hasInodes) throw explained(new DiskFailure("ENOSPC", path), path);
+  if (free.bytes <= 0 || !free.hasInodes)
+    throw explained(new DiskFailure("ENOSPC", path, "the disk is full"), path);
 }
 
 /** Names of the directories in `directory`, sorted; none when it is missing or may not be read.
@@ -634,9 +636,9 @@ export function readSmallFile(
   return guarded(path, () => {
     const stat = fs.statSync(path, { throwIfNoEntry: false });
     if (stat === undefined) return null;
-    if (!stat.isFile()) throw new DiskFailure("EINVAL", `${path}: not a regular file`);
+    if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
     if (stat.size > bytesMax)
-      throw new DiskFailure("EFBIG", `${path}: the file exceeds the limit of ${bytesMax} bytes`);
+      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${bytesMax} bytes`);
     return { bytes: new Uint8Array(fs.readFileSync(path)), mode: stat.mode & 0o777 };
   });
 }
@@ -736,7 +738,8 @@ export function rewriteKeyFile(path: string, text: string, isKey: (old: string) 
       if (old === null || (old === "" ? isForeignLink : !isKey(old)))
         throw new DiskFailure(
           "EINVAL",
-          `${path}: the file does not contain a raft key, so it was not overwritten`,
+          path,
+          "the file does not contain a raft key, so it was not overwritten",
         );
       // The owner may replace a read-only key. If chmod fails, opening the file reports the reason.
       orNull(() => fs.fchmodSync(checked, (stat.mode & 0o770) | 0o200));
@@ -759,7 +762,8 @@ function overwrite(path: string, stat: fs.Stats, text: string): void {
     if (!isSameInode(fs.fstatSync(fd), stat))
       throw new DiskFailure(
         "EINVAL",
-        `${path}: another process replaced the file while this command was running`,
+        path,
+        "another process replaced the file while this command was running",
       );
     file.writeSync(stat.size, Buffer.alloc(Math.max(0, text.length - stat.size), "\n"));
     file.fsyncSync();
@@ -892,7 +896,8 @@ export function openAppend(path: string): number {
   if (stranger !== null)
     throw new DiskFailure(
       "EACCES",
-      `${path}: the file belongs to ${stranger}, so it is not safe to write to it`,
+      path,
+      `the file belongs to ${stranger}, so it is not safe to write to it`,
     );
   return guarded(path, () => openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND));
 }

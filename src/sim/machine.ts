@@ -238,7 +238,7 @@ export class SimulatedDisk implements Disk {
 
   #find(path: string): Content {
     const content = this.#files.get(path);
-    if (content === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
+    if (content === undefined) throw new DiskFailure("ENOENT", path, "no such file");
     return content;
   }
 }
@@ -308,7 +308,7 @@ class SimulatedFile implements DiskFile {
   }
 
   #opened(): Content {
-    if (this.#isClosed) throw new DiskFailure("EBADF", `${this.path}: it is closed`);
+    if (this.#isClosed) throw new DiskFailure("EBADF", this.path, "it is closed");
     return this.#content;
   }
 }

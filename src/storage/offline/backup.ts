@@ -254,7 +254,7 @@ export const PREDECESSOR_REASON =
 /** Another run of `raft backup` writes to the same directory, so this run must stop. */
 export class ConcurrentBackup extends DiskFailure {
   constructor() {
-    super("EBUSY", "another backup is being written to this directory");
+    super("EBUSY", ".", "another backup is being written to this directory");
   }
 }
 

@@ -121,7 +121,7 @@ export class MemoryDisk implements Disk {
 
   private inodeOf(path: string): Inode {
     const inode = this.names.get(path);
-    if (inode === undefined) throw new DiskFailure("ENOENT", `${path}: no such file`);
+    if (inode === undefined) throw new DiskFailure("ENOENT", path, "no such file");
     return inode;
   }
 
@@ -268,7 +268,7 @@ export class MemoryDisk implements Disk {
         continue;
       }
       this.faults.splice(at, 1);
-      return new DiskFailure(fault.code, `${path}: ${fault.operation} failed (${fault.code})`);
+      return new DiskFailure(fault.code, path, `${fault.operation} failed (${fault.code})`);
     }
     return null;
   }
@@ -445,7 +445,7 @@ class MemoryFile implements DiskFile {
       inode.pending.push({ position, bytes: written });
     }
     if (fault !== null) return fault;
-    return isFull ? new DiskFailure(disk.fullCode, `${path}: no room (${disk.fullCode})`) : null;
+    return isFull ? new DiskFailure(disk.fullCode, path, `no room (${disk.fullCode})`) : null;
   }
 
   private cut(size: number): null {
@@ -473,13 +473,13 @@ class MemoryFile implements DiskFile {
   private begins(isSync = false): boolean {
     if (!this.watcher.before(this.path, isSync)) return false;
     if (this.generation !== this.disk.generation)
-      throw new DiskFailure("EIO", `${this.path}: dead since the crash`);
+      throw new DiskFailure("EIO", this.path, "dead since the crash");
     this.checkOpen();
     return true;
   }
 
   private checkOpen(): void {
-    if (this.closed) throw new DiskFailure("EBADF", `${this.path}: it is closed`);
+    if (this.closed) throw new DiskFailure("EBADF", this.path, "it is closed");
   }
 }
 

@@ -130,7 +130,7 @@ const OLD = "0000000001.log";
 function spoilt(disk: MemoryDisk, block: number): Disk {
   const from = block * BLOCK_BYTES;
   const to = from + BLOCK_BYTES;
-  const error = new DiskFailure("EIO", `${OLD}: input/output error`);
+  const error = new DiskFailure("EIO", OLD, "input/output error");
   let isSpoilt = true;
   const rename = (path: string, name: string): void => {
     isSpoilt &&= name !== OLD;
