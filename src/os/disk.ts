@@ -122,6 +122,10 @@ export class CorruptionError extends Error {
   }
 }
 
+/** Reports intact data that this version of raft cannot read. It extends `CorruptionError` because
+ *  it ends the same operations, but the data must not be repaired or reported as corrupt. */
+export class UnsupportedFormatError extends CorruptionError {}
+
 /** "EACCES: permission denied, open '/data/lock'" without the call, whose path is said already. */
 function withoutCall(text: string): string {
   return text.replace(/, [a-z]+ '[^']*'$/, "");

@@ -25,23 +25,16 @@ export function formatToVersion(format: number): string {
   return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");
 }
 
-const NEEDS = "the data requires ";
-
 /** Why this executable leaves data alone that is whole. */
 export function unsupportedFormatReason(format: number): string {
   const release =
     format < FIRST_FORMAT
       ? "a pre-release version of raft"
       : `raft ${formatToVersion(format)} or later`;
-  return `${NEEDS}${release}`;
+  return `the data requires ${release}`;
 }
 
 /** The same where nothing says which release wrote it. */
 export function unknownFormatReason(reason: string): string {
-  return `${NEEDS}a newer version of raft (${reason})`;
-}
-
-/** Whether that is the reason why data cannot be used: then it is not damaged. */
-export function isUnsupportedFormatReason(reason: string): boolean {
-  return reason.startsWith(NEEDS);
+  return `the data requires a newer version of raft (${reason})`;
 }

@@ -18,12 +18,12 @@ import { assert } from "../base/assert.ts";
 import { readId, writeId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { decode, encode, integer, struct, u32 } from "../base/schema.ts";
-import { retentionPolicy, members } from "./schemas.ts";
 import type { ClusterId, RetentionPolicy, LogIndex, Term, WallMs } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type LeaseChange, leaseChange } from "./leases.ts";
+import { retentionPolicy, members } from "./schemas.ts";
 
 /** noop: a leader's first entry; user: what people send; configuration: members; trim: entries
  *  before a first one go; keep: what is kept of the log; claim to position: what becomes of a name
@@ -406,6 +406,18 @@ export function readControlCommand(
   if (decision === null) return "an internal entry cannot be decoded";
   const { format = FIRST_FORMAT } = decision;
   return isSupportedFormat(format) ? decision : unsupportedFormatReason(format);
+}
+
+/** Reports whether the record at `offset` raises the log to a format that this version cannot
+ *  read. This distinguishes the two reasons for which `readControlCommand` fails. */
+export function raisesToUnsupportedFormat(
+  kind: RecordKind,
+  bytes: Uint8Array,
+  offset: number,
+): boolean {
+  const payload = kind === RECORD_KIND.format ? payloadsOf(bytes, offset)?.[0] : undefined;
+  const format = payload && decodeControlCommand(kind, payload)?.format;
+  return format !== undefined && !isSupportedFormat(format);
 }
 
 /** The same of its payload, for whoever only shows it; null when that is malformed. */

@@ -1,8 +1,7 @@
 /** Opens a store. */
 
 import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
-import { DiskFailure, CorruptionError } from "../os/disk.ts";
-import { isUnsupportedFormatReason } from "../protocol/format.ts";
+import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../os/disk.ts";
 import type { HardState } from "../raft/types.ts";
 import {
   createHardState,
@@ -146,7 +145,7 @@ function catchProblems<T>(open: () => T): T | StoreProblem {
   } catch (thrown) {
     if (thrown instanceof CorruptionError) {
       const { message, file, offset } = thrown;
-      const problem = isUnsupportedFormatReason(message) ? "refused" : "damaged";
+      const problem = thrown instanceof UnsupportedFormatError ? "refused" : "damaged";
       return { ok: false, problem, reason: message, file, offset };
     }
     if (thrown instanceof DiskFailure) {

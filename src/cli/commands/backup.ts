@@ -9,9 +9,8 @@ import { corruptionText, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/dir
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, sizeText } from "../../diagnostics/format.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
-import { DiskFailure, isDiskFull, CorruptionError } from "../../os/disk.ts";
+import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { makeDirectory, maybeRemoveDirectory, openOfflineDisk } from "../../os/file-system.ts";
-import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import { maybeWriteClusterName } from "../../storage/backup-name.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { countEntriesBetween } from "../../storage/directory/successor.ts";
@@ -188,9 +187,9 @@ async function copyLog(
       const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
       const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
       const problem = copy.add(page, names, firstEntry);
-      if (problem !== null && isUnsupportedFormatReason(problem))
+      if (problem instanceof UnsupportedFormatError)
         throw new CommandError(
-          `cannot copy the cluster's log: ${problem}\nRun the backup with the same version of raft as the nodes.`,
+          `cannot copy the cluster's log: ${problem.message}\nRun the backup with the same version of raft as the nodes.`,
           8,
         );
       if (problem !== null)
@@ -291,7 +290,7 @@ export async function* pagesOf(
 
 /** What a person can do about it. */
 function explained(thrown: unknown, directory: string): unknown {
-  if (thrown instanceof CorruptionError && isUnsupportedFormatReason(thrown.message))
+  if (thrown instanceof UnsupportedFormatError)
     return new CommandError(
       `cannot back up to ${directory}: ${thrown.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
       8,

@@ -28,7 +28,7 @@ import {
   toJsonValue,
 } from "../../base/schema.ts";
 import type { ClusterId, BootstrapRecord, Incarnation, NodeId, WallMs } from "../../base/types.ts";
-import type { Disk, DiskError } from "../../os/disk.ts";
+import { type Disk, type DiskError, UnsupportedFormatError } from "../../os/disk.ts";
 import { openRealDisk } from "../../os/file-system.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
@@ -108,6 +108,8 @@ export type IdentityProblem = {
   readonly problem: "unreadable" | "other cluster" | "other id" | "other files";
   readonly found: Identity | null;
   readonly reason: string;
+  /** True if the identity file is intact but has a format that this version cannot read. */
+  readonly isUnsupported?: boolean;
 };
 
 /** `file`: its own inode and time of birth. */
@@ -212,6 +214,14 @@ export function readIdentity(
   const parsed = parseFile(disk);
   if (typeof parsed === "string")
     return { ok: false, problem: "unreadable", found: null, reason: parsed };
+  if (parsed instanceof UnsupportedFormatError)
+    return {
+      ok: false,
+      problem: "unreadable",
+      found: null,
+      reason: parsed.message,
+      isUnsupported: true,
+    };
   const here = disk.fileId(IDENTITY_FILE, parsed.file.includes(":"));
   return { ok: true, identity: parsed.identity, isCopy: here !== parsed.file };
 }
@@ -239,7 +249,7 @@ export function writeIdentityAsync(
   done: (error: DiskError | null) => void,
 ): void {
   const before = parseFile(disk);
-  const birth = typeof before === "object" && before.file.includes(":");
+  const birth = typeof before === "object" && "identity" in before && before.file.includes(":");
   const file = openReplacement(disk, IDENTITY_FILE);
   const written = disk.fileId(file.path, false);
   file.writeDurablyAsync(0, contentsOf(disk, identity, birth), (error) => {
@@ -262,7 +272,9 @@ function contentsOf(disk: Disk, identity: Identity, birth: boolean): Uint8Array 
   return new TextEncoder().encode(`${body}\n${textChecksum(body)}\n`);
 }
 
-function parseFile(disk: Disk): { readonly file: string; readonly identity: Identity } | string {
+function parseFile(
+  disk: Disk,
+): { readonly file: string; readonly identity: Identity } | UnsupportedFormatError | string {
   const held = disk.open(IDENTITY_FILE, false);
   const text = new TextDecoder().decode(
     held.readSync(0, Math.min(held.size(), IDENTITY_BYTES_MAX)),
@@ -272,7 +284,8 @@ function parseFile(disk: Disk): { readonly file: string; readonly identity: Iden
   if (textChecksum(body) !== sum) return "checksum mismatch in the identity file";
   const bytes = new TextEncoder().encode(body);
   const { format } = fromJson(struct({ format: uint }), bytes) ?? { format: 0 };
-  if (!isSupportedFormat(format)) return unsupportedFormatReason(format);
+  if (!isSupportedFormat(format))
+    return new UnsupportedFormatError(unsupportedFormatReason(format), IDENTITY_FILE, 0);
   return fromJson(identityFile, bytes) ?? "a field of the identity file is missing or invalid";
 }
 

@@ -1,13 +1,12 @@
 /** Finds the segments. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { CorruptionError } from "../../os/disk.ts";
+import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { endOfNonZeroBytes } from "../../protocol/bytes.ts";
-import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import type { LogOptions } from "../types.ts";
 import { BACKUP_INCARNATION, batchSeed, findBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, segmentName } from "./file-names.ts";
-import { readSegmentHeader, SegmentFile } from "./segment-file.ts";
+import { readSegmentHeader, SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
 import type { SegmentScan } from "./segment-scan.ts";
 
 /** Why a segment that should be there is damaged. */
@@ -62,7 +61,7 @@ export function classifyFile(
       segment.endOffset = size;
       return segment;
     }
-    if (isUnsupportedFormatReason(header)) return corruption(header, 8);
+    if (hasUnsupportedHeader(file)) return new UnsupportedFormatError(header, name, 8);
     const bytes = file.readSync(0, size);
     const isBlank = endOfNonZeroBytes(bytes, 0) === 0;
     // The segments of a backup are as large as what is in them.

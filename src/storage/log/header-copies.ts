@@ -17,11 +17,10 @@
 
 import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../os/disk.ts";
 import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
-import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import type { LogOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
 import { parseSegmentName, headerCopyName, segmentName } from "./file-names.ts";
-import { readSegmentHeader, type SegmentFile } from "./segment-file.ts";
+import { readSegmentHeader, type SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
 import { decodeSegmentHeader, isHeaderOf, segmentHeaderBytes } from "./segment-header.ts";
 
 const CHECKSUM_BYTES = 4;
@@ -41,7 +40,7 @@ export function restoreUnreadableHeaders({
   const restore = (segmentNumber: number): boolean =>
     withFile(disk.open(segmentName(segmentNumber), false), (file) => {
       const problem = readSegmentHeader(file, segmentNumber === segmentNumbers.at(-1));
-      if (typeof problem !== "string" || isUnsupportedFormatReason(problem)) return false;
+      if (typeof problem !== "string" || hasUnsupportedHeader(file)) return false;
       const header = readCopy(
         disk,
         segmentNumber,

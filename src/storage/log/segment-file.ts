@@ -24,6 +24,7 @@ import {
   isHeaderOf,
   type SegmentHeader,
   segmentHeaderBytes,
+  isUnsupportedHeader,
 } from "./segment-header.ts";
 import { type SegmentCorruption, type SegmentScan, scanSegment } from "./segment-scan.ts";
 import { runToCompletion, STEP_BYTES, type Steps } from "./steps.ts";
@@ -48,6 +49,12 @@ export function readSegmentHeader(file: DiskFile, isNewest: boolean): BriefHeade
   const needed = isNewest ? size : briefHeaderBytes(start);
   const bytes = needed <= start.length ? start : file.readSync(0, needed);
   return isNewest ? decodeSegmentHeader(bytes) : decodeBriefHeader(bytes);
+}
+
+/** Reports whether a segment's header is intact but has a format that this version cannot read. */
+export function hasUnsupportedHeader(file: DiskFile): boolean {
+  const size = segmentHeaderBytes(file.readSync(0, FIRST_READ_BYTES));
+  return size > 0 && isUnsupportedHeader(file.readSync(0, size));
 }
 
 export class SegmentFile {

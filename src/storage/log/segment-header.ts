@@ -180,6 +180,17 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   return { ...brief, snapshot: { ...brief.snapshot, sessions, leases } };
 }
 
+/** Reports whether `bytes` are a complete, intact header in an unsupported format. */
+export function isUnsupportedHeader(bytes: Uint8Array): boolean {
+  const size = segmentHeaderBytes(bytes);
+  return (
+    size > 0 &&
+    size <= bytes.length &&
+    !isSupportedFormat(readU32(bytes, 8)) &&
+    readU32(bytes, size - 4) === crc32(bytes.subarray(0, size - 4), 0)
+  );
+}
+
 /** Checks that `bytes` are the complete, intact header from which `header` was decoded. */
 export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
   const size = header.headerBytes;

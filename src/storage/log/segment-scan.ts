@@ -3,7 +3,7 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { CorruptionError } from "../../os/disk.ts";
+import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { endOfNonZeroBytes, readU32 } from "../../protocol/bytes.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";
 import {
@@ -13,6 +13,7 @@ import {
   RECORD_KIND,
   recordBytesAt,
   type RecordHeader,
+  raisesToUnsupportedFormat,
 } from "../../protocol/record.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -198,11 +199,14 @@ function verifyRecordAt(
     computeChecksum(bytes, offset, size, checksum) === readU32(bytes, offset);
   if (!isIntact) return typeof header === "string" ? header : "checksum mismatch";
   if (typeof header === "string")
-    throw new CorruptionError(unknownFormatReason(header), name, offset);
+    throw new UnsupportedFormatError(unknownFormatReason(header), name, offset);
   if (header.firstIndex !== index) return `expected index ${index}, but found ${header.firstIndex}`;
   const decision =
     header.kind === RECORD_KIND.format && readControlCommand(header.kind, bytes, offset);
-  if (typeof decision === "string") throw new CorruptionError(decision, name, offset);
+  if (typeof decision === "string")
+    throw raisesToUnsupportedFormat(header.kind, bytes, offset)
+      ? new UnsupportedFormatError(decision, name, offset)
+      : new CorruptionError(decision, name, offset);
   return header;
 }
 

@@ -2,7 +2,6 @@
  *  grows, and how a new cluster is founded on one. */
 
 import { assert } from "../../base/assert.ts";
-import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
 import type {
   ClusterId,
   BootstrapRecord,
@@ -19,6 +18,7 @@ import {
   type DiskFile,
   orNull,
   CorruptionError,
+  UnsupportedFormatError,
 } from "../../os/disk.ts";
 import type { Lease } from "../../protocol/leases.ts";
 import {
@@ -26,7 +26,9 @@ import {
   recordHeadersOf,
   startsSuccessorCluster,
   verifyRecords,
+  raisesToUnsupportedFormat,
 } from "../../protocol/record.ts";
+import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { CLUSTER_NAME_FILE } from "../backup-name.ts";
@@ -372,7 +374,7 @@ export class BackupWriter {
     { bytes, firstIndex, prevChecksum }: LogRead,
     names: readonly Lease[] = [],
     firstEntry = firstIndex,
-  ): string | null {
+  ): UnsupportedFormatError | string | null {
     const held = this.#held;
     // The log that is copied begins here: it may have let its oldest entries go.
     if (held.newest === null && this.#begun === null) {
@@ -389,7 +391,10 @@ export class BackupWriter {
     let offset = 0;
     for (const { kind, bytes: size } of verified.headers) {
       const decision = readControlCommand(kind, bytes, offset);
-      if (typeof decision === "string") return decision;
+      if (typeof decision === "string")
+        return raisesToUnsupportedFormat(kind, bytes, offset)
+          ? new UnsupportedFormatError(decision, ".", 0)
+          : decision;
       offset += size;
     }
     const last = verified.headers.at(-1)!;
@@ -581,6 +586,7 @@ export function* restore(
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, STEP_BYTES);
     const problem = copy.add(read, [], source.firstIndex);
+    if (problem instanceof UnsupportedFormatError) throw problem;
     if (problem !== null) throw new CorruptionError(problem, ".", 0);
     const foundings = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
     earlier.push(...foundings.map(({ firstIndex }) => firstIndex - 1));

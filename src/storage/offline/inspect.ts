@@ -2,9 +2,14 @@
  *  verify`. Nothing is written. */
 
 import type { BootstrapRecord, WallMs } from "../../base/types.ts";
-import { type Disk, DiskFailure, CorruptionError, toDiskError } from "../../os/disk.ts";
+import {
+  type Disk,
+  DiskFailure,
+  CorruptionError,
+  toDiskError,
+  UnsupportedFormatError,
+} from "../../os/disk.ts";
 import { isDirectory, openOfflineDisk } from "../../os/file-system.ts";
-import { isUnsupportedFormatReason } from "../../protocol/format.ts";
 import {
   HARD_STATE_FILE,
   NO_VALID_SLOT_REASON,
@@ -73,8 +78,7 @@ export function inspectDisk(disk: Disk): Inspection | null {
   const identity = read === null ? null : read.ok ? read.identity : read.found;
   const owner = logOwnerOf(disk, identity);
   const about = {
-    unsupportedReason:
-      read?.ok === false && isUnsupportedFormatReason(read.reason) ? read.reason : null,
+    unsupportedReason: read?.ok === false && read.isUnsupported === true ? read.reason : null,
     identity,
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
@@ -104,11 +108,10 @@ function endOfLog(
   return whileFilesGo(disk, (creations) => {
     for (const creation of creations.toReversed()) {
       const segment = classifyFile(options, creation, creation === creations.at(-1));
-      const problem = segment instanceof CorruptionError ? segment.message : "";
-      const scan = segment instanceof SegmentFile ? tryScan(segment) : problem;
-      if (typeof scan === "string" && isUnsupportedFormatReason(scan))
-        return { ...UNKNOWN, unsupportedReason: scan };
-      if (!(segment instanceof SegmentFile) || typeof scan === "string") continue;
+      const scan = segment instanceof SegmentFile ? tryScan(segment) : null;
+      const unsupported = [segment, scan].find((each) => each instanceof UnsupportedFormatError);
+      if (unsupported !== undefined) return { ...UNKNOWN, unsupportedReason: unsupported.message };
+      if (!(segment instanceof SegmentFile) || scan === null || scan instanceof Error) continue;
       if (scan.nextBatch === segment.header.firstBatch) continue;
       const { lastIndex } = scan;
       const { firstEntry } = segment.header;
@@ -124,12 +127,12 @@ function endOfLog(
 }
 
 /** A string is the reason why it cannot be read. */
-function tryScan(segment: SegmentFile): SegmentScan | string {
+function tryScan(segment: SegmentFile): SegmentScan | Error {
   try {
     return segment.scan();
   } catch (thrown) {
-    if (isGone(thrown)) throw thrown;
-    return thrown instanceof Error ? thrown.message : String(thrown);
+    if (isGone(thrown) || !(thrown instanceof Error)) throw thrown;
+    return thrown;
   } finally {
     segment.close();
   }
