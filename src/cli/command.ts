@@ -1,5 +1,6 @@
-/** What a command of the executable is: its flags, its help and what it does, in one value; and
- *  which there are. */
+/**
+ * The interface that every `raft` subcommand implements, and the context in which a command runs.
+ */
 
 import { advice, shellQuote } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
@@ -12,57 +13,72 @@ import { CommandError, type ExitCode } from "./exit-codes.ts";
 import { type HostEnvironment, SERVICE_USER } from "./host/paths.ts";
 import type { Terminal } from "./output/terminal.ts";
 
-/** Everything of the outside world that a command may touch. */
+/** A command's access to the process and the machine. Tests replace each part with a fake. */
 export interface CommandContext {
-  /** What the user typed: "./raft". Every hint begins with it. */
+  /** The executable as the user invoked it, such as "./raft". Suggested commands start with it. */
   readonly executable: string;
-  /** Everything that was typed after it. */
+  /** The command-line arguments after the executable, starting with the command's name. */
   readonly argv: readonly string[];
-  /** How to start this program again, as an argument list. */
+  /** The program and arguments that start this executable again as a child process. */
   readonly selfCommand: readonly string[];
   readonly version: string;
   readonly machine: HostEnvironment;
   readonly terminal: Terminal;
   readonly clock: Clock;
-  /** Aborted by the first Ctrl-C, SIGTERM or SIGHUP. */
+  /** An `AbortSignal` that is aborted by the first Ctrl-C, SIGTERM or SIGHUP. */
   readonly signal: AbortSignal;
-  /** From now on each of these signals is told to `handler` instead, and ends nothing: for a command
-   *  whose end is that of a program which it runs. */
+  /**
+   * Passes all later SIGINT, SIGTERM and SIGHUP signals to `handler`, so that they no longer end
+   * the command. Used by commands such as `raft lock`, which must run until their child exits.
+   */
   readonly interceptSignals: (handler: (signal: TerminationSignal) => void) => void;
-  /** From now on, the error that ends the command is passed to `handler` instead of being printed.
-   *  `stack` is set if the error is a bug. */
+  /**
+   * Passes the error that ends the command to `handler` instead of printing it. The handler
+   * receives `stack` only if the error is a bug in raft.
+   */
   readonly interceptFailures: (handler: (failure: CommandError, stack?: string) => void) => void;
 }
 
-/** What `--help` shows of a command, what the argument check needs, and what it does. */
+/** The declaration of one subcommand: its help text, its syntax and its implementation. */
 export interface RaftCommand {
   readonly name: string;
-  /** One imperative line, capitalized and without a period. */
+  /** A one-line description for `raft --help`: imperative, capitalized and without a period. */
   readonly summary: string;
   readonly positionals: PositionalSyntax;
-  /** Command lines without the executable ("send ENTRY..."), each with what it does. */
+  /** Example command lines for the help, without the executable, each with an explanation. */
   readonly examples: readonly (readonly [command: string, meaning: string])[];
-  /** What `--json` prints. */
+  /** The description of the command's `--json` output, if the command has that option. */
   readonly json?: JsonHelp;
-  /** Paragraphs of full sentences. A command in backticks is never split across lines. */
+  /** The paragraphs of the command's help. Text in backticks is never split across lines. */
   readonly notes?: readonly string[];
-  /** It ends in order when told to, however long that takes (`up`, `bench`). Others are given a
-   *  second if they change something, else nothing. */
+  /**
+   * True if the command shuts down by itself when `CommandContext.signal` is aborted, however long
+   * that takes. Any other command is ended after one second if it has side effects, or else
+   * immediately.
+   */
   readonly handlesShutdown?: boolean;
-  /** It changes something outside this process: then it does all of its work, also when nobody can
-   *  read its results any more. Others end there. */
+  /**
+   * True if the command changes something outside this process. Such a command finishes its work
+   * even if standard output is closed, whereas a read-only command exits at that point.
+   */
   readonly hasSideEffects?: boolean;
-  /** Besides 0, 1 and 2, which every command has. */
+  /** The exit codes that the help lists in addition to 0, 1 and 2, which every command has. */
   readonly exitCodes: readonly ExitCode[];
-  /** The options, which citty parses. */
+  /** The command's options by name, as citty argument definitions. */
   readonly args: Readonly<Record<string, FlagDefinition>>;
-  /** Does the work and returns the exit code, which may be that of a program that it ran; failures
-   *  are thrown as CommandError. */
+  /**
+   * Runs the command and returns its exit code, which may come from a program that the command ran.
+   *
+   * @throws {CommandError} If the command fails.
+   */
   readonly run: (args: ArgumentReader, context: CommandContext) => Promise<number>;
 }
 
-/** Returns lines to append to an error message if `error` occurred because a file belongs to
- *  another user, and otherwise "". sudo needs -E because the default paths depend on HOME. */
+/**
+ * Returns advice to rerun the command with sudo, if `error` occurred because a file belongs to
+ * another user. Otherwise returns "". The advice uses `sudo -E`, because the default paths depend
+ * on HOME.
+ */
 export function formatSudoAdvice(error: unknown, context: CommandContext): string {
   if (!(error instanceof DiskFailure) || error.owner === null) return "";
   const [user, sudo] =
@@ -72,14 +88,14 @@ export function formatSudoAdvice(error: unknown, context: CommandContext): strin
   return `\n${advice(`To run the command as ${user}:`, `${sudo} ${formatCommandLine(context)}`)}`;
 }
 
-/** The whole command, to be typed again. */
+/** Returns the current command line, quoted so that the user can paste it into a shell. */
 export function formatCommandLine({ executable, argv: typed }: CommandContext): string {
   return [executable, ...typed.map(shellQuote)].join(" ");
 }
 
 /** The description of a command's `--json` output in its help. */
 export interface JsonHelp {
-  /** The fields of the usual result, in order: `{id, nodes: [{id, role}]}`. */
+  /** The fields of a successful result, in order, such as `{id, nodes: [{id, role}]}`. */
   readonly shape: string;
   /** Field names, each with its meaning. Fields that explain themselves are omitted. */
   readonly fields: readonly (readonly [names: string, meaning: string])[];

@@ -4,8 +4,12 @@ import { advice } from "../diagnostics/format.ts";
 import { type CommandContext, formatCommandLine } from "./command.ts";
 import { CommandError, UsageError } from "./exit-codes.ts";
 
-/** What a person types who was asked before something is done that nothing brings back; Ctrl-C ends
- *  the command. Throws a UsageError where nobody can be asked: the same command with --yes. */
+/**
+ * Shows `question` and returns the line that the user enters, or null at the end of the input.
+ *
+ * @throws {UsageError} If standard input is not a terminal. The message suggests `--yes`.
+ * @throws {CommandError} With exit code 130 if the user presses Ctrl-C.
+ */
 export async function promptUser(
   question: string,
   context: CommandContext,
@@ -29,7 +33,12 @@ export async function promptUser(
   return Promise.race([terminal.ask(question), interrupted]);
 }
 
-/** Whether a person goes on with it; `declinedMessage` is said to whoever does not. */
+/**
+ * Asks a yes-or-no question and returns true if the user agrees. Otherwise prints `declinedMessage`
+ * and returns false.
+ *
+ * @throws {CommandError} In the same cases as {@link promptUser}.
+ */
 export async function confirmAction(
   question: string,
   declinedMessage: string,

@@ -1,4 +1,4 @@
-/** What each exit code means, and how a command ends with one. */
+/** The exit codes of the executable, and the errors that end a command with one of them. */
 
 import type { RaftErrorCode } from "../client/errors.ts";
 
@@ -84,11 +84,11 @@ export function exitCodeOf(error: { readonly code: RaftErrorCode }): ExitCode {
   return EXIT_BY_ERROR_CODE[error.code];
 }
 
-/** Ends a command with a sentence for people. The exit code says which kind of failure it was. */
+/** An expected failure of a command. main.ts prints the message and exits with `exitCode`. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
   readonly exitCode: ExitCode;
-  /** More for `--json`: merged into the printed object. */
+  /** Additional fields for the error object that `--json` prints. */
   readonly details: Readonly<Record<string, unknown>>;
   constructor(
     message: string,
@@ -101,9 +101,9 @@ export class CommandError extends Error {
   }
 }
 
-/** The command line is invalid (exit code 2). */
+/** An error in the command line, which ends the command with exit code 2. */
 export class UsageError extends CommandError {
-  /** False when the message says all: no pointer to --help then. */
+  /** True if the error message is followed by a suggestion to run the command with `--help`. */
   readonly suggestsHelp: boolean;
   /** One message per independent problem. Each is printed as a separate error. */
   readonly problems: readonly string[];

@@ -1,6 +1,7 @@
-/** The executable. Reads what was typed, runs that command, turns whatever comes of it into one
- *  exit code.
- *  The only place that ends the process. */
+/**
+ * The entry point of the executable. Runs the command that the command line names, reports its
+ * errors, and turns the result into an exit code. No other file ends the process.
+ */
 
 import { constants } from "node:os";
 import { dirname } from "node:path";
@@ -23,26 +24,25 @@ import { type HostEnvironment, formatExecutable } from "./host/paths.ts";
 import { openTerminal, type ResultsLost } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
-/** A command that changes something and was told to end has this long to say what became of it. */
+/** The time that an interrupted command with side effects gets to report how far it came. */
 const INTERRUPT_GRACE_MS = 1_000;
 
-/** What the system says of a place that was chosen wrongly; anything else is the disk's own
- *  trouble. */
+/** The system error codes that mean that the user chose a wrong path. Others are disk failures. */
 const BAD_PATH_ERROR_CODES = new Set(
   "EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ENAMETOOLONG".split(" "),
 );
 
-/** What is executed lies in a virtual folder once it is compiled. */
+/** True in the compiled executable, whose modules are in Bun's virtual file system. */
 const isCompiled = import.meta.path.includes("$bunfs") || import.meta.path.includes("~BUN");
 
 const interruption = new AbortController();
-/** Aborted when stdout takes no more, with a ResultsLost as the reason. */
+/** A controller that is aborted when standard output is closed or a write to it fails. */
 const outputLoss = new AbortController();
-/** The command that runs changes something: it goes on then. */
+/** True if the running command has side effects, and must finish even if its output is lost. */
 let hasSideEffects = false;
-/** Set by a command that ends when a program does, and not by signals. */
+/** The handler that receives termination signals, if a command has called `interceptSignals`. */
 let signalInterceptor: ((signal: TerminationSignal) => void) | null = null;
-/** Set by a command that writes a log, where its failure belongs too. */
+/** The handler that receives the final error, if a command has called `interceptFailures`. */
 let failureInterceptor: ((failure: CommandError, stack?: string) => void) | null = null;
 const terminal = openTerminal((lost) => outputLoss.abort(lost));
 const machine: HostEnvironment = {
@@ -51,7 +51,7 @@ const machine: HostEnvironment = {
   homeDirectory: homeDirectoryOf,
   executableDirectory: isCompiled ? dirname(process.execPath) : null,
   workingDirectory: process.cwd(),
-  // Tests set the variable so that they never touch a real service.
+  // Tests set RAFT_SERVICE_ROOT, so that they never touch a real service.
   serviceRoot: process.platform === "linux" ? (process.env["RAFT_SERVICE_ROOT"] ?? "/") : undefined,
 };
 const context: CommandContext = {
@@ -86,8 +86,10 @@ const finalExitCode = reportLostOutput(
 await terminal.flush();
 exit(finalExitCode);
 
-/** Dies by the signal that ended the command. What has ended in order after SIGTERM or SIGHUP (a
- *  node) says so with 0. */
+/**
+ * Ends the process. If a signal interrupted the command, the process dies by that signal, as shells
+ * expect. A node that has shut down gracefully after SIGTERM or SIGHUP exits with code 0.
+ */
 function exit(code: number): never {
   const isInterrupted = code === 0 && receivedSignal === "SIGINT" && signalInterceptor === null;
   const signalExitCodes = [
@@ -99,7 +101,7 @@ function exit(code: number): never {
   process.exit(code);
 }
 
-/** Runs what was typed after the executable's name. */
+/** Runs the command or prints the help that `argv` asks for, and returns the exit code. */
 async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
@@ -129,6 +131,7 @@ async function runAsWatchdog(): Promise<ExitCode> {
   return 0;
 }
 
+/** Validates the arguments in `rest`, runs `command`, and returns its exit code. */
 async function runCommand(
   command: RaftCommand,
   invocation: string,
@@ -145,12 +148,13 @@ async function runCommand(
         command.run(new ArgumentReader(args, machine.environment), context),
       ),
     ];
-    // Soon after Ctrl-C our patience ends; at once where there is only something to see.
+    // After Ctrl-C, stop waiting for the command. Only a command with side effects gets a grace
+    // period.
     if (command.handlesShutdown !== true)
       outcomes.push(
         exitCodeAfterAbort(interruption.signal, 130, hasSideEffects ? INTERRUPT_GRACE_MS : 0),
       );
-    // Whoever only shows something is done when stdout takes no more of it.
+    // A read-only command has nothing left to do once its standard output is closed.
     if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
     return await Promise.race(outcomes);
   } catch (error) {
@@ -158,15 +162,18 @@ async function runCommand(
   }
 }
 
-/** Resolves to that exit code so long after the signal is aborted. */
+/** Resolves to `result` when `afterMs` milliseconds have passed since `signal` was aborted. */
 function exitCodeAfterAbort(signal: AbortSignal, result: ExitCode, afterMs = 0): Promise<ExitCode> {
   return new Promise((resolve) => {
-    const optionsEnd = (): void => void systemClock.after(afterMs, () => resolve(result));
-    signal.addEventListener("abort", optionsEnd, { once: true });
+    const startTimer = (): void => void systemClock.after(afterMs, () => resolve(result));
+    signal.addEventListener("abort", startTimer, { once: true });
   });
 }
 
-/** Results that could not be written are a failure, unless it was their reader who went. */
+/**
+ * Reports a failed write to standard output, and returns the final exit code. A reader that closed
+ * the pipe, as in `raft log | head`, is not a failure.
+ */
 function reportLostOutput(exitCode: number, lost: ResultsLost | undefined): number {
   if (lost === undefined || lost.reason === null) return exitCode;
   const hasSucceeded = hasSideEffects && exitCode === 0;
@@ -177,7 +184,7 @@ function reportLostOutput(exitCode: number, lost: ResultsLost | undefined): numb
   return hasSucceeded ? 5 : 4;
 }
 
-/** Says what went wrong, in one place for all commands, and returns the exit code. */
+/** Prints the error that ended a command, as text or as JSON, and returns the exit code. */
 function reportError(error: unknown, invocation: string, argv: readonly string[]): ExitCode {
   const failure = error instanceof CommandError ? error : toCommandError(error, argv);
   const { message, details, exitCode } = failure;
@@ -192,7 +199,7 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
   return interruption.signal.aborted ? 130 : exitCode;
 }
 
-/** Of what no command has put into words. */
+/** Converts an error that no command has handled. Anything other than a disk failure is a bug. */
 function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (interruption.signal.aborted) return new CommandError("", 130);
   if (error instanceof DiskFailure) {
@@ -228,8 +235,8 @@ function unknownCommandError(first: string, rest: readonly string[]): UsageError
       `expected a command, but found the option ${shellQuote(first)}${suggestions}`,
     );
   }
-  const meant = suggestCommand([first, ...rest], ["help", ...NAMES_AND_ALIASES]);
-  const question = didYouMean(meant.map((line) => `${executable} ${line}`));
+  const guesses = suggestCommand([first, ...rest], ["help", ...NAMES_AND_ALIASES]);
+  const question = didYouMean(guesses.map((line) => `${executable} ${line}`));
   return new UsageError(`unknown command ${quoted(first)}${question}`);
 }
 
@@ -247,7 +254,9 @@ async function formatHelpTopic(topic: string | undefined): Promise<string> {
   throw new UsageError(`there is no command or guide named ${quoted(topic)}${question}`);
 }
 
-/** Everything that help has to say, as one text. */
+/**
+ * Returns the text of `raft help --all`, which contains the help of every command and all guides.
+ */
 async function formatManual(): Promise<string> {
   const all = await loadAllCommands();
   const commands = all.map((command) => formatCommandHelp(context.executable, command));

@@ -58,22 +58,22 @@ export const COMMAND_GROUPS = Object.entries(GROUPS).map(([title, group]) => {
   return { title, names: Object.keys(group) };
 });
 
-/** Other names of commands. */
+/** Alternative command names, each mapped to the name of the command that it runs. */
 const ALIASES: Readonly<Record<string, string>> = { down: "stop" };
 
-/** Every command's own name. */
+/** The names of all commands, without aliases. */
 export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()];
 
-/** Names and aliases: what may be typed. */
+/** All names by which the user can invoke a command, including aliases. */
 export const NAMES_AND_ALIASES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
 
-/** The command of that name or alias, or null. */
+/** Loads the command with the given name or alias. Returns null if there is no such command. */
 export async function loadCommand(nameOrAlias: string): Promise<RaftCommand | null> {
   const name = Object.hasOwn(ALIASES, nameOrAlias) ? ALIASES[nameOrAlias] : nameOrAlias;
   return (await COMMANDS.get(name ?? "")?.()) ?? null;
 }
 
-/** All of them, for help and for shells. */
+/** Loads all commands, which the help and the shell completion need. */
 export async function loadAllCommands(): Promise<readonly RaftCommand[]> {
   return Promise.all([...COMMANDS.values()].map((load) => load()));
 }

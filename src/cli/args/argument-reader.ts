@@ -10,44 +10,65 @@ export type ParsedArguments = Readonly<Record<string, unknown>> & {
   readonly _?: readonly string[];
 };
 
-/** What a command was told: its words, and values from its flags, then from the environment. Keeps
- *  every problem. */
+/**
+ * Reads and validates a command's options and positional arguments. An option that is not on the
+ * command line is taken from its environment variable, if it has one.
+ *
+ * An invalid value does not throw immediately. It is added to `problems`, so that {@link
+ * throwIfInvalid} can report all mistakes together.
+ */
 export class ArgumentReader {
   readonly positionals: readonly string[];
+  /** The error messages for the invalid values found so far. A command may add its own. */
   readonly problems: string[] = [];
   readonly #arguments: ParsedArguments;
   readonly #environment: Readonly<Record<string, string | undefined>>;
 
-  constructor(typed: ParsedArguments, environment: Readonly<Record<string, string | undefined>>) {
-    this.positionals = typed._ ?? [];
-    // citty returns a proxy that tries every spelling of a name on each access, which is slow.
-    this.#arguments = { ...typed };
+  constructor(
+    parsedArguments: ParsedArguments,
+    environment: Readonly<Record<string, string | undefined>>,
+  ) {
+    this.positionals = parsedArguments._ ?? [];
+    // Copy the object, because citty returns a slow proxy that tries every spelling of a name on
+    // each access.
+    this.#arguments = { ...parsedArguments };
     this.#environment = environment;
   }
 
-  /** True when the flag itself was typed. */
+  /**
+   * Reports whether the option is on the command line, as opposed to in the environment or unset.
+   */
   isSpecified(name: keyof typeof FLAGS): boolean {
     return this.isEnabled(name) || typeof this.#arguments[name] === "string";
   }
 
+  /** Reports whether a boolean option is on the command line. */
   isEnabled(name: keyof typeof FLAGS): boolean {
     // citty reads --no-wait as the negation of --wait.
     if (name === "no-wait") return this.#arguments["wait"] === false;
     return this.#arguments[name] === true;
   }
 
-  /** The text of a flag or of its environment variable (an empty variable counts as unset). */
+  /**
+   * Returns the unparsed value of an option or of its environment variable, or null if neither is
+   * set. An empty variable counts as unset.
+   */
   text(name: keyof typeof FLAGS): string | null {
     return this.#lookUp(name)?.text ?? null;
   }
 
-  /** The checked value, or `fallback` when nothing was given or what was given is a problem. */
+  /** Returns the parsed value of an option, or `fallback` if the option is unset or invalid. */
   read<T, D>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>, fallback: D): T | D {
     const source = this.#lookUp(name);
     return source === null ? fallback : this.#parse(source.text, source.label, parse, fallback);
   }
 
-  /** The same of a whole number; null: nothing, or a problem. */
+  /**
+   * Returns the value of an option as an integer from `min` to `max`, or null if the option is
+   * unset or invalid.
+   *
+   * @param description - The kind of value for the error message, such as "a port".
+   */
   readInteger(
     name: keyof typeof FLAGS,
     description: string,
@@ -57,11 +78,12 @@ export class ArgumentReader {
     return this.read(name, (text) => parseInteger(text, description, min, max), null);
   }
 
-  /** The same of a word. */
+  /** Parses a positional argument. Returns null if the argument is missing or invalid. */
   readPositional<T>(text: string | undefined, parse: (text: string) => Parsed<T>): T | null {
     return text === undefined ? null : this.#parse(text, `argument ${quoted(text)}`, parse, null);
   }
 
+  /** Returns the discovery port, which RAFT_MULTICAST_PORT can override. */
   multicastPort(): number {
     const text = this.#environment[MULTICAST_PORT_VARIABLE] ?? "";
     const parse = (port: string): Parsed<number> => parseInteger(port, "a port", 1, 65_535);
@@ -74,13 +96,19 @@ export class ArgumentReader {
     );
   }
 
+  /** Reports whether RAFT_LOOPBACK restricts all traffic to this machine. */
   loopbackOnly(): boolean {
     return this.#environment[LOOPBACK_VARIABLE] === "1";
   }
 
-  /** Throws one UsageError with all problems, if there is any. */
+  /**
+   * Ends the command if any argument that was read so far is invalid.
+   *
+   * @throws {UsageError} With all messages in `problems`.
+   */
   throwIfInvalid(): void {
-    // It would be the working directory: nobody means that by a variable that is not set.
+    // Reject an empty --data-dir, which would mean the working directory. The likely cause is an
+    // unset shell variable.
     if (this.text("data-dir") === "")
       this.problems.push("option --data-dir requires a directory, but its value is empty");
     if (this.problems.length > 0) throw new UsageError(this.problems);
@@ -99,9 +127,9 @@ export class ArgumentReader {
   }
 
   #lookUp(name: keyof typeof FLAGS): { readonly text: string; readonly label: string } | null {
-    const typed = this.#arguments[name];
-    if (typeof typed === "string")
-      return { text: typed, label: formatValueLabel(typed, `--${name}`) };
+    const parsedArguments = this.#arguments[name];
+    if (typeof parsedArguments === "string")
+      return { text: parsedArguments, label: formatValueLabel(parsedArguments, `--${name}`) };
     const variable = FLAG_VARIABLES[name];
     const text = variable === undefined ? undefined : this.#environment[variable];
     return text === undefined || text === ""

@@ -1,6 +1,7 @@
-/** Every flag that a command may take, in one table: it feeds the parser, the environment and
- *  `--help`.
- *  Values are checked here, and a command is told of all its problems at once. */
+/**
+ * Declares all command-line options in one table, with their defaults, limits and environment
+ * variables. The parser, the help and the shell completion all use these declarations.
+ */
 
 import type { ArgDef } from "citty";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
@@ -48,7 +49,7 @@ export const DEFAULT_CLUSTER = "raft";
 export const LOCAL_CLUSTER = "local";
 /** The number of initial voters if neither --size nor --voters is given. */
 export const DEFAULT_VOTER_COUNT = 3;
-/** The default timeout of most other client commands. */
+/** The default timeout of client commands that do not append entries. */
 export const CLIENT_TIMEOUT_MS = 2_000;
 
 /** The defaults and limits of `raft simulate`. */
@@ -58,26 +59,28 @@ export const SIMULATE = {
   maxNodes: 9,
   defaultEntries: 10,
   maxEntries: 100_000,
-  /** The limit for crashes and for partitions. */
+  /** The maximum number of crashes, and also the maximum number of partitions. */
   maxFaults: 1_000,
 } as const;
 
-/** What `raft bench` does unless it is told otherwise, and how far it can be told. */
+/** The defaults and limits of `raft bench`. */
 export const BENCH = {
-  /** Entries under way. */
+  /** The default number of entries in flight, across all clients. */
   defaultOutstanding: 64,
   maxOutstanding: 100_000,
-  /** What the client library lets wait, over all clients. */
+  /** The maximum total size of the entries in flight, which is the client library's queue limit. */
   maxOutstandingBytes: 64 << 20,
   defaultEntryBytes: 100,
   defaultSeconds: 5,
   minSeconds: 0.1,
   maxSeconds: 3_600,
   maxClients: 10_000,
-  /** Entries a second. */
+  /** The maximum value of --rate, in entries per second. */
   maxRate: 1_000_000,
-  /** How long an entry may take unless --timeout says otherwise: a change of leader is no
-   *  failure. */
+  /**
+   * The default time to wait for each entry. It is long, so that a leader change does not fail the
+   * benchmark.
+   */
   defaultEntryTimeoutMs: 30_000,
 } as const;
 
@@ -113,10 +116,10 @@ export const FLAGS = {
   verbose: booleanFlag("Print a stack trace after an internal error", "v"),
   json: booleanFlag("Print the result, or the error, as one JSON object"),
   yes: booleanFlag("Do not ask for confirmation"),
-  // up, http
+  // Options of `raft up` and `raft http`.
   "log-level": valueFlag("LEVEL", "Minimum level to log: error, warn, info or debug", "info"),
   "log-format": valueFlag("FORMAT", "Log format: text, or json for one object per line", "text"),
-  // up
+  // Options of `raft up`.
   id: valueFlag(
     "N",
     `ID of this node, from 1 to ${MAX_NODE_ID} and unique in the cluster`,
@@ -175,7 +178,7 @@ export const FLAGS = {
     "Minimum time without a heartbeat before a follower starts an election; must be the same on every node",
     formatDurationArgument(DEFAULT_TIMINGS.electionMinMs),
   ),
-  // send
+  // Options of `raft send`.
   "if-last": valueFlag(
     "INDEX",
     "Append only if the last entry in the log has this index (compare-and-swap); 0 means that the log must be empty",
@@ -192,7 +195,7 @@ export const FLAGS = {
     "none",
   ),
   quiet: booleanFlag("Print only errors", "q"),
-  // log
+  // Options of `raft log`.
   from: valueFlag("INDEX", "First index to print", "the oldest retained entry"),
   to: valueFlag("INDEX", "Last index to print", "the newest entry"),
   tail: valueFlag("N", "Print only the last N entries", "all entries", "n"),
@@ -212,7 +215,7 @@ export const FLAGS = {
     "none",
   ),
   raw: booleanFlag("Print only the bytes of each entry, unescaped and followed by a newline"),
-  // lock, once, consume
+  // Options of `raft lock`, `raft once` and `raft consume`.
   ttl: valueFlag(
     "TIME",
     `Time to live of the lease, from ${formatDurationArgument(DEFAULT_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lease for this long, another client can take over`,
@@ -223,7 +226,7 @@ export const FLAGS = {
     "If the lock is lost, wait to acquire it again and then restart the command",
   ),
   delete: booleanFlag("Delete the consumer NAME and its saved offset. Stop the consumer first"),
-  // status, leader, stop, members, recover, key
+  // Options of `raft status`, `leader`, `stop`, `members`, `recover` and `key`.
   watch: booleanFlag("Refresh the status every second until you press Ctrl-C", "w"),
   check: booleanFlag("Exit with code 6 if the cluster is degraded, or 4 if it has no leader"),
   wait: booleanFlag("Wait until the cluster has a leader"),
@@ -239,9 +242,9 @@ export const FLAGS = {
   "ignore-network": booleanFlag(
     "Recover even if this machine is not connected to the network of the other members",
   ),
-  // trim
+  // Options of `raft trim`.
   before: valueFlag("INDEX", "Delete all entries before this index", "required"),
-  // simulate
+  // Options of `raft simulate`.
   seed: valueFlag(
     "N",
     `Random seed, from 0 to ${SIMULATE.maxSeed}; the same seed and options repeat a run exactly`,
@@ -271,7 +274,7 @@ export const FLAGS = {
     0,
   ),
   trace: booleanFlag("Print every message when it is delivered or dropped"),
-  // bench
+  // Options of `raft bench`.
   outstanding: valueFlag(
     "N",
     `Number of entries in flight (sent but not yet acknowledged) across all clients. The maximum is ${BENCH.maxOutstanding} entries or ${BENCH.maxOutstandingBytes >> 20} MiB in total`,
@@ -299,21 +302,23 @@ export const FLAGS = {
   ),
 } as const satisfies Record<string, FlagDefinition>;
 
-/** These of the table, for a command that takes them. */
+/** Returns the definitions of the named options from {@link FLAGS}, for a command's `args`. */
 export function pickFlags(
   ...names: readonly (keyof typeof FLAGS)[]
 ): Readonly<Record<string, FlagDefinition>> {
   return Object.fromEntries(names.map((name) => [name, FLAGS[name]]));
 }
 
-/** The --timeout of commands that append entries. It is long enough for a leader election. */
+/** The --timeout option of commands that append entries. Its default outlasts a leader election. */
 export const SEND_TIMEOUT_FLAG = valueFlag(
   "TIME",
   "Time to wait for the cluster to respond to each request",
   formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS),
 );
 
-/** Returns an option with a description that fits one command, and optionally another default. */
+/**
+ * Returns a copy of an option from {@link FLAGS} with a command's own description and default text.
+ */
 export function customFlag(
   name: keyof typeof FLAGS,
   description: string,
@@ -322,14 +327,14 @@ export function customFlag(
   return { ...FLAGS[name], description, ...(defaultText !== undefined && { defaultText }) };
 }
 
-/** The --timeout of `raft bench`. */
+/** The --timeout option of `raft bench`, which applies to each entry. */
 export const ENTRY_TIMEOUT_FLAG = valueFlag(
   "TIME",
   "Time to wait for each entry to be acknowledged",
   formatDurationArgument(BENCH.defaultEntryTimeoutMs),
 );
 
-/** The common flags that the environment may give as well. */
+/** The environment variables that supply an option that is not on the command line, by option. */
 export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
   cluster: "RAFT_CLUSTER",
   "key-file": "RAFT_KEY_FILE",
@@ -340,7 +345,9 @@ export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
   "log-format": "RAFT_LOG_FORMAT",
 };
 
-/** Tests move the shared multicast port; people have no reason to. */
+/** The environment variable that changes the multicast discovery port. It is meant for tests. */
 export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
-/** Tests stay on this machine: "1" keeps nodes and clients on loopback. */
+/**
+ * The environment variable that restricts nodes and clients to loopback if it is "1". For tests.
+ */
 export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";

@@ -18,15 +18,20 @@ import type { ParsedArguments } from "./argument-reader.ts";
 import { didYouMean, optionAdvice, suggestOption, suggestSubcommand } from "./suggestions.ts";
 import type { CommandSyntax } from "./syntax.ts";
 
-/** The result of {@link inspectOptions}. */
+/** The problems that {@link inspectOptions} found in a command line, and the input for citty. */
 export interface OptionInspection {
   readonly wantsHelp: boolean;
-  /** The arguments before `--` or before the program to run. */
+  /**
+   * The arguments that belong to raft, which are those before `--` or before the program to run.
+   */
   readonly ownArguments: readonly string[];
   /** The command line for citty, in which some arguments are marked with {@link LITERAL_PREFIX}. */
   readonly rawArgs: string[];
   readonly problems: readonly string[];
-  /** Whether an option is unknown. The argument after it may then be its value. */
+  /**
+   * True if an option is unknown. The positional arguments are then not checked, because one of
+   * them may be that option's value.
+   */
   readonly hasUnknownOption: boolean;
 }
 
@@ -74,7 +79,7 @@ export function inspectOptions(
       if (type !== "string") continue;
       const next = hasValue ? "" : argv[++index];
       if (next === "--help" || next === "-h") wantsHelp = true;
-      // A negative number is a value, although no option accepts one.
+      // Treat a negative number as the option's value, so that the error is about its range.
       if (next === undefined || /^-\D/.test(next)) {
         problems.push(`option ${shown} requires a value: ${shown} ${valueHint}`);
         if (next !== undefined) rawArgs[index] = escapeLiteral(next);
@@ -115,8 +120,8 @@ export async function runStrictly<T>(
       args._ = args._.map((argument) =>
         argument.startsWith(LITERAL_PREFIX) ? argument.slice(1) : argument,
       );
-      const more = hasUnknown ? null : checkPositionals(args, command, executable);
-      const allProblems = new Set(more === null ? problems : [...problems, more]);
+      const problem = hasUnknown ? null : checkPositionals(args, command, executable);
+      const allProblems = new Set(problem === null ? problems : [...problems, problem]);
       if (allProblems.size > 0) throw new UsageError([...allProblems]);
     },
   });
@@ -211,6 +216,6 @@ function checkPositionals(
   }
   const extra = words[max];
   if (extra === undefined) return null;
-  const meant = meantBy?.(extra) ?? null;
-  return `unexpected argument ${quoted(extra)}${didYouMean(meant === null ? [] : [meant])}`;
+  const guesses = meantBy?.(extra) ?? null;
+  return `unexpected argument ${quoted(extra)}${didYouMean(guesses === null ? [] : [guesses])}`;
 }

@@ -7,11 +7,13 @@
 import { formatList } from "../../base/lists.ts";
 import type { CommandSyntax } from "./syntax.ts";
 
-/** Suggestions, each with the inputs (separated by commas) for which it is made. */
+/** A table that maps each suggestion to the user inputs, separated by commas, that trigger it. */
 type Guesses = Readonly<Record<string, string>>;
 
-/** Command lines without the executable. An input is a command name, or a command name with one of
- *  its arguments; the latter takes precedence. */
+/**
+ * Suggested command lines, each with the wrong inputs that trigger it. An input is a command name,
+ * or a command name with one argument. An input with an argument takes precedence.
+ */
 export const COMMAND_GUESSES: Guesses = {
   "up --id N": "start, run, serve, server, agent, daemon, node, init, bootstrap, create, join",
   "up --local 3": "demo, dev, local, init",
@@ -54,7 +56,10 @@ export const COMMAND_GUESSES: Guesses = {
   help: "man, manual, docs, usage",
 };
 
-/** Options by name. A suggestion is made only to a command that has the option. */
+/**
+ * Suggested options, each with the wrong option names that trigger it. An option is suggested only
+ * if the current command has it.
+ */
 export const OPTION_GUESSES: Guesses = {
   "election-timeout": "election",
   "heartbeat-interval": "heartbeat",
@@ -86,8 +91,10 @@ export const OPTION_GUESSES: Guesses = {
   verbose: "debug",
 };
 
-/** Advice for guessed options that have no direct equivalent. An input is a command name with the
- *  option. */
+/**
+ * Advice for options that users expect but raft lacks. Each input is a command name followed by
+ * such an option.
+ */
 const OPTION_ADVICE: Guesses = {
   "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
@@ -100,7 +107,9 @@ export function optionAdvice(option: string, { name }: CommandSyntax): string | 
   return lookUp(OPTION_ADVICE, `${name} ${option}`)[0] ?? null;
 }
 
-/** Returns a line to append to an error message, or "" if there are no suggestions. */
+/**
+ * Returns a "Did you mean" line to append to an error message, or "" if there are no suggestions.
+ */
 export function didYouMean(suggestions: readonly string[]): string {
   const quoted = suggestions.map((text) => `'${text}'`);
   return quoted.length === 0 ? "" : `\nDid you mean ${formatList(quoted, "or")}?`;
@@ -109,7 +118,7 @@ export function didYouMean(suggestions: readonly string[]): string {
 /**
  * Returns the command lines, without the executable, that the user may have meant.
  *
- * @param typed - The unknown command, followed by its arguments.
+ * @param argv - The unknown command, followed by its arguments.
  * @param known - The names of the commands.
  */
 export function suggestCommand(
@@ -149,7 +158,8 @@ export function suggestOption(
   const word = option.replace(/^--?/, "");
   const known = [...Object.keys(args), "help"];
   const guesses = lookUp(OPTION_GUESSES, word).filter((guess) => known.includes(guess));
-  // Go programs take long options after a single dash. Other such words are rarely typos.
+  // After a single dash, suggest only an exact match, because Go programs accept long options in
+  // that form. Near matches would rarely be what the user meant.
   const typos = option.startsWith("--")
     ? nearestWords(word, known)
     : known.filter((other) => other === word);
@@ -161,17 +171,17 @@ function lookUp(guesses: Guesses, input: string): readonly string[] {
   return Object.keys(guesses).filter((guess) => guesses[guess]?.split(", ").includes(key));
 }
 
-function nearestWords(typed: string, known: readonly string[]): readonly string[] {
-  const nearest = nearestWord(typed, known);
+function nearestWords(input: string, known: readonly string[]): readonly string[] {
+  const nearest = nearestWord(input, known);
   return nearest === null ? [] : [nearest];
 }
 
 /**
- * Returns the known word that differs from `typed` in at most two adjacent letters, or else the
- * only one that starts with `typed`. Returns null if there is none.
+ * Returns the known word that differs from `input` in at most two adjacent letters, or else the
+ * only one that starts with `input`. Returns null if there is none.
  */
-export function nearestWord(typed: string, known: readonly string[]): string | null {
-  const word = typed.toLowerCase();
+export function nearestWord(input: string, known: readonly string[]): string | null {
+  const word = input.toLowerCase();
   const [nearest] = known
     .map((candidate) => ({ each: candidate, letters: differingLength(word, candidate) }))
     .filter(

@@ -4,7 +4,7 @@ import type { FlagDefinition } from "./options.ts";
 
 /** The positional arguments that a command accepts. */
 export interface PositionalSyntax {
-  /** The arguments as the usage line shows them: "ENTRY... | -". */
+  /** The positional arguments as the usage line shows them, such as "ENTRY... | -". */
   readonly usage: string;
   readonly min: number;
   readonly max: number;
@@ -12,15 +12,19 @@ export interface PositionalSyntax {
   readonly choices?: readonly string[];
   /** Returns what the user probably meant by an unexpected argument, or null. */
   readonly suggestFor?: (argument: string) => string | null;
-  /** Present if the arguments are log entries, which may be any text. */
+  /** Settings for a command whose arguments are log entries, which may be any text. */
   readonly freeText?: {
-    /** The option that replaces all arguments. */
+    /**
+     * The name of the option that can supply the entry instead of the arguments, such as "file".
+     */
     readonly alternativeOption: string;
     /** A sentence that is added to the error if there are no arguments. */
     readonly missingAdvice: string;
   };
-  /** The name of the first argument ("KEY") if the second one is a program to run. Everything from
-   *  the program on belongs to the program, with or without `--`. */
+  /**
+   * The placeholder for the first argument, such as "KEY", if the second argument is a program to
+   * run. All later arguments then belong to that program, with or without `--`.
+   */
   readonly programAfter?: string;
 }
 

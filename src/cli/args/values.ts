@@ -7,19 +7,20 @@ import { type Parsed, parseInteger, quoted, parseFailure } from "../../base/text
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { validateClusterName } from "../../transport/key.ts";
 
+/** Parses a node ID, which is an integer from 1 to 999. */
 export function parseNodeId(text: string): Parsed<NodeId> {
   return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
 }
 
-/** Of an entry. */
+/** Parses a log index, which is a positive integer. */
 export function parseIndex(text: string): Parsed<LogIndex> {
   return parseInteger(text, "an index", 1, Number.MAX_SAFE_INTEGER);
 }
 
-/** A node's id, or one of these words. */
-export function parseNodeIdOr<Word extends string>(
-  ...keywords: readonly Word[]
-): (text: string) => Parsed<NodeId | Word> {
+/** Returns a parser that accepts a node ID or one of `keywords`, such as "leader". */
+export function parseNodeIdOr<Keyword extends string>(
+  ...keywords: readonly Keyword[]
+): (text: string) => Parsed<NodeId | Keyword> {
   return (text) => {
     const keyword = keywords.find((candidate) => candidate === text);
     if (keyword !== undefined) return { ok: true, value: keyword };
@@ -32,7 +33,7 @@ export function parseNodeIdOr<Word extends string>(
   };
 }
 
-/** `10%` or `0.1`: 0 to 1. */
+/** Parses a fraction from 0 to 1, written either as `0.1` or as `10%`. */
 export function parseFraction(text: string): Parsed<number> {
   const match = /^(\d{1,3}(?:\.\d{1,6})?)(%?)$/.exec(text);
   const part = match === null ? Number.NaN : Number(match[1]) / (match[2] === "%" ? 100 : 1);
@@ -40,13 +41,14 @@ export function parseFraction(text: string): Parsed<number> {
   return parseFailure("expected a fraction from 0 to 1 or a percentage, such as 0.1 or 10%");
 }
 
-/** A number of seconds, to the millisecond. */
+/** Parses a number of seconds from `min` to `max`, with at most three decimal places. */
 export function parseSeconds(text: string, min: number, max: number): Parsed<number> {
   const seconds = /^\d{1,6}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
   if (seconds >= min && seconds <= max) return { ok: true, value: seconds };
   return parseFailure(`expected a number of seconds from ${min} to ${max}`);
 }
 
+/** Validates a cluster name and returns it unchanged. */
 export function parseClusterName(text: string): Parsed<string> {
   if (validateClusterName(text) === null) return { ok: true, value: text };
   return parseFailure(
@@ -54,7 +56,7 @@ export function parseClusterName(text: string): Parsed<string> {
   );
 }
 
-/** `1,2,5`: ids, each once, sorted. */
+/** Parses a list of distinct node IDs, such as `1,2,5`, and returns the IDs in ascending order. */
 export function parseVoters(text: string): Parsed<readonly NodeId[]> {
   const ids: NodeId[] = [];
   for (const part of text.split(",")) {
@@ -71,7 +73,7 @@ export function parseVoters(text: string): Parsed<readonly NodeId[]> {
   return { ok: true, value: ids.toSorted((a, b) => a - b) };
 }
 
-/** HOST, HOST:PORT or ID=HOST:PORT, with commas between. */
+/** Parses a comma-separated list of peers, each written as HOST, HOST:PORT or ID=HOST:PORT. */
 export function parsePeers(text: string): Parsed<readonly string[]> {
   const peers = text
     .split(",")
@@ -83,7 +85,7 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
     : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
 }
 
-/** `PORT` (loopback) or `HOST:PORT`. */
+/** Parses the address of the HTTP gateway, which is `HOST:PORT`, or `PORT` for loopback. */
 export function parseHttpAddress(text: string): Parsed<Address> {
   const hostAndPort = text.includes(":") ? text : `localhost:${text}`;
   const address = parseAddress(hostAndPort.replace(/^localhost:/, "127.0.0.1:"));

@@ -26,7 +26,9 @@ import { inheritedClusterId } from "./inherited-cluster.ts";
 import type { ClusterTarget } from "./target.ts";
 import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.ts";
 
-/** What may be amiss besides is told by `raft status`. */
+/**
+ * The diagnostics that explain why a cluster has no leader. Only `raft status` shows the others.
+ */
 const NO_LEADER_CAUSES: ReadonlySet<Fact["type"]> = new Set([
   "not founded",
   "other founders",
@@ -34,6 +36,13 @@ const NO_LEADER_CAUSES: ReadonlySet<Fact["type"]> = new Set([
   "successor missing",
 ]);
 
+/**
+ * Converts a `RaftError` to a `CommandError` with the matching exit code. Returns any other error
+ * unchanged.
+ *
+ * @param targetNodeId - The node that the command addresses, or null.
+ * @param includeAdvice - False to omit the advice on whether to retry.
+ */
 export function explainClientError(
   error: unknown,
   context: CommandContext,
@@ -72,16 +81,20 @@ export function explainClientError(
   return withMessage(lines.join("\n"));
 }
 
-/** Those of the cluster that was asked for. The nodes of `--local` are found without their name
- *  while they run, so whoever typed none may mean them. */
+/**
+ * Returns the nodes of the cluster called `clusterName`. If that is the default name and has no
+ * nodes, returns the nodes of `raft up --local`, because users normally reach those without a name.
+ */
 function nodesOfCluster(allNodes: readonly LocalNode[], clusterName: string): readonly LocalNode[] {
   const nodes = allNodes.filter(({ cluster }) => cluster === clusterName);
   if (nodes.length > 0 || clusterName !== DEFAULT_CLUSTER) return nodes;
   return allNodes.filter(({ cluster }) => cluster === LOCAL_CLUSTER);
 }
 
-/** What they hold and how they are started; all are of one cluster. One that was never founded with
- *  others holds nothing, and nobody misses it. */
+/**
+ * Describes the state and the data of local nodes, which must all belong to one cluster. Omits a
+ * stopped node that never joined a bootstrapped cluster, because it has no entries.
+ */
 export function summarizeLocalNodes(
   nodes: readonly LocalNode[],
   hints: Hints,

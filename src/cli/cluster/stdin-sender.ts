@@ -1,5 +1,7 @@
-/** `raft send -`: entries of any number from standard input, in order, in batches, a few under
- *  way at a time where that keeps the order. */
+/**
+ * Implements `raft send -`, which appends each line of standard input as an entry. Lines are sent
+ * in batches, and several batches are in flight at once if that cannot change their order.
+ */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
@@ -12,53 +14,72 @@ import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import { placelessReceipt, receiptText, summaryLine } from "../output/receipts.ts";
 import type { ClientSession } from "./with-client.ts";
 
-/** Batches of one session that were sent and not yet acknowledged: they enter the log in order
- *  whatever overtakes what. */
+/**
+ * The maximum number of unacknowledged batches. They belong to one client session, so the cluster
+ * appends them in order even if the network reorders them.
+ */
 const MAX_BATCHES_IN_FLIGHT = 4;
-/** Under an id each batch is a session of its own, and nothing but its acknowledgement says that
- *  the next one will stand behind it. */
+/**
+ * The maximum number of unacknowledged batches with --request-id. Each batch is then its own
+ * session, so only waiting for its acknowledgment keeps the next batch after it.
+ */
 const MAX_BATCHES_IN_FLIGHT_WITH_ID = 1;
-/** A batch leaves when it is this large. */
+/** The size at which a batch is full and is sent. */
 const MAX_BATCH_BYTES = 256 * 1_024;
 const MAX_BATCH_ENTRIES = 2_048;
-/** Where no line was acknowledged, at least this much of the log is worth a look. */
+/** The number of entries that the user is advised to inspect if no line was acknowledged. */
 const SUGGESTED_TAIL_ENTRIES = 20;
-/** What is under way at Ctrl-C may take this long to be settled. */
+/** The time after Ctrl-C for which batches in flight can still be acknowledged. */
 const INTERRUPT_GRACE_MS = 600;
 const BUFFERING_NOTICE_DELAY_MS = 1_000;
 const BUFFERING_NOTICE = `nothing has been sent yet\nWith --request-id, lines are sent only when a batch is full (${MAX_BATCH_ENTRIES} lines or ${MAX_BATCH_BYTES / 1_024} KiB) or the input ends.`;
 const SKIPPED_EXPLANATION =
   "that an earlier run already appended with this request ID. The cluster can no longer report the indexes or compare the contents with this input.";
 
-/** What sending needs of a session. */
+/** The parts of a client session that {@link StdinSender} uses. */
 export type SenderSession = Pick<ClientSession, "hints" | "timeoutMs" | "explain"> & {
   readonly client: Pick<ClientSession["client"], "send">;
 };
 
-/** Sends the whole input. With a request id the batches are cut by their content alone and
- *  numbered, so that the same input under the same id takes effect once. */
+/**
+ * Appends all lines of standard input to the log.
+ *
+ * With a request ID, the batch boundaries depend only on the input, and each batch has its own
+ * numbered ID. Sending the same input with the same ID therefore appends each line only once.
+ */
 export class StdinSender {
   readonly #session: SenderSession;
   readonly #args: ArgumentReader;
   readonly #context: CommandContext;
   readonly #requestId: string | undefined;
-  /** What goes together into one record. */
+  /** The lines of the next batch. The cluster stores each batch as one record. */
   #batch: Uint8Array[] = [];
   #batchBytes = 0;
-  /** Acknowledged so far. */
+  /** The number and the index range of the entries that have been acknowledged so far. */
   readonly #acknowledged = { entries: 0, firstIndex: 0, lastIndex: 0 };
-  /** Lines that were added under the id before, nobody knows where: they are not in the tally. */
+  /**
+   * The number of lines that an earlier run appended with the same request ID, at indexes that the
+   * cluster no longer knows. These lines are not counted in `#acknowledged`.
+   */
   #skippedLines = 0;
-  /** Of the last batches: each is settled behind the one before it. */
+  /**
+   * A promise for each recent batch, which resolves when its outcome has been handled, in order.
+   */
   #recentBatches: readonly Promise<void>[] = [];
   #batchesInFlight = 0;
   #batchesSent = 0;
   #linesSent = 0;
-  /** Of the first batch that was not acknowledged. */
+  /** The error of the first batch that failed, or null. */
   #failure: { readonly error: unknown } | null = null;
-  /** Ends what is under way behind a failure: the log is not to hold the input with a gap. */
+  /**
+   * A controller that cancels later batches after a failure, so that the log has no gap in the
+   * input.
+   */
   readonly #abortController = new AbortController();
-  /** Nobody knows of the failed batch or of one behind it, or one behind it was acknowledged. */
+  /**
+   * True if lines after the last acknowledged one may be in the log. This happens if a batch has an
+   * unknown outcome, or is acknowledged after an earlier batch failed.
+   */
   #isOutcomeUnknown = false;
 
   constructor(
@@ -73,12 +94,18 @@ export class StdinSender {
     this.#requestId = requestId;
   }
 
+  /**
+   * Sends the input, prints a summary, and returns the exit code.
+   *
+   * @throws {CommandError} If a batch fails or the input cannot be read. The message says which
+   *   lines were appended.
+   */
   async run(): Promise<ExitCode> {
     const { terminal, clock, signal } = this.#context;
     const startedMs = clock.monotonicMs();
     if (terminal.inputIsTerminal) terminal.say("Type one entry per line. Press Ctrl-D to finish.");
     signal.addEventListener("abort", () => terminal.endInput(), { once: true });
-    // Whoever writes slowly would take for sent what waits here.
+    // Warn if lines are waiting for a full batch, because the user may assume that they were sent.
     const isBuffering = () => this.#requestId !== undefined && this.#batchesSent === 0;
     const cancel = clock.after(
       BUFFERING_NOTICE_DELAY_MS,
@@ -103,7 +130,7 @@ export class StdinSender {
     return this.#acknowledged.entries + this.#skippedLines;
   }
 
-  /** Why the input was not taken to its end; null: it was. */
+  /** Sends the whole input. Returns the reason if reading stopped early, or else null. */
   async #sendAll(): Promise<string | null> {
     const problem = await this.#readAll();
     await this.#sendBatch();
@@ -111,12 +138,12 @@ export class StdinSender {
     return problem;
   }
 
-  /** Nothing more is sent after a failure or Ctrl-C. */
+  /** True after a failure or Ctrl-C, when no more batches may be sent. */
   get #isStopped(): boolean {
     return this.#failure !== null || this.#context.signal.aborted;
   }
 
-  /** Resolves when Ctrl-C was pressed and patience is over. */
+  /** Resolves when the grace period after Ctrl-C has passed. */
   #waitForInterrupt(): Promise<null> {
     const { clock, signal } = this.#context;
     return new Promise((resolve) => {
@@ -140,7 +167,8 @@ export class StdinSender {
         if (this.#isStopped) return null;
         ({ rest } = split);
         linesRead += split.lines.length;
-        // What a slow writer has finished goes at once, unless the cuts must be the same next time.
+        // Send complete lines immediately, because the input may be slow. With a request ID, wait
+        // for a full batch, because a retry must form the same batches.
         if (this.#requestId === undefined && this.#batchesInFlight < MAX_BATCHES_IN_FLIGHT)
           await this.#sendBatch();
       }
@@ -148,7 +176,8 @@ export class StdinSender {
     } catch (error) {
       if (this.#isStopped) return null;
       if (!(error instanceof Error && "code" in error)) throw error;
-      // Another time the same batch is a longer one.
+      // Drop the partial batch, because a retry that reads more input would form a longer batch
+      // under the same ID.
       this.#batch = [];
       return `cannot read standard input: ${error.message}`;
     }
@@ -203,7 +232,7 @@ export class StdinSender {
       if (mayBeAppended(outcome.error, this.#failure !== null)) this.#isOutcomeUnknown = true;
       this.#failure ??= { error: outcome.error };
       this.#abortController.abort();
-      // A slow writer must not delay the error until its next line.
+      // Stop reading, so that slow input does not delay the error until the next line arrives.
       this.#context.terminal.endInput();
     } else if (this.#failure !== null) {
       this.#isOutcomeUnknown = true;
@@ -237,7 +266,8 @@ export class StdinSender {
     if (!(failure instanceof CommandError)) return failure;
     const { exitCode, message, details } = failure;
     const isRejected = exitCode === EXIT.rejected;
-    // A refusal says itself what may be there of an earlier copy.
+    // Treat a rejection as an unknown outcome, because an earlier attempt may have been appended.
+    // The rejection's own message explains whether that is possible.
     const progress = isClusterReplaced(error)
       ? this.#formatProgressAfterReplacement()
       : this.#formatProgress(this.#isOutcomeUnknown || isRejected, isRejected);
@@ -252,7 +282,10 @@ export class StdinSender {
     );
   }
 
-  /** The new cluster may lack even the lines that the old one acknowledged. */
+  /**
+   * Formats the advice after a restored or recovered cluster has replaced the old one. The new
+   * cluster may lack even the lines that the old cluster acknowledged.
+   */
   #formatProgressAfterReplacement(): string {
     return advice(
       `The old cluster acknowledged ${this.#linesAppended} of the input lines. The new cluster may lack any line, even an acknowledged one. Check its log before you send the input again:`,
@@ -260,8 +293,12 @@ export class StdinSender {
     );
   }
 
-  /** What is in the log, what became of the rest of the input, and how to go on. Under an id an
-   *  earlier command may have added what this one did not. `isRejected`: it would be so again. */
+  /**
+   * Describes which input lines are in the log and how to send the rest. With a request ID, an
+   * earlier run may have appended lines that this run did not.
+   *
+   * @param isRejected - True if sending the same input again would be rejected too.
+   */
   #formatProgress(isOutcomeUnknown: boolean, isRejected = false): string {
     const { entries, firstIndex, lastIndex } = this.#acknowledged;
     const { hints } = this.#session;
@@ -296,8 +333,12 @@ function isTooLong(line: Uint8Array): boolean {
   return line.length > MAX_ENTRY_BYTES;
 }
 
-/** What was refused for good may be there as well, when the cluster has forgotten it. Its message
- *  says so, but is not shown for what stood `isAfterFailure` a failure. */
+/**
+ * Reports whether a batch that failed with `error` may be in the log anyway.
+ *
+ * A rejected batch may be in the log if the cluster has evicted its session. The error message says
+ * so, but only the first failure's message is shown, so later rejections count as unknown outcomes.
+ */
 function mayBeAppended(error: unknown, isAfterFailure: boolean): boolean {
   return (
     error instanceof RaftError &&

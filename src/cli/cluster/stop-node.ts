@@ -16,22 +16,34 @@ import {
 } from "../host/local-nodes.ts";
 import type { ClientSession } from "./with-client.ts";
 
+/** The client and the knowledge about the cluster that {@link stopNode} works with. */
 interface StopNodeOptions {
   readonly session: ClientSession;
+  /** The status of the cluster before the node is stopped, or null if it is unavailable. */
   readonly status: ClusterStatus | null;
   /** The nodes of the cluster that run on this machine. */
   readonly localNodes: readonly LocalNode[];
   readonly context: CommandContext;
 }
 
-/** Returns whom it has stopped: on this machine when the process has ended, so that the next one
- *  can start. There a node that does not answer is ended as well. */
+/**
+ * Stops a node and returns its ID.
+ *
+ * If the node runs on this machine, waits until its process has exited, so that the caller can
+ * restart it. A local node that does not respond is stopped with a signal.
+ *
+ * @param kill - True to end the node immediately instead of shutting it down gracefully.
+ * @throws {CommandError} With exit code 4 if a local node cannot be stopped or does not exit in
+ *   time.
+ * @throws {RaftError} If the stop request fails.
+ */
 export async function stopNode(
   target: NodeId | "leader",
   kill: boolean,
   { session: { client, timeoutMs }, status: before, localNodes: here, context }: StopNodeOptions,
 ): Promise<NodeId> {
-  // The node that responds under this ID may be another one, for example of a restored cluster.
+  // Compare incarnations, because the node that responds under this ID may not be the local one. It
+  // may belong to a restored cluster, for example.
   const identities = here
     .filter((node) => node.id === target)
     .flatMap((node) => readLocalIdentity(node.directory) ?? []);
@@ -49,7 +61,7 @@ export async function stopNode(
     signalNode(unresponsiveNode, kill);
   } else if (target !== "leader") {
     await client.stopNode(target, { kill }).catch((error: unknown) => {
-      // A second cluster of the same name may be discovered only after `before` was fetched.
+      // A second cluster with the same name may have been discovered since the status was fetched.
       const isConflict = isRaftError(error, "AMBIGUOUS_CLUSTER");
       const local = here.find((node) => node.id === target);
       if (!isConflict || local === undefined) throw error;

@@ -1,5 +1,7 @@
-/** Which cluster a command works on, with which key, asked for how: read from flags, environment
- *  and disk. */
+/**
+ * Determines the cluster that a command addresses and the key that it uses, from the options, the
+ * environment and the files on this machine.
+ */
 
 import { formatList } from "../../base/lists.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
@@ -16,22 +18,31 @@ import { type FoundKey, findKey, serviceKeyPath, installedClusters } from "../ho
 import { listDefaultNodes } from "../host/local-nodes.ts";
 import type { HostEnvironment } from "../host/paths.ts";
 
-/** The flags of every command that needs a cluster. */
+/** The options with which every command selects a cluster and its key. */
 export const TARGET_FLAGS = pickFlags("cluster", "key-file", "verbose");
 
+/** The cluster that a command addresses, and the key with which it connects. */
 export interface ClusterTarget {
   readonly cluster: string;
   readonly key: ClusterKey;
-  /** The key file in use; null for an open cluster. */
+  /** The path of the key file, or null if the cluster is unauthenticated. */
   readonly keyPath: string | null;
-  /** Looks the key up again; see `ClientOptions.reloadKey`. */
+  /** Reads the key file again, so that a running client can follow a key rotation. */
   readonly reloadKey: () => ClusterKey | null;
+  /** The builder for suggested commands, which adds the options that select this cluster. */
   readonly hints: Hints;
 }
 
-/** The nodes that run here are a clue to the cluster. `candidates`: the names that count in their
- *  place: for `up`, which starts a node, and for commands about every cluster. The latter set
- *  `isKeyOptional`, because they work without a service's key that this user may not read. */
+/**
+ * Determines the cluster and key from --cluster and --key-file. If neither the options nor a key
+ * file name a cluster, chooses the cluster whose nodes run on this machine.
+ *
+ * @param candidates - The clusters to choose from instead of those with running nodes.
+ * @param isKeyOptional - True to continue without a key if this user may not read the service's
+ *   key. Commands that cover all clusters set it.
+ * @throws {CommandError} If an option is invalid, the cluster is ambiguous, or the key file is
+ *   unusable.
+ */
 export function readTarget(
   args: ArgumentReader,
   context: CommandContext,
@@ -50,7 +61,8 @@ export function readTarget(
   const { cluster, found } = findClusterKey(search, machine);
   const keyFileCluster = found?.key.cluster ?? null;
   const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
-  // What nobody typed other commands find as this one did, the nodes of --local in the usual place.
+  // Suggested commands need no --cluster if they would choose this cluster by themselves. They find
+  // the nodes of `raft up --local` only in the default location.
   const isDefaultName = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
   const hasCustomDataDir = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
   const isImplied =
@@ -61,7 +73,7 @@ export function readTarget(
     args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
   const reloadKey = (): ClusterKey | null => {
-    // A file that is missing or half written must not downgrade a client to an open cluster.
+    // A missing or half-written key file must not downgrade a client to no authentication.
     const latest = orNull(() => findClusterKey({ ...search, specifiedCluster: cluster }, machine))
       ?.found?.key;
     return latest === undefined ? null : { ...latest, cluster };
@@ -70,8 +82,10 @@ export function readTarget(
   return { cluster, key, keyPath: found?.path ?? null, reloadKey, hints };
 }
 
-/** The cluster that was typed, or the key file's; null when nothing was said. For commands about
- *  data. */
+/**
+ * Returns the cluster that --cluster or the key file names, or null if neither does. Used by
+ * commands that work on data directories and need no running cluster.
+ */
 export function readSpecifiedCluster(args: ArgumentReader, context: CommandContext): string | null {
   const specifiedCluster = args.read("cluster", parseClusterName, null);
   args.throwIfInvalid();
@@ -82,8 +96,11 @@ function listRunningClusters(machine: HostEnvironment): readonly string[] {
   return listDefaultNodes(machine).flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
 }
 
-/** What is meant where neither a flag nor a key file names a cluster: the only one of which nodes
- *  are here, else `raft`. Two: a UsageError with both names. */
+/**
+ * Returns the only cluster name in `running`, or the default name if `running` is empty.
+ *
+ * @throws {UsageError} If there are several names. The message lists them.
+ */
 export function chooseOnlyCluster(running: readonly string[]): string {
   const names = [...new Set(running)].toSorted();
   if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
@@ -96,25 +113,27 @@ export function chooseOnlyCluster(running: readonly string[]): string {
   );
 }
 
-/** What a command knows before it looks for its cluster and key. */
+/** The inputs from which {@link findClusterKey} determines a command's cluster and key. */
 export interface KeySearch {
   /** The value of --cluster, or null. */
   readonly specifiedCluster: string | null;
   /** The value of --key-file, or null. */
   readonly specifiedPath: string | null;
-  /** The clusters to choose from if nothing names one. Default: those with a running node here. */
+  /** The clusters to choose from if none is named. By default, those with a running local node. */
   readonly candidates?: readonly string[] | undefined;
-  /** Whether to continue without a key if this user may not read the service's. */
+  /** True to continue without a key if this user may not read the service's key file. */
   readonly isKeyOptional?: boolean;
 }
 
 /**
- * Determines a command's cluster and key file. A service's key takes precedence over the user's own
- * key for the same cluster, which is usually the original that the service's was copied from and
- * is outdated after a rotation.
+ * Determines a command's cluster and key file.
  *
- * @throws {CommandError} As `findKey` does, or if the only key is a service's that this user may
- *   not read.
+ * The key of an installed service takes precedence over the user's own key for the same cluster.
+ * The user's file is usually the original from which the service's was copied, and is outdated
+ * after a key rotation.
+ *
+ * @throws {CommandError} In the same cases as `findKey`.
+ * @throws {DiskFailure} If the only key belongs to a service and this user may not read it.
  */
 export function findClusterKey(
   { specifiedCluster, specifiedPath, candidates: running, isKeyOptional = false }: KeySearch,
@@ -133,12 +152,17 @@ export function findClusterKey(
     defaultCluster(running ?? listRunningClusters(machine), machine);
   const found = (specifiedCluster === null ? readServiceKey(cluster) : null) ?? initialKey;
   const unreadablePath = found === null && !isKeyOptional ? serviceKeyPath(machine, cluster) : null;
-  // The error names the file's owner, and advises sudo.
+  // This check throws an error that names the key file's owner and suggests sudo.
   if (unreadablePath !== null) checkAccess(unreadablePath, false);
   return { cluster, found };
 }
 
-/** Returns the only cluster that runs here or, if none runs, the only one with a service. */
+/**
+ * Returns the only cluster that runs on this machine or, if none runs, the only cluster with an
+ * installed service. Otherwise returns the default name.
+ *
+ * @throws {UsageError} If several clusters are running.
+ */
 export function defaultCluster(running: readonly string[], machine: HostEnvironment): string {
   if (running.length > 0) return chooseOnlyCluster(running);
   const installed = installedClusters(machine);

@@ -29,7 +29,8 @@ export async function confirmTrim(
   context: CommandContext,
 ): Promise<"deletes" | "deletes nothing" | "declined"> {
   const oldest = await readFirstEntryFrom(client, current.firstIndex);
-  // `current.lastIndex` is no bound, because the log grows and a new leader may report too little.
+  // Do not limit the range to `current.lastIndex`, because the log keeps growing and a new leader
+  // may report an index that is too low.
   if (oldest === null || oldest.index >= firstIndex) return "deletes nothing";
   if (isConfirmed) return "deletes";
   const to = firstIndex - 1;
@@ -58,7 +59,8 @@ async function consumerWarnings(
           `consumer "${name}" has only processed the log up to index ${position ?? 0}, so entries that it still needs would be deleted`,
       );
   } catch (error) {
-    // Trimming is the remedy for a full disk and for corruption, so it must remain possible.
+    // Only warn, because trimming is the remedy for a full disk and for corruption, and must remain
+    // possible when other requests fail.
     if (!(error instanceof RaftError)) throw error;
     return [
       `cannot check whether all consumers have processed the entries to be deleted: ${formatClientError(error)}`,

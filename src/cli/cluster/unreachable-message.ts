@@ -11,16 +11,16 @@ import { commandVoice, sentenceOf } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, firstFew } from "../../diagnostics/format.ts";
 import { CLIENT_TIMEOUT_MS } from "../args/options.ts";
 
-/** What most commands wait unless told otherwise. */
+/** The default timeout of client commands, in seconds. */
 const DEFAULT_TIMEOUT_SECONDS = CLIENT_TIMEOUT_MS / 1_000;
 
-/** A node that may be meant, whose data lies on this machine. */
+/** A description of a node on this machine that belongs to the unreachable cluster. */
 export interface LocalNodeSummary {
-  /** What it does, and what it holds. */
+  /** A sentence about the node's state and, if the node is stopped, about its data. */
   readonly text: string;
-  /** The command that starts it, perhaps with others; null: it runs. */
+  /** The command that starts the node, possibly together with others, or null if it is running. */
   readonly startCommand: string | null;
-  /** Then it answers at no address. */
+  /** True if the node's process is suspended, in which case it cannot respond at any address. */
   readonly isSuspended: boolean;
 }
 
@@ -69,7 +69,9 @@ function formatOtherClusters(
   ];
 }
 
-/** "leader bob@lab-21", "waiting for node 3" */
+/**
+ * Returns a cluster's state in a few words, such as "leader bob@lab-21" or "waiting for node 3".
+ */
 export function formatClusterState({ leader, waitingFor }: DiscoveredCluster): string {
   if (leader !== null) return `leader ${leader.userHost || `node ${leader.id}`}`;
   return waitingFor.length > 0 ? `waiting for ${formatNodes(waitingFor)}` : "no leader";
@@ -82,10 +84,11 @@ function formatNextSteps(
   hints: Hints,
 ): readonly string[] {
   const steps: string[] = [];
-  // Behind the words a flag may be that of a command to be run.
+  // Abbreviate the user's other arguments, and put the suggested option before them. After them,
+  // the option could be taken for an argument of the program that `raft lock` runs.
   const ellipsis = rest.length > 0 ? " ..." : "";
   const ellipsisNote = rest.length > 0 ? ' (replace "..." with your other arguments):' : ":";
-  // Whoever was not waited for may well run.
+  // If the timeout was shorter than one round of discovery, the nodes may well be running.
   const isTimeoutTooShort = seconds * 1_000 < MIN_DISCOVERY_MS;
   if (isTimeoutTooShort) {
     const command = hints.command(`${name} --timeout ${DEFAULT_TIMEOUT_SECONDS}s`, ellipsis);
@@ -93,7 +96,8 @@ function formatNextSteps(
       advice(`The timeout may have been too short. To wait longer${ellipsisNote}`, command),
     );
   }
-  // What was measured says what to do; another node or address is no help.
+  // If a diagnostic identifies the cause, it has its own advice, and starting a node or specifying
+  // an address would not help.
   const isCauseKnown = facts.some(({ type }) => type !== "problem");
   const stopped = localNodes.flatMap(({ startCommand: start }) => start ?? []);
   const startCommands = [...new Set(stopped)];

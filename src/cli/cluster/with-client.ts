@@ -1,4 +1,4 @@
-/** A client for the length of one command, and its failures in a person's words. */
+/** Opens a client for the duration of one command, configured from the command's options. */
 
 import { parseTimeout } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -19,47 +19,58 @@ import { explainClientError } from "./client-failure.ts";
 import { inheritedClusterId } from "./inherited-cluster.ts";
 import { readTarget } from "./target.ts";
 
-/** Whoever waits for longer is told for whom. */
+/** The time after which a command tells the user why it is still waiting for the cluster. */
 const WAIT_NOTICE_DELAY_MS = 1_200;
 
-/** The flags of every command that asks a cluster. */
+/** The options of every command that contacts a running cluster. */
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
 
+/** An open client, together with the settings that it was opened with. */
 export interface ClientSession {
   readonly client: RaftClient;
   readonly cluster: string;
-  /** Whether the cluster has a key. */
+  /** The authentication mode: "key" if a cluster key is in use, or "open" if not. */
   readonly auth: "open" | "key";
-  /** The key file in use; null for an open cluster. */
+  /** The path of the key file, or null if the cluster is unauthenticated. */
   readonly keyPath: string | null;
+  /** The builder for suggested commands, which adds the options that select this cluster. */
   readonly hints: Hints;
-  /** How long one call may take. */
+  /** The timeout for one request, in milliseconds. */
   readonly timeoutMs: number;
-  /** True when --timeout or RAFT_TIMEOUT was given. */
+  /** True if the user set the timeout with --timeout or RAFT_TIMEOUT. */
   readonly isTimeoutSpecified: boolean;
-  /** A failure of the cluster as the CommandError that ends the command; anything else as it is.
-   *  `includeAdvice` false: without advice, which would be about one of several calls. */
+  /**
+   * Converts a `RaftError` to the `CommandError` that ends the command, and returns any other error
+   * unchanged. Set `includeAdvice` to false if the failed request is only one of several, because
+   * the retry advice applies to a single request.
+   */
   readonly explain: (error: unknown, includeAdvice?: boolean) => unknown;
 }
 
-/** What is special about a command. */
+/** The ways in which a command can adjust {@link withClient}. */
 interface WithClientOptions {
   readonly defaultTimeoutMs?: number;
-  /** The node that it is about, for hints. */
+  /** The node that the command addresses, so that messages can describe the state of that node. */
   readonly targetNodeId?: NodeId | null;
-  /** It is about whatever is heard: several clusters may run here. */
+  /** True if the command covers all discovered clusters, so the user need not choose one. */
   readonly isForAllClusters?: boolean;
   /** The clusters to choose from if neither a flag nor a key file names one. */
   readonly candidateClusters?: readonly string[] | undefined;
-  /** A person waits for the answer, and is told for whom when that takes long. */
+  /** True to explain on a terminal why the command is waiting, if it takes more than a moment. */
   readonly reportsLongWait?: boolean;
-  /** The ID of the only cluster that the client may use. By default it is that of an enclosing
-   *  `raft lock`, `once` or `consume`, or else that of the first cluster that responds. */
+  /**
+   * The ID of the only cluster that the client may use. The default is the cluster of an enclosing
+   * `raft lock`, `once` or `consume`, or else the first cluster that responds.
+   */
   readonly clusterId?: string | undefined;
 }
 
-/** Opens a client as the flags say, lets `task` work with it, closes it. A failure of the cluster
- *  becomes a CommandError. */
+/**
+ * Opens a client according to the command's options, runs `task` with it, and closes the client.
+ *
+ * @throws {UsageError} If any option that the command has read is invalid.
+ * @throws {CommandError} In place of any `RaftError` that `task` throws.
+ */
 export async function withClient<Code extends number = ExitCode>(
   args: ArgumentReader,
   context: CommandContext,
@@ -124,7 +135,10 @@ export async function withClient<Code extends number = ExitCode>(
   }
 }
 
-/** Says once for whom a command waits, when it has to wait; the returned function ends that. */
+/**
+ * Prints one notice with the reason for the delay, if the command has to wait for the cluster.
+ * Returns a function that cancels the notice.
+ */
 function scheduleWaitNotice(
   client: RaftClient,
   wanted: NodeId | null,

@@ -7,9 +7,9 @@ import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";
 
 const COMMON_EXIT_CODES: readonly ExitCode[] = [0, 1, 2];
-/** The width of the narrowest common terminal. */
+/** The line width of the help, which is the width of the narrowest common terminal. */
 const COLUMNS = 80;
-/** The maximum width of the first of two columns. */
+/** The widest that the first column of a two-column list may be, in characters. */
 const MAX_FIRST_COLUMN_WIDTH = 36;
 const NO_BREAK_SPACE = "\u00a0";
 
@@ -156,13 +156,16 @@ function formatBelow(first: string, second: string): readonly string[] {
   return [`  ${first.trimEnd()}`, ...wrap(second, 6)];
 }
 
-/** Lines end between words. */
+/** Wraps `text` at spaces to fit the line width, and indents each line by `indent` spaces. */
 function wrap(text: string, indent: number): readonly string[] {
   const lines = Bun.wrapAnsi(protectCommands(text), COLUMNS - indent).split("\n");
   return lines.map((line) => " ".repeat(indent) + line.replaceAll(NO_BREAK_SPACE, " "));
 }
 
-/** A command stands in backticks: it is one word, to be copied from one line. */
+/**
+ * Replaces the spaces inside backticks with no-break spaces, so that a quoted command stays on one
+ * line and can be copied.
+ */
 function protectCommands(text: string): string {
   return text.replace(/`[^`]*`/g, (command) => command.replaceAll(" ", NO_BREAK_SPACE));
 }

@@ -14,8 +14,14 @@ import {
 } from "./local-nodes.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "./paths.ts";
 
-/** The node or the backup in a directory, or those below it; null: the nodes in the usual places.
- *  Throws a CommandError: 2 when there is none, 8 where another release wrote one. */
+/**
+ * Returns the data directories and backups in or below `path`. If `path` is null, returns the nodes
+ * in the default locations.
+ *
+ * @param cluster - The cluster whose data to return, or null for all clusters.
+ * @throws {CommandError} With exit code 2 if no data is found, or 8 if the data has a format that
+ *   this version cannot read.
+ */
 export function findNodesWithData(
   path: string | null,
   cluster: string | null,
@@ -45,14 +51,19 @@ export function findNodesWithData(
   throw new CommandError(`no node data or backup${ofCluster} was found ${location}`, 2);
 }
 
-/** Where the data of a cluster, or of all, lies unless another place is named; null: this account
- *  has none. */
+/**
+ * Returns the default directory for the data of `cluster`, or of all clusters if `cluster` is null.
+ * Returns null if the user has no home directory.
+ */
 function defaultSearchDirectory(machine: HostEnvironment, cluster: string | null): string | null {
   const state = findStateDirectory(machine);
   return state === null || cluster === null ? state : join(state, cluster);
 }
 
-/** The node in a directory, or those in the directories of a cluster or of all clusters. */
+/**
+ * Returns the node whose data is in `directory`. If there is none, searches up to `levels` levels
+ * of subdirectories, which covers the layout CLUSTER/ID.
+ */
 export function findNodesUnder(directory: string, cluster: string | null, levels = 2): LocalNode[] {
   const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: 1 });
   if (node !== null) return [node];

@@ -21,23 +21,28 @@ import {
   serviceConfigDirectory,
 } from "./paths.ts";
 
-/** The name of a key file in the places that are searched. */
+/** The file name under which a key is searched for in the default locations. */
 export const KEY_FILE_NAME = "raft.key";
 
-/** A longer file is no key file. */
+/** The maximum size of a key file. A larger file is rejected. */
 export const MAX_KEY_FILE_BYTES = 4_096;
 
-/** Anybody on the machine may read or write it. */
+/** The permission bits that let every user of the machine read or write a file. */
 const WORLD_ACCESS_MODE = 0o006;
 
-/** A key and the file that it was read from. */
+/** A cluster key and the path of the file that it was read from. */
 export interface FoundKey {
   readonly key: ClusterKey;
   readonly path: string;
 }
 
-/** The key file in force, or null for an open cluster. Throws a CommandError: 2 when a file
- *  cannot be used, 8 when everybody on the machine can read it or a stranger laid it there. */
+/**
+ * Reads the key file at `specifiedPath`, or else the first key file in the default locations.
+ * Returns null if there is none, in which case the cluster is unauthenticated.
+ *
+ * @throws {CommandError} With exit code 2 if the file is missing, unreadable or invalid, or 8 if
+ *   every user can access the file or an untrusted user may have placed it there.
+ */
 export function findKey(specifiedPath: string | null, machine: HostEnvironment): FoundKey | null {
   if (specifiedPath !== null) {
     const path = absolutePath(machine, specifiedPath);
@@ -56,7 +61,7 @@ export function findKey(specifiedPath: string | null, machine: HostEnvironment):
   return null;
 }
 
-/** Where a key is looked for when none was typed, in order. */
+/** Returns the paths that are searched for a key file if none is specified, in search order. */
 export function defaultKeyPaths(machine: HostEnvironment): readonly string[] {
   const { join } = platformPath(machine);
   return [machine.executableDirectory, configurationDirectory(machine)]
@@ -79,7 +84,10 @@ export function installedClusters(machine: HostEnvironment): readonly string[] {
   );
 }
 
-/** To pass over it would be worse than to stop: whoever trusts that key would go on without one. */
+/**
+ * Formats the error for a key file that another user may have planted. Ignoring the file would be
+ * worse than failing, because a user who relies on that key would then run without authentication.
+ */
 function formatUntrustedKeyFile(path: string, untrustedOwner: string): string {
   return (
     `refusing to use the key file ${path}: it belongs to ${untrustedOwner} and is in a directory that other users can write to\n` +
@@ -91,7 +99,7 @@ function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null 
   const file = readUserFile("the key file", path, MAX_KEY_FILE_BYTES);
   if (file === null) return null;
   const isWorldAccessible = machine.platform !== "win32" && (file.mode & WORLD_ACCESS_MODE) !== 0;
-  // On a USB stick every file is open to whoever may enter its folder, for good.
+  // Accept the file if its mode cannot be changed, as on a USB stick with a FAT file system.
   if (isWorldAccessible && canChangeMode(path)) {
     throw new CommandError(
       advice(
@@ -106,8 +114,12 @@ function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null 
   return parsed.key;
 }
 
-/** A file that was named, or null when there is none. Throws a UsageError when it cannot be
- *  read. */
+/**
+ * Reads a small file that the user provides. Returns null if the file does not exist.
+ *
+ * @param description - The file's role for the error message, such as "the key file".
+ * @throws {UsageError} If the file cannot be read or is larger than `maxBytes`.
+ */
 export function readUserFile(
   description: string,
   path: string,

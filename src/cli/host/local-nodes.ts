@@ -1,4 +1,7 @@
-/** The nodes whose data lies on this machine: whether they run, and what they hold. */
+/**
+ * Finds the nodes whose data is on this machine, checks whether they are running, and reads their
+ * data directories.
+ */
 
 import { join } from "node:path";
 import { type Address, parseAddress, splitUserHost } from "../../base/hosts.ts";
@@ -45,24 +48,34 @@ import {
   userDataDirectory,
 } from "./paths.ts";
 
-/** So many directories of a working directory: whoever has more there keeps no nodes in it. */
+/**
+ * The maximum number of subdirectories of the working directory that are searched for nodes. A
+ * directory with more than this is unlikely to be used for node data.
+ */
 const MAX_SEARCHED_SUBDIRECTORIES = 200;
-/** How often a lock is looked at whose node ends. */
+/** The interval at which a data directory's lock is checked while waiting for its node to exit. */
 const EXIT_POLL_INTERVAL_MS = 20;
 
+/** A node whose data directory is on this machine. The node may or may not be running. */
 export interface LocalNode extends NodeOfCluster {
   readonly directory: string;
-  /** The same, where it must be typed; null: it is the usual place. */
+  /**
+   * The value of --data-dir that selects this node, or null if the node is in the default location.
+   */
   readonly dataDir: string | null;
-  /** Who runs it now; null: nobody. */
+  /** The state of the data directory's lock, or null if no process is using the directory. */
   readonly lock: LockState | null;
 }
 
-/** A directory is in use, perhaps by somebody who left no word. */
+/**
+ * A held lock on a data directory. `holder` is null if the process has not recorded its identity.
+ */
 export type LockState = { readonly holder: LockHolder | null };
 
-/** Returns the nodes in this user's state directory and the services whose data this user may read,
- *  by cluster and ID. Wiped nodes are left out. */
+/**
+ * Returns the nodes in the default locations: this user's state directory, and the services whose
+ * data this user may read. Wiped nodes are omitted.
+ */
 export function listDefaultNodes(machine: HostEnvironment): readonly LocalNode[] {
   const services = listServiceNodes(machine);
   const state = findStateDirectory(machine);
@@ -111,8 +124,13 @@ function includesDirectory(nodes: readonly LocalNode[], directory: string): bool
   return nodes.some((node) => isSameFile(node.directory, directory));
 }
 
-/** The same as `listDefaultNodes`, for commands about data. Throws DiskFailure if there is no node of
- *  `cluster` (null: of any cluster) except in directories that this user may not read. */
+/**
+ * Returns the same nodes as {@link listDefaultNodes}, but fails if the nodes that the user wants
+ * may be in a directory that the user cannot read.
+ *
+ * @param cluster - The cluster that the user wants, or null for any cluster.
+ * @throws {DiskFailure} If no node of `cluster` is visible and such a directory exists.
+ */
 export function listDefaultNodesChecked(
   machine: HostEnvironment,
   cluster: string | null = null,
@@ -127,8 +145,12 @@ export function listDefaultNodesChecked(
   return nodes;
 }
 
-/** Returns the directory in which a command creates a node's data by default: the service's, if
- *  that node is installed as one. Throws as `userDataDirectory` does. */
+/**
+ * Returns the directory in which a command creates a node's data by default. If the node is
+ * installed as a service, this is the service's directory.
+ *
+ * @throws {CommandError} With exit code 2 if the user has no home directory.
+ */
 export function defaultDataDirectory(
   machine: HostEnvironment,
   cluster: string,
@@ -140,17 +162,24 @@ export function defaultDataDirectory(
   return service?.directory ?? userDataDirectory(machine, cluster, id);
 }
 
-/** Throws DiskFailure when this user may not read that directory, or one so many levels below it:
- *  there may be a node in it. */
+/**
+ * Checks that this user can read `directory` and `levels` levels of its subdirectories.
+ *
+ * @throws {DiskFailure} If one of the directories is unreadable, because it may contain a node.
+ */
 export function checkTreeAccess(directory: string, levels: number): void {
   for (const path of [directory, join(directory, IDENTITY_FILE)]) checkAccess(path, false);
   if (levels === 0) return;
   for (const name of listDirectories(directory)) checkTreeAccess(join(directory, name), levels - 1);
 }
 
-/** What `listDefaultNodes` finds, and the ones whose data people keep where they work: in the working
- *  directory, in one below it, or one further down, as `--local N --data-dir DIR` has them. `reportedDirectories`:
- *  where nodes say that they have theirs, here or elsewhere. */
+/**
+ * Returns the nodes in the default locations and those in or near the working directory. The search
+ * covers two levels of subdirectories, which is the layout of `raft up --local N --data-dir DIR`.
+ *
+ * @param reportedDirectories - More directories to check. Nodes report these paths in their status,
+ *   so the paths may belong to other machines.
+ */
 export function findLocalNodes(
   machine: HostEnvironment,
   reportedDirectories: readonly string[] = [],
@@ -176,14 +205,18 @@ export function findLocalNodes(
   return [...defaultNodes, ...found];
 }
 
-/** Who runs on this directory now; null when nobody does, or nobody can tell. */
+/**
+ * Returns the lock on a data directory, or null if the directory is not locked or cannot be read.
+ */
 export function readLockState(directory: string): LockState | null {
-  // Directories of others, or that vanish meanwhile, are not there for these questions.
+  // Ignore errors, because the directory may belong to another user or may just have been deleted.
   return orNull(() => lockHolder(directory));
 }
 
-/** The nodes of that cluster that run on this machine, not those that only have their data in a
- *  home that it shares. */
+/**
+ * Returns the nodes of `cluster` that are running on this machine. Omits a node that runs on
+ * another machine and only keeps its data in a shared home directory.
+ */
 export function filterRunningNodes(
   nodes: readonly LocalNode[],
   cluster: string,
@@ -217,7 +250,7 @@ export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
   try {
     process.kill(pid, kill ? "SIGKILL" : "SIGTERM");
   } catch (error) {
-    // Any other error means that the process has exited in the meantime.
+    // An error other than EPERM means that the process has exited in the meantime.
     if (toDiskError(error, directory).code !== "EPERM") return;
     throw new CommandError(
       `${prefix} its process belongs to another user\n` +
@@ -227,7 +260,10 @@ export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
   }
 }
 
-/** Waits until the process that holds a directory has let go of it; false: it did not in time. */
+/**
+ * Waits until the node's process has released its data directory. Returns false if `timeoutMs`
+ * passes or `signal` is aborted first.
+ */
 export async function waitForNodeExit(
   { lock, directory }: LocalNode,
   timeoutMs: number,
@@ -240,14 +276,17 @@ export async function waitForNodeExit(
     waitedMs += EXIT_POLL_INTERVAL_MS
   ) {
     const now = readLockState(directory);
-    // Whoever keeps nodes running may have started the next one.
+    // A new holder also means that the node has exited, because a service manager may restart it.
     if (now === null || (now.holder !== null && now.holder.sinceMs !== sinceMs)) return true;
     await sleep(systemClock, EXIT_POLL_INTERVAL_MS, signal);
   }
   return false;
 }
 
-/** The nodes of that cluster that are suspended on this machine, and how each is woken. */
+/**
+ * Returns the nodes of `cluster` whose process on this machine is suspended, each with a text that
+ * explains how to resume it.
+ */
 export function describeSuspendedNodes(
   nodes: readonly LocalNode[],
   cluster: string,
@@ -260,8 +299,12 @@ export function describeSuspendedNodes(
   return found;
 }
 
-/** Takes the lock on a directory for this command. Throws a CommandError (exit 8) or
- *  DiskFailure. */
+/**
+ * Locks a data directory, so that no node can start while this command changes the directory.
+ *
+ * @throws {CommandError} With exit code 8 if another process holds the lock.
+ * @throws {DiskFailure} If the lock file cannot be written.
+ */
 export function lockDataDirectory(directory: string, clock: Clock): DirectoryLock {
   const userNodes = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
   const now = { machineBootId: machineBootId(), sinceMs: clock.wallMs() };
@@ -278,8 +321,10 @@ export function lockDataDirectory(directory: string, clock: Clock): DirectoryLoc
   );
 }
 
-/** A CommandError (exit 8) with the sentence that `raft up` says when the directory is taken.
- *  `wanted`: what was to run there, if that is another one. */
+/**
+ * Returns the error (exit code 8) with which `raft up` reports that `node` already uses a data
+ * directory. The last parameter is the node that the user tried to start, if that is another node.
+ */
 export function directoryInUseError(
   node: LocalNode,
   executable: string,
@@ -305,24 +350,30 @@ export function nodeRunningError(
   return new CommandError(heldSentence(lock?.holder ?? null, subject, node, action), 8);
 }
 
-/** The node of any directory, `fallback` when the file that says whose it is cannot be read;
- *  null when the directory holds nothing of ours. */
+/**
+ * Returns the node or backup in `directory`, or null if the directory contains no raft data.
+ *
+ * @param fallback - The cluster and node ID to assume if the identity file cannot be read.
+ */
 export function readLocalNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
   const data = tryInspect(directory);
   if (data === null) return null;
   const { cluster, id } = data.identity ?? fallback;
-  // What a backup holds is whole also while more is added.
+  // Ignore the lock of a backup, because a backup stays consistent while entries are added to it.
   const lock = data.isBackup ? null : readLockState(directory);
   return { cluster, id, directory, dataDir: directory, lock };
 }
 
-/** What a node's directory holds; null: nothing, or nothing that can be read. */
+/** Returns a summary of a data directory, or null if it has no raft data or cannot be read. */
 export function tryInspect(directory: string): Inspection | null {
   return orNull(() => inspect(directory));
 }
 
-/** Where nodes of that cluster (null: of any) were met last, as nodes of this machine remember
- *  it. */
+/**
+ * Returns the last known peer addresses from the identity files of `nodes`.
+ *
+ * @param cluster - The cluster whose addresses to return, or null for all clusters.
+ */
 export function savedPeerAddresses(
   nodes: readonly LocalNode[],
   cluster: string | null,
@@ -333,12 +384,17 @@ export function savedPeerAddresses(
   return [...new Set(texts)].flatMap((text) => parseAddress(text) ?? []);
 }
 
-/** With whom the node of that directory was founded; null: it was not. */
+/**
+ * Returns the IDs of the initial voters that a data directory records, or null if its cluster has
+ * not been bootstrapped.
+ */
 export function readInitialVoters(directory: string): readonly NodeId[] | null {
   return readLocalIdentity(directory)?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? null;
 }
 
-/** Who a directory says that it is; null: nothing of ours, or unreadable. */
+/**
+ * Reads the identity file of a data directory. Returns null if the file is missing or unreadable.
+ */
 export function readLocalIdentity(directory: string): Identity | null {
   return orNull(() => tryReadIdentity(openRealDisk(directory, false)));
 }

@@ -1,4 +1,7 @@
-/** The log of a directory without a cluster: for `raft log --offline` and `raft restore`. */
+/**
+ * Reads the log from the files of a stopped node or a backup, for `raft log --offline` and
+ * `raft restore`.
+ */
 
 import type { LogIndex } from "../../base/types.ts";
 import type { LogOptions } from "../../client/options.ts";
@@ -18,8 +21,10 @@ import { nodeRunningError } from "./local-nodes.ts";
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };
 
-/** What helps where a file of a backup is damaged: to copy it anew is no use, for the cluster may
- *  have let its entries go. */
+/**
+ * The advice for a corrupt file in a backup. It does not suggest backing up the file again, because
+ * the cluster may have trimmed those entries.
+ */
 export const CORRUPT_BACKUP_ADVICE =
   "Replace the corrupt file with an intact copy if you have one. Otherwise, keep this directory and start a new backup in another one.";
 
@@ -27,9 +32,13 @@ const NO_BYTES = new Uint8Array(0);
 const SKIP_CORRUPTION_ADVICE =
   "The output stops before the corruption. To read any later entries, add --from with an index after the corrupt entries.";
 
-/** The log of the stopped node or the backup in the directory that was typed, or in the only one
- *  below it. Throws a CommandError: 2 when there is none, 7 where it is damaged, 8 when a node runs
- *  there, or the log begins behind `from`. */
+/**
+ * Opens the log of the stopped node or backup in `path`, or of the only one below `path`.
+ *
+ * @param from - The first index that the caller will read.
+ * @throws {CommandError} With exit code 2 if there is not exactly one log, 7 if the log is corrupt,
+ *   or 8 if the node is running or the log starts after `from`.
+ */
 export function openOfflineLog(
   path: string,
   { machine, executable }: CommandContext,
@@ -78,7 +87,12 @@ function corruptionError(
   return new CommandError(nextStep === undefined ? corruption : `${corruption}\n${nextStep}`, 7);
 }
 
-/** What is asked for of it; then, if more was there that is damaged, that. */
+/**
+ * Yields the selected entries of the stopped node or backup in `path`, page by page.
+ *
+ * @throws {CommandError} As {@link openOfflineLog} does, or with exit code 7 after the intact
+ *   entries if the selection extends into a corrupt range.
+ */
 export async function* readOfflineLog(
   path: string,
   options: LogSelection,
@@ -86,7 +100,7 @@ export async function* readOfflineLog(
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOfflineLog(path, context, options.from);
   const { firstIndex, lastIndex, corruption: damage } = log;
-  // Answers as a node would that has committed all it holds.
+  // Respond to read requests like a node that has committed every entry in its log.
   const handleRead = async ({
     from,
     maxBytes: bytesMax,

@@ -1,5 +1,7 @@
-/** Where things are on this machine: the data, the configuration folder, the folder of the
- *  executable. Pure. */
+/**
+ * Computes the default locations of data, configuration and key files for each platform. Performs
+ * no I/O.
+ */
 
 import { shellQuote } from "../../base/text.ts";
 import { posix, win32 } from "node:path";
@@ -7,14 +9,16 @@ import type { NodeId } from "../../base/types.ts";
 import { orNull } from "../../os/disk.ts";
 import { CommandError } from "../exit-codes.ts";
 
-/** What the rules ask of the machine. */
+/** The properties of the machine and the process that determine the default paths. */
 export interface HostEnvironment {
   readonly platform: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Of this account, or of the one that is named. May throw: an account without a passwd entry and
-   *  without HOME has none. */
+  /**
+   * Returns the home directory of `user`, or of the current user. Throws if the user has none, for
+   * example without both HOME and a passwd entry.
+   */
   readonly homeDirectory: (user?: string) => string;
-  /** The folder of the compiled executable; null when run from source. */
+  /** The directory of the compiled executable, or null if raft runs from source. */
   readonly executableDirectory: string | null;
   readonly workingDirectory: string;
   /** The directory below which /etc/raft and /var/lib/raft are searched for installed services.
@@ -25,33 +29,40 @@ export interface HostEnvironment {
 /** The user and group under which a node runs as a systemd service. */
 export const SERVICE_USER = "raft";
 
-/** Returns /var/lib/raft/CLUSTER/ID, or a parent of it if arguments are omitted. For a service that
- *  keeps its data elsewhere, this is a symbolic link. */
+/**
+ * Returns /var/lib/raft/CLUSTER/ID, or a parent of that path if arguments are omitted. If a service
+ * keeps its data elsewhere, the path is a symbolic link.
+ */
 export function serviceDataDirectory(machine: HostEnvironment, cluster = "", id?: NodeId): string {
   return posix.join(machine.serviceRoot ?? "/", "var/lib/raft", cluster, String(id ?? ""));
 }
 
-/** Returns /etc/raft/CLUSTER, or /etc/raft. The former exists if a service of that cluster is
- *  installed, and holds its key. */
+/**
+ * Returns /etc/raft/CLUSTER, or /etc/raft if `cluster` is omitted. A cluster's directory exists if
+ * the cluster has a service on this machine, and contains the service's key.
+ */
 export function serviceConfigDirectory(machine: HostEnvironment, cluster = ""): string {
   return posix.join(machine.serviceRoot ?? "/", "etc/raft", cluster);
 }
 
-/** Set by sudo: who typed it. */
+/** The environment variable in which sudo stores the name of the user who invoked it. */
 const SUDO_VARIABLE = "SUDO_USER";
 
 const NO_HOME_MESSAGE =
   "there is no default data directory, because this user has no home directory\nChoose a directory with --data-dir DIR.";
 
-/** The folder that holds every cluster's data: the platform's state directory, then `raft`.
- *  Throws a CommandError (exit 2) when the account has none. */
+/**
+ * Returns the directory for the current user's data of all clusters, such as ~/.local/state/raft.
+ *
+ * @throws {CommandError} With exit code 2 if the user has no home directory.
+ */
 export function stateDirectory(machine: HostEnvironment): string {
   const directory = findStateDirectory(machine);
   if (directory === null) throw new CommandError(NO_HOME_MESSAGE, 2);
   return directory;
 }
 
-/** The same, or null. */
+/** Returns the current user's {@link stateDirectory}, or null if the user has no home directory. */
 export function findStateDirectory(machine: HostEnvironment): string | null {
   const { join } = platformPath(machine);
   if (machine.platform === "win32")
@@ -63,7 +74,7 @@ export function findStateDirectory(machine: HostEnvironment): string | null {
   return raftDirectoryIn(machine, machine.environment["XDG_STATE_HOME"], [".local", "state"]);
 }
 
-/** Where a user's own `raft.key` may lie, or null. */
+/** Returns the directory for the user's `raft.key`, or null if the user has no home directory. */
 export function configurationDirectory(machine: HostEnvironment): string | null {
   if (machine.platform === "win32")
     return raftDirectoryIn(machine, machine.environment["APPDATA"], ["AppData", "Roaming"]);
@@ -71,8 +82,12 @@ export function configurationDirectory(machine: HostEnvironment): string | null 
   return raftDirectoryIn(machine, machine.environment["XDG_CONFIG_HOME"], [".config"]);
 }
 
-/** Where a node's data is, with null a whole cluster's, unless another place is named. Throws as
- *  `stateDirectory` does. */
+/**
+ * Returns the current user's default data directory for a node, or for all nodes of `cluster` if
+ * `id` is null.
+ *
+ * @throws {CommandError} With exit code 2 if the user has no home directory.
+ */
 export function userDataDirectory(
   machine: HostEnvironment,
   cluster: string,
@@ -82,8 +97,10 @@ export function userDataDirectory(
   return platformPath(machine).join(stateDirectory(machine), cluster, name);
 }
 
-/** Where that node's data is for whoever typed sudo before the command, which itself goes by root's
- *  home; null: nobody did. */
+/**
+ * Returns the user who invoked sudo, and that user's default data directory for a node. The default
+ * paths of the command itself are in root's home directory. Returns null if sudo was not used.
+ */
 export function sudoUserDataDirectory(
   machine: HostEnvironment,
   cluster: string,
@@ -96,7 +113,10 @@ export function sudoUserDataDirectory(
   return { user, directory: userDataDirectory(sudoUserHost, cluster, id) };
 }
 
-/** Whether an absolute path is that place: then no command needs --data-dir to mean it. */
+/**
+ * Reports whether the absolute path `directory` is the node's default data directory, in which case
+ * commands do not need --data-dir.
+ */
 export function isUserDataDirectory(
   machine: HostEnvironment,
   directory: string,
@@ -107,13 +127,17 @@ export function isUserDataDirectory(
   return userDataDirectory(machine, cluster, id) === directory;
 }
 
-/** A typed path, made absolute. */
+/** Resolves a path from the command line against the working directory. */
 export function absolutePath(machine: HostEnvironment, path: string): string {
   return platformPath(machine).resolve(machine.workingDirectory, path);
 }
 
-/** This executable as it is typed here. On Windows cmd knows no slash in it, and PowerShell hands
- *  over its whole path, whatever was typed. */
+/**
+ * Returns the executable's name in a form that the user can enter in a shell.
+ *
+ * On Windows, cmd does not accept forward slashes in a command name, and PowerShell passes the full
+ * path in `argv0` even if the user entered a relative one.
+ */
 export function formatExecutable(machine: HostEnvironment, argv0: string): string {
   if (machine.platform !== "win32") return shellQuote(argv0);
   const { basename, dirname, isAbsolute } = platformPath(machine);
@@ -122,7 +146,7 @@ export function formatExecutable(machine: HostEnvironment, argv0: string): strin
   return shellQuote(command, machine.platform);
 }
 
-/** `node:path` for the platform. */
+/** Returns the variant of `node:path` for the machine's platform. */
 export function platformPath(machine: HostEnvironment): typeof posix {
   return machine.platform === "win32" ? win32 : posix;
 }

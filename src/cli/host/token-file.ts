@@ -10,7 +10,7 @@ const MAX_TOKEN_FILE_BYTES = 4_096;
 
 /** A token file that has been read and validated. */
 export interface TokenFile {
-  /** The absolute path. */
+  /** The absolute path of the token file. */
   readonly path: string;
   readonly token: string;
   /** Whether every local user has permission to read the file. */
