@@ -70,7 +70,7 @@ export function startNode(options: StartOptions): Promise<RunningNode> {
 }
 
 const DEFAULTS = {
-  founders: [1, 2, 3],
+  initialVoters: [1, 2, 3],
   foundersTyped: false,
   dataDirTyped: null,
   peers: [],

@@ -2,13 +2,13 @@
 
 import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
-import type { NodeMetrics, NodeMeasures } from "../node/types.ts";
+import type { NodeMetrics, NodeStats } from "../node/types.ts";
 import type { NodeReport } from "../protocol/requests.ts";
 
 /** The state of a node at one moment. It travels as JSON, so its histograms have no methods. */
 export interface NodeSnapshot {
   readonly report: NodeReport;
-  readonly measures: NodeMeasures;
+  readonly measures: NodeStats;
   /** Present only in a snapshot of the kind "metrics", unless the node runs an older release. */
   readonly metrics?: NodeMetrics;
   /** The metrics of the node's process in the Prometheus text format; present with `metrics`. */

@@ -28,7 +28,7 @@ const REDIRECTS: ReadonlySet<RejectionCode> = new Set([
 /** A client retries a "busy" request several times a second, so after this time it has given up. */
 const RETRY_SILENCE_MS = 2_000;
 /** The number of "busy" rejections that can be deferred. Further ones are reported immediately. */
-const DEFERRED_MAX = 64;
+const MAX_DEFERRED = 64;
 
 type AdminEvent = Extract<NodeEvent, { type: "admin" }>;
 
@@ -68,11 +68,11 @@ export class AdminAudit {
   /** Returns the sender of a request. Only a node may name an address other than its own. */
   callerOf(from: Connection, requestId: number): Caller {
     const latest = this.#callers.get(from);
-    const named = latest?.requestId === requestId ? latest : undefined;
-    const userHost = named?.userHost ?? null;
+    const matching = latest?.requestId === requestId ? latest : undefined;
+    const userHost = matching?.userHost ?? null;
     const { remote } = from;
     if (remote.kind === "client") return { userHost, address: remote.address, via: null };
-    return { userHost, address: named?.address ?? null, via: remote.identity.id };
+    return { userHost, address: matching?.address ?? null, via: remote.identity.id };
   }
 
   /** Returns a callback that responds and, for an administrative request, reports the outcome. */
@@ -81,7 +81,7 @@ export class AdminAudit {
     caller: Caller | undefined,
     request: Request,
     respond: Respond,
-    previousRule?: RetentionPolicy,
+    previousPolicy?: RetentionPolicy,
   ): Respond {
     if (caller === undefined || !isAdminRequest(request)) return respond;
     const key = JSON.stringify(request);
@@ -89,9 +89,15 @@ export class AdminAudit {
     return (response) => {
       const outcome = outcomeOf(request, response);
       if (outcome !== null) {
-        const event = { type: "admin", action: request, caller, outcome, previousRule } as const;
+        const event = {
+          type: "admin",
+          action: request,
+          caller,
+          outcome,
+          previousPolicy,
+        } as const;
         const isRetried = response.type === "refused" && response.code === "busy";
-        if (isRetried && this.#deferred.size < DEFERRED_MAX)
+        if (isRetried && this.#deferred.size < MAX_DEFERRED)
           this.#deferred.set(key, { from, event, atMs: this.#nowMs() });
         else this.#report(from, event);
       }

@@ -9,14 +9,14 @@ import type { Core } from "../raft/core.ts";
 import { Peers } from "./peers.ts";
 
 /** A new leader says so in a burst: one lost datagram hides nobody. */
-const BURST_MS = [0, 100, 400] as const;
+const ANNOUNCE_BURST_DELAYS_MS = [0, 100, 400] as const;
 /** ... and this often while it holds a quorum. */
-const ANNOUNCE_MS = 3_000;
+const ANNOUNCE_INTERVAL_MS = 3_000;
 /** While somebody is missing everybody is asked this often. */
-const QUERY_MISSING_MS = 1_000;
-const QUERY_COMPLETE_MS = 5_000;
+const QUERY_INTERVAL_MS = 1_000;
+const MISSING_PEER_CHECK_INTERVAL_MS = 5_000;
 /** An election is over by then, unless nobody is where he was. */
-const QUERY_LEADERLESS_MS = 50;
+const LEADERLESS_QUERY_DELAY_MS = 50;
 
 /** The dependencies of `Announcer`. */
 export interface AnnouncerDependencies {
@@ -37,13 +37,13 @@ export class Announcer {
   }
 
   /** This node leads, another one does, or nobody. */
-  leaderChanged(nowMs: MonotonicMs): void {
+  handleLeaderChange(nowMs: MonotonicMs): void {
     if (this.#deps.discovery() === null) return;
     const core = this.#deps.core();
-    const leads = core?.role === "leader";
-    this.#announceAtMs = leads ? BURST_MS.map((delayMs) => nowMs + delayMs) : [];
+    const isLeader = core?.role === "leader";
+    this.#announceAtMs = isLeader ? ANNOUNCE_BURST_DELAYS_MS.map((delayMs) => nowMs + delayMs) : [];
     if (core?.leader === null)
-      this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + QUERY_LEADERLESS_MS);
+      this.#queryAtMs = Math.min(this.#queryAtMs, nowMs + LEADERLESS_QUERY_DELAY_MS);
   }
 
   /** Call in every turn. */
@@ -53,13 +53,14 @@ export class Announcer {
     const announceAtMs = this.#announceAtMs[0];
     if (announceAtMs !== undefined && nowMs >= announceAtMs) {
       this.#announceAtMs.shift();
-      if (this.#announceAtMs.length === 0) this.#announceAtMs.push(nowMs + ANNOUNCE_MS);
+      if (this.#announceAtMs.length === 0) this.#announceAtMs.push(nowMs + ANNOUNCE_INTERVAL_MS);
       discovery.announce();
     }
     if (nowMs >= this.#queryAtMs) {
-      const missing = this.#deps.peers.isAnyPeerMissing();
-      this.#queryAtMs = nowMs + (missing ? QUERY_MISSING_MS : QUERY_COMPLETE_MS);
-      if (missing) discovery.query();
+      const isPeerMissing = this.#deps.peers.isAnyPeerMissing();
+      this.#queryAtMs =
+        nowMs + (isPeerMissing ? QUERY_INTERVAL_MS : MISSING_PEER_CHECK_INTERVAL_MS);
+      if (isPeerMissing) discovery.query();
     }
   }
 }

@@ -49,18 +49,18 @@ import {
   type StoreProblem,
 } from "../storage/open.ts";
 import type { SpacePurpose, LogLimits } from "../storage/types.ts";
-import type { Past } from "./events.ts";
+import type { ExistingState } from "./events.ts";
 import { StartError } from "./types.ts";
 
 /** Where data directories are. */
-export interface DataGround {
+export interface StorageEnvironment {
   /** Throws DiskFailure where the directory cannot be written. */
-  readonly lock: (path: string, holder: Holder) => ReturnType<typeof acquireLock>;
+  readonly lock: (path: string, holder: LockHolderInfo) => ReturnType<typeof acquireLock>;
   /** Makes the directory when missing. */
   readonly openDisk: (path: string) => Disk;
   readonly isNetworkDisk: (path: string) => boolean;
   /** Off the loop, where that takes time. Null: nobody can tell. */
-  readonly lookForSpace: (path: string, done: (space: DiskSpace | null) => void) => void;
+  readonly queryDiskSpace: (path: string, done: (space: DiskSpace | null) => void) => void;
   readonly limits: LogLimits;
   /** Why synced bytes may not survive a power cut here; null where they do. */
   readonly syncProblem: string | null;
@@ -68,34 +68,34 @@ export interface DataGround {
 
 /** How often a running node looks whether its files are still there. Addresses are hints: changed
  *  ones are written then. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 interface DataDirectoryOptions extends Refused {
   readonly entropy: Entropy;
   readonly clock: Clock;
   /** "ana@lab-07" */
   readonly userHost: string;
-  readonly ground: DataGround;
+  readonly storage: StorageEnvironment;
 }
 
 /** What the lock's text says; the ground adds the process. */
-type Holder = Omit<LockHolder, "pid" | "machineBootId">;
+type LockHolderInfo = Omit<LockHolder, "pid" | "machineBootId">;
 
 /** Locks the directory and reads whose it is. Throws StartError with a sentence (exit 7 or 8). */
 export function openDataDirectory(options: DataDirectoryOptions): DataDirectory {
-  const { path, ground } = options;
+  const { path, storage: ground } = options;
   const sinceMs = options.clock.wallMs();
   const { user, host } = splitUserHost(options.userHost);
-  const holder: Holder = { user, host, address: "", sinceMs };
+  const holder: LockHolderInfo = { user, host, address: "", sinceMs };
   let lock: DirectoryLock | null = null;
   let hasLog = false;
   try {
-    const taken = ground.lock(path, holder);
-    if (!taken.ok) {
+    const acquired = ground.lock(path, holder);
+    if (!acquired.ok) {
       const owner = tryReadIdentity(ground.openDisk(path)) ?? options;
-      throw new StartError(heldSentence(taken.holder, options, owner), 8);
+      throw new StartError(heldSentence(acquired.holder, options, owner), 8);
     }
-    lock = taken.lock;
+    lock = acquired.lock;
     const disk = ground.openDisk(path);
     hasLog = listSegmentNames(disk).length > 0;
     return openLocked(options, disk, lock);
@@ -103,8 +103,8 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     lock?.release(true);
     if (error instanceof StartError) throw error;
     // The operating system's refusals become sentences.
-    const isCrowded = hasLog && error instanceof DiskFailure && isDiskFull(error);
-    const text = isCrowded ? noRoomSentence(error, options) : unusableSentence(path, error);
+    const isOutOfSpace = hasLog && error instanceof DiskFailure && isDiskFull(error);
+    const text = isOutOfSpace ? noRoomSentence(error, options) : unusableSentence(path, error);
     throw new StartError(text, 8, error);
   }
 }
@@ -112,9 +112,12 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
 function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLock): DataDirectory {
   const { path, cluster, id } = options;
   const before = inspectDisk(disk);
-  const need = before?.unsupportedReason ?? null;
-  if (need !== null)
-    throw new StartError(`${unusableSentence(path, need)}\n${UNSUPPORTED_FORMAT_ADVICE}`, 8);
+  const unsupportedReason = before?.unsupportedReason ?? null;
+  if (unsupportedReason !== null)
+    throw new StartError(
+      `${unusableSentence(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+      8,
+    );
   const opened = openIdentity(disk, {
     cluster,
     id,
@@ -125,7 +128,7 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
     const exitCode = opened.problem === "unreadable" ? 7 : 8;
     throw new StartError(identitySentence(opened, options), exitCode);
   }
-  const past: Past | null =
+  const existingState: ExistingState | null =
     opened.fresh || before === null || before.identity === null
       ? null
       : {
@@ -133,12 +136,12 @@ function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLo
           createdAtMs: before.identity.createdAtMs,
           lastUsedMs: before.lastUsedMs ?? before.identity.lastUsedMs,
         };
-  return new DataDirectory(options, disk, lock, opened.identity, past);
+  return new DataDirectory(options, disk, lock, opened.identity, existingState);
 }
 
 export class DataDirectory {
   /** What was here before this start; null: nothing. */
-  readonly past: Past | null;
+  readonly existingState: ExistingState | null;
   readonly networkDisk: boolean;
   /** The first fdatasync that was timed here, ms. */
   readonly syncMs: number;
@@ -147,30 +150,30 @@ export class DataDirectory {
   readonly #disk: Disk;
   readonly #lock: DirectoryLock;
   #store: OpenedStore | null = null;
-  #closed = false;
+  #isClosed = false;
   /** Addresses have changed that are not written yet. */
   #isDirty = false;
   #isWriting = false;
-  #lookAtMs: MonotonicMs = 0;
+  #nextCheckMs: MonotonicMs = 0;
   /** Null: not known. `recordBytes`: of the log then, and what segments taken since will hold. */
   #space: (DiskSpace & { readonly recordBytes: number }) | null = null;
-  #isLookingForSpace = false;
+  #isQueryingSpace = false;
   /** The segment that was written to at the last look, and which file that was (`Disk.fileId`). */
-  #segment: { readonly name: string; readonly file: string | null } | null = null;
+  #activeSegment: { readonly name: string; readonly file: string | null } | null = null;
 
   constructor(
     options: DataDirectoryOptions,
     disk: Disk,
     lock: DirectoryLock,
     identity: Identity,
-    past: Past | null,
+    existingState: ExistingState | null,
   ) {
     this.#options = options;
     this.#disk = disk;
     this.#lock = lock;
     this.#identity = identity;
-    this.past = past;
-    this.networkDisk = options.ground.isNetworkDisk(options.path);
+    this.existingState = existingState;
+    this.networkDisk = options.storage.isNetworkDisk(options.path);
     const startMs = options.clock.monotonicMs();
     this.#save({});
     this.syncMs = options.clock.monotonicMs() - startMs;
@@ -183,13 +186,13 @@ export class DataDirectory {
   /** The previous run of this node, if it ended without a shutdown. */
   get uncleanShutdown(): { readonly startedMs: WallMs; readonly rebooted: boolean } | null {
     const crashed = this.#lock.crashedHolder;
-    if (this.past === null || crashed?.wasNode !== true) return null;
+    if (this.existingState === null || crashed?.wasNode !== true) return null;
     return { startedMs: crashed.startedMs, rebooted: crashed.rebooted };
   }
 
   get clusterId(): ClusterId | null {
-    const { bootstrapRecord: founding } = this.#identity;
-    return founding === null ? null : clusterIdOf(founding);
+    const { bootstrapRecord: record } = this.#identity;
+    return record === null ? null : clusterIdOf(record);
   }
 
   /** It holds a member's log, and the members know that one by other data: it waits outside. */
@@ -199,29 +202,29 @@ export class DataDirectory {
   }
 
   /** Once and for good; durable on return. */
-  writeFounding(founding: BootstrapRecord, createdAtMs: WallMs): void {
-    this.#save({ bootstrapRecord: founding, createdAtMs });
+  writeBootstrapRecord(record: BootstrapRecord, createdAtMs: WallMs): void {
+    this.#save({ bootstrapRecord: record, createdAtMs });
   }
 
   /** Makes an empty log and hard state, and only then notes that this directory is a member's: from
    *  now on it never founds again, and a missing hard state is a loss. Durable on return. */
-  becomeMember(founding: BootstrapRecord): void {
-    const created = createStore(this.#storeOptions(founding, () => {}));
-    if (!created.ok) throw this.#refusal(created);
+  becomeMember(record: BootstrapRecord): void {
+    const created = createStore(this.#storeOptions(record, () => {}));
+    if (!created.ok) throw this.#toStartError(created);
     this.#save({ member: true });
   }
 
   /** Opens log and hard state of a member. `onFatal`: the disk failed, nothing is tried again. */
-  openStore(founding: BootstrapRecord, onFatal: (text: string) => void): OpenedStore {
-    const opened = openStore(this.#storeOptions(founding, onFatal));
-    if (!opened.ok) throw this.#refusal(opened);
+  openStore(record: BootstrapRecord, onFatal: (text: string) => void): OpenedStore {
+    const opened = openStore(this.#storeOptions(record, onFatal));
+    if (!opened.ok) throw this.#toStartError(opened);
     this.#store = opened;
     return opened;
   }
 
   /** Durable on return. */
-  writeChildren(children: Identity["successors"]): void {
-    this.#save({ successors: children });
+  writeSuccessorClusters(successorClusters: Identity["successors"]): void {
+    this.#save({ successors: successorClusters });
   }
 
   rememberedAddresses(): readonly Address[] {
@@ -243,11 +246,11 @@ export class DataDirectory {
 
   /** Records the successor cluster's node that uses a member's ID; null removes the record. Like an
    *  address, it is written within about a second. */
-  rememberSuccessor(id: NodeId, successor: SuccessorMember | null): void {
+  rememberSuccessorMember(id: NodeId, successor: SuccessorMember | null): void {
     const known = this.#identity.successorMembers ?? [];
-    const previous = known.find((one) => one.id === id) ?? null;
+    const previous = known.find((member) => member.id === id) ?? null;
     if (JSON.stringify(previous) === JSON.stringify(successor)) return;
-    const others = known.filter((one) => one !== previous);
+    const others = known.filter((member) => member !== previous);
     const all = successor === null ? others : [...others, successor].slice(-MAX_MEMBERS);
     this.#identity = { ...this.#identity, successorMembers: all.length > 0 ? all : undefined };
     this.#isDirty = true;
@@ -260,13 +263,13 @@ export class DataDirectory {
 
   /** By how much the log may still grow before this node has no room: the free space, as it was
    *  seen last, less what came since and what stays free. Infinity: nobody can tell. */
-  get roomBytes(): number {
+  get availableBytes(): number {
     const log = this.#store?.log;
     if (log?.acceptsEntries === false) return 0;
     if (this.#space === null) return Infinity;
     const { freeBytes, diskBytes, recordBytes } = this.#space;
-    const cameBytes = Math.max(0, (log?.recordBytes ?? 0) - recordBytes);
-    return Math.max(0, freeBytes - diskReserveBytes(diskBytes) - cameBytes);
+    const writtenSinceBytes = Math.max(0, (log?.recordBytes ?? 0) - recordBytes);
+    return Math.max(0, freeBytes - diskReserveBytes(diskBytes) - writtenSinceBytes);
   }
 
   /** As it was seen last; zeros: nobody can tell. */
@@ -276,7 +279,7 @@ export class DataDirectory {
   }
 
   /** Names the address in the lock's text. */
-  describeAddress(address: Address): void {
+  recordAddressInLock(address: Address): void {
     this.#lock.updateHolder({ address: formatAddress(address) });
   }
 
@@ -284,36 +287,36 @@ export class DataDirectory {
    *  what goes into a removed one is on no disk, and nothing else would tell. Throws StartError.
    *  Then begins to write remembered addresses; on a full disk they wait on. */
   tick(nowMs: MonotonicMs): void {
-    if (nowMs < this.#lookAtMs) return;
-    this.#lookAtMs = nowMs + LOOK_MS;
-    const gone = this.#goneSentence();
-    if (gone !== null) throw new StartError(gone, 7);
-    this.#lookForSpace();
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    const missingFileText = this.#describeMissingFile();
+    if (missingFileText !== null) throw new StartError(missingFileText, 7);
+    this.#queryDiskSpace();
     if (this.#isWriting) return;
     // A corrupt identity would prevent the next start, so it is written again from memory.
     if (!this.#isDirty && readIdentity(this.#disk)?.ok !== false) return;
     this.#isWriting = true;
     this.#isDirty = false;
-    const ended = (error: DiskError | null): void => {
+    const onWritten = (error: DiskError | null): void => {
       this.#isWriting = false;
       if (error === null) return;
       if (!isDiskFull(error)) throw toDiskError(error, IDENTITY_FILE);
       this.#isDirty = true;
     };
     try {
-      writeIdentityAsync(this.#disk, this.#identity, ended);
+      writeIdentityAsync(this.#disk, this.#identity, onWritten);
     } catch (error) {
-      ended(toDiskError(error, IDENTITY_FILE));
+      onWritten(toDiskError(error, IDENTITY_FILE));
     }
   }
 
-  #lookForSpace(): void {
-    const { ground, path } = this.#options;
+  #queryDiskSpace(): void {
+    const { storage: ground, path } = this.#options;
     // A network disk may take its time.
-    if (this.#isLookingForSpace) return;
-    this.#isLookingForSpace = true;
-    ground.lookForSpace(path, (space) => {
-      this.#isLookingForSpace = false;
+    if (this.#isQueryingSpace) return;
+    this.#isQueryingSpace = true;
+    ground.queryDiskSpace(path, (space) => {
+      this.#isQueryingSpace = false;
       const recordBytes = this.#store?.log.recordBytes ?? 0;
       this.#space = space === null ? null : { ...space, recordBytes };
     });
@@ -322,17 +325,17 @@ export class DataDirectory {
   /** Entries that a leader sends may take half of what stays free, for what cures a full disk
    *  stands behind them in the log. That itself may take all but the room of one segment, which the
    *  deletion needs that follows from it. */
-  #canAllocate(bytes: number, need: SpacePurpose): boolean {
+  #canAllocate(bytes: number, unsupportedReason: SpacePurpose): boolean {
     if (this.#space === null) return true;
-    const { minSegmentBytes } = this.#options.ground.limits;
+    const { minSegmentBytes } = this.#options.storage.limits;
     const freeBytes = this.#space.freeBytes - bytes;
-    const halfBytes = diskReserveBytes(this.#space.diskBytes) / 2;
-    const leastBytes = {
-      entries: Math.max(halfBytes, 2 * minSegmentBytes),
+    const halfReserveBytes = diskReserveBytes(this.#space.diskBytes) / 2;
+    const minFreeBytes = {
+      entries: Math.max(halfReserveBytes, 2 * minSegmentBytes),
       own: minSegmentBytes,
       deletion: -Infinity,
     };
-    if (freeBytes < leastBytes[need]) return false;
+    if (freeBytes < minFreeBytes[unsupportedReason]) return false;
     // It counts at once, not when the disk is looked at next; the records that fill it not again.
     const recordBytes = this.#space.recordBytes + bytes;
     this.#space = { ...this.#space, freeBytes: Math.max(0, freeBytes), recordBytes };
@@ -340,7 +343,7 @@ export class DataDirectory {
   }
 
   /** Null while every file is there, or nobody can tell. */
-  #goneSentence(): string | null {
+  #describeMissingFile(): string | null {
     const name = this.#store?.log.activeSegmentName;
     try {
       // Only a file that is held open keeps its number: on FAT others get new ones.
@@ -348,9 +351,9 @@ export class DataDirectory {
         return goneSentence(IDENTITY_FILE, this.#options);
       if (name === undefined) return null;
       const file = this.#disk.fileId(name, false);
-      const before = this.#segment?.name === name ? this.#segment.file : file;
+      const before = this.#activeSegment?.name === name ? this.#activeSegment.file : file;
       if (file === null || file !== before) return goneSentence(name, this.#options);
-      this.#segment = { name, file };
+      this.#activeSegment = { name, file };
     } catch (error) {
       // A disk that refuses even this fails at the next write.
       if (!(error instanceof DiskFailure)) throw error;
@@ -364,18 +367,18 @@ export class DataDirectory {
   }
 
   #unlock(isClean: boolean): void {
-    if (this.#closed) return;
-    this.#closed = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#store?.hardStates.close();
     if (isClean) this.#lock.release();
     else this.#lock.abandon();
   }
 
   /** Lets go of the directory after a start that failed. What only that start has made goes. */
-  giveUp(): void {
-    if (this.#closed || this.past !== null || this.#identity.bootstrapRecord !== null)
+  closeAfterFailedStart(): void {
+    if (this.#isClosed || this.existingState !== null || this.#identity.bootstrapRecord !== null)
       return this.close();
-    this.#closed = true;
+    this.#isClosed = true;
     try {
       wipeDisk(this.#disk);
     } catch (error) {
@@ -388,7 +391,7 @@ export class DataDirectory {
   /** Notes the time of last use and lets go of the directory. May be called again. */
   close(): void {
     try {
-      if (!this.#closed) this.#save({ lastUsedMs: this.#options.clock.wallMs() });
+      if (!this.#isClosed) this.#save({ lastUsedMs: this.#options.clock.wallMs() });
     } catch (error) {
       // A failed or full disk: nothing depends on the time of last use.
       if (!(error instanceof DiskFailure)) throw error;
@@ -402,29 +405,30 @@ export class DataDirectory {
     this.#isDirty = false;
   }
 
-  #storeOptions(founding: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {
-    const { clock, path, ground } = this.#options;
+  #storeOptions(record: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {
+    const { clock, path, storage: ground } = this.#options;
     return {
       disk: this.#disk,
-      clusterId: logIdOf(founding),
+      clusterId: logIdOf(record),
       incarnation: this.#identity.logIncarnation,
-      bootstrapRecord: founding,
-      isInitialMember: founding.initialMembers.some(
+      bootstrapRecord: record,
+      isInitialMember: record.initialMembers.some(
         ({ incarnation }) => incarnation === this.#identity.incarnation,
       ),
       nowMs: clock.monotonicMs(),
       clock: clock.monotonicMs,
       limits: ground.limits,
-      canAllocate: (bytes, need) => this.#canAllocate(bytes, need),
-      onFatal: ({ message }) => onFatal(this.#goneSentence() ?? diskFailedText(path, message)),
+      canAllocate: (bytes, unsupportedReason) => this.#canAllocate(bytes, unsupportedReason),
+      onFatal: ({ message }) =>
+        onFatal(this.#describeMissingFile() ?? formatDiskFailure(path, message)),
     };
   }
 
-  #refusal(problem: StoreProblem): StartError {
-    return new StartError(this.#problemSentence(problem), problem.problem === "refused" ? 8 : 7);
+  #toStartError(problem: StoreProblem): StartError {
+    return new StartError(this.#formatProblem(problem), problem.problem === "refused" ? 8 : 7);
   }
 
-  #problemSentence({ problem, reason, file, offset }: StoreProblem): string {
+  #formatProblem({ problem, reason, file, offset }: StoreProblem): string {
     const { path, id, hints } = this.#options;
     if (problem === "refused") {
       const next = advice(
@@ -444,6 +448,6 @@ export class DataDirectory {
 }
 
 /** Explains that a node has stopped because of a disk error. */
-export function diskFailedText(path: string, message: string): string {
+export function formatDiskFailure(path: string, message: string): string {
   return `disk error in data directory ${path}: ${message}\nThe node has stopped. It did not acknowledge any entry that it failed to write. Check the disk before you start the node again.`;
 }

@@ -7,13 +7,13 @@ import type { UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { type NodeOptions, StartError } from "./types.ts";
 
-const NO_NETWORK =
+const NO_NETWORK_TEXT =
   "this machine has no network connection\nOther machines can reach this node as soon as a network link is up. No restart is needed.";
 
 interface DataSocket {
   readonly socket: UdpSocket;
   /** The port that it should have had, when another program has it. */
-  readonly portTaken: number | null;
+  readonly unavailablePort: number | null;
   /** Listens if that is possible by now. Returns what is in the way, or null. */
   readonly listen: () => Promise<string | null>;
 }
@@ -27,48 +27,56 @@ export async function openDataSocket(
   onDatagram: (datagram: Uint8Array, from: Address) => void,
 ): Promise<DataSocket> {
   const host = options.listen ?? (options.loopbackOnly ? "127.0.0.1" : "0.0.0.0");
-  const wanted = options.port ?? lastPort ?? DISCOVERY_PORT + options.id;
+  const preferredPort = options.port ?? lastPort ?? DISCOVERY_PORT + options.id;
   const fallbacks = options.port === null ? fallbackPorts(keyTagOf(options.key) + options.id) : [];
-  for (const port of [wanted, ...fallbacks]) {
-    const wish = { host, port, onDatagram };
-    const opened = await env.openUdpSocket(wish);
+  for (const port of [preferredPort, ...fallbacks]) {
+    const socketOptions = { host, port, onDatagram };
+    const opened = await env.openUdpSocket(socketOptions);
     if (opened.ok) {
-      const listen = async (): Promise<string | null> => missingText(env, host);
-      return { socket: opened.socket, portTaken: port === wanted ? null : wanted, listen };
+      const listen = async (): Promise<string | null> => describeNetworkProblem(env, host);
+      return {
+        socket: opened.socket,
+        unavailablePort: port === preferredPort ? null : preferredPort,
+        listen,
+      };
     }
-    if (options.listen !== null && opened.code === "EADDRNOTAVAIL") return listenLater(env, wish);
+    if (options.listen !== null && opened.code === "EADDRNOTAVAIL")
+      return openDeferredSocket(env, socketOptions);
     if (opened.code !== "EADDRINUSE")
       throw new StartError(`cannot listen on UDP port ${port} of ${host} (${opened.code})`, 8);
   }
   throw new StartError(
     options.port === null
       ? `all UDP ports from 7401 to 7499 are in use on ${host}\nChoose another port with --port, and allow it in the firewall.`
-      : `cannot listen on UDP port ${wanted} of ${host} because it is already in use (EADDRINUSE)\nChoose another port, or omit --port to let the node pick a free port from 7401 to 7499.`,
+      : `cannot listen on UDP port ${preferredPort} of ${host} because it is already in use (EADDRINUSE)\nChoose another port, or omit --port to let the node pick a free port from 7401 to 7499.`,
     8,
   );
 }
 
 /** This machine may get the address later, lose it, and get it back (DHCP). */
-function missingText(env: NodeEnvironment, host: string): string | null {
+function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
-  const hosts = env.ownHosts(false);
-  if (host === "0.0.0.0") return hosts.every(isLoopback) ? NO_NETWORK : null;
+  const hosts = env.localHosts(false);
+  if (host === "0.0.0.0") return hosts.every(isLoopback) ? NO_NETWORK_TEXT : null;
   if (hosts.includes(host)) return null;
   return `this machine does not have the address ${host} (from --listen), or its network link is down\nOther machines cannot reach this node until the address is available. The node keeps trying.`;
 }
 
 /** Until the address is there, a socket of this machine alone takes its place: what it sends to
  *  others is lost, as on any network. */
-async function listenLater(env: NodeEnvironment, wish: UdpSocketOptions): Promise<DataSocket> {
-  const { host, port } = wish;
-  let socket = await openOrRefuse(env, { ...wish, host: "127.0.0.1", port: 0 });
-  let isLate = true;
+async function openDeferredSocket(
+  env: NodeEnvironment,
+  socketOptions: UdpSocketOptions,
+): Promise<DataSocket> {
+  const { host, port } = socketOptions;
+  let socket = await openOrThrow(env, { ...socketOptions, host: "127.0.0.1", port: 0 });
+  let isDeferred = true;
   const listen = async (): Promise<string | null> => {
-    const missing = missingText(env, host);
-    if (!isLate || missing !== null) return missing;
-    const opened = await env.openUdpSocket(wish);
+    const problem = describeNetworkProblem(env, host);
+    if (!isDeferred || problem !== null) return problem;
+    const opened = await env.openUdpSocket(socketOptions);
     if (!opened.ok) return opened.reason;
-    isLate = false;
+    isDeferred = false;
     await socket.close();
     socket = opened.socket;
     return null;
@@ -80,11 +88,14 @@ async function listenLater(env: NodeEnvironment, wish: UdpSocketOptions): Promis
     send: (datagram, to) => socket.send(datagram, to),
     close: () => socket.close(),
   };
-  return { socket: proxy, portTaken: null, listen };
+  return { socket: proxy, unavailablePort: null, listen };
 }
 
-async function openOrRefuse(env: NodeEnvironment, wish: UdpSocketOptions): Promise<UdpSocket> {
-  const opened = await env.openUdpSocket(wish);
+async function openOrThrow(
+  env: NodeEnvironment,
+  socketOptions: UdpSocketOptions,
+): Promise<UdpSocket> {
+  const opened = await env.openUdpSocket(socketOptions);
   if (!opened.ok) throw new StartError(opened.reason, 8);
   return opened.socket;
 }

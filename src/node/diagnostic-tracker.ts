@@ -6,13 +6,13 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Fact } from "../diagnostics/diagnostics.ts";
-import type { ToldFact } from "./events.ts";
+import type { DiagnosticEvent } from "./events.ts";
 
-const AFTER_MS = [2_000, 10_000, 60_000] as const;
-const EVERY_MS = 600_000;
+const REPORT_DELAYS_MS = [2_000, 10_000, 60_000] as const;
+const REPEAT_INTERVAL_MS = 600_000;
 
 /** Told from the second time on: others are not here yet, and may be about to be started. */
-const TOLD_LATER: ReadonlySet<Fact["type"]> = new Set([
+const DELAYED_TYPES: ReadonlySet<Fact["type"]> = new Set([
   "own multicast unheard",
   "problem",
   "not between them",
@@ -21,66 +21,76 @@ const TOLD_LATER: ReadonlySet<Fact["type"]> = new Set([
 ]);
 
 /** What does not make a fact another one: where somebody is, and how much he holds. */
-const DETAILS: ReadonlySet<string> = new Set([
+const VOLATILE_FIELDS: ReadonlySet<string> = new Set([
   ...["host", "heard", "tryHost", "ownHost", "address", "userHost", "dataDir"],
   ...["entries", "createdAtMs", "sinceMs", "silentMs"],
   ...["leftBytes", "logBytes", "diskBytes", "keepBytes"],
 ]);
 
-interface Standing {
-  readonly fact: Fact;
+interface ActiveDiagnostic {
+  readonly diagnostic: Fact;
   readonly sinceMs: MonotonicMs;
-  isTold: boolean;
+  isReported: boolean;
   /** Whether it took the place of a reported fact of the same type, whose end was not reported. */
   readonly continues: boolean;
   /** When it is told next. */
-  at: number;
+  step: number;
 }
 
 export class DiagnosticTracker {
-  readonly #standing = new Map<string, Standing>();
+  readonly #active = new Map<string, ActiveDiagnostic>();
 
   /** What was told and holds still. */
   get reported(): readonly Fact[] {
-    return [...this.#standing.values()].flatMap(({ fact, isTold }) => (isTold ? [fact] : []));
+    return [...this.#active.values()].flatMap(({ diagnostic: fact, isReported: isTold }) =>
+      isTold ? [fact] : [],
+    );
   }
 
   /** Takes all facts that hold now, and returns what to tell. */
-  update(facts: readonly Fact[], nowMs: MonotonicMs): readonly ToldFact[] {
-    const found = new Map(facts.map((fact) => [keyOf(fact), fact]));
-    const reported: ToldFact[] = [];
+  update(diagnostics: readonly Fact[], nowMs: MonotonicMs): readonly DiagnosticEvent[] {
+    const current = new Map(diagnostics.map((diagnostic) => [keyOf(diagnostic), diagnostic]));
+    const reported: DiagnosticEvent[] = [];
     const continued: Fact["type"][] = [];
-    for (const [key, { fact, isTold, continues }] of this.#standing) {
-      if (found.has(key)) continue;
-      this.#standing.delete(key);
+    for (const [key, { diagnostic: fact, isReported: isTold, continues }] of this.#active) {
+      if (current.has(key)) continue;
+      this.#active.delete(key);
       if (!isTold && !continues) continue;
       // The problem is not over if only its details have changed, such as the affected nodes.
-      const hasChanged = [...found].some(
-        ([other, { type }]) => type === fact.type && !this.#standing.has(other),
+      const hasChanged = [...current].some(
+        ([other, { type }]) => type === fact.type && !this.#active.has(other),
       );
       if (hasChanged) continued.push(fact.type);
-      else reported.push({ type: "over", fact });
+      else reported.push({ type: "diagnostic resolved", diagnostic: fact });
     }
-    for (const [key, fact] of found) {
-      const at = TOLD_LATER.has(fact.type) ? 1 : 0;
-      const standing = this.#standing.get(key) ?? {
-        ...{ fact, sinceMs: nowMs, isTold: false, at },
+    for (const [key, fact] of current) {
+      const step = DELAYED_TYPES.has(fact.type) ? 1 : 0;
+      const active = this.#active.get(key) ?? {
+        ...{ diagnostic: fact, sinceMs: nowMs, isReported: false, step },
         continues: continued.includes(fact.type),
       };
-      this.#standing.set(key, standing);
-      const lastedMs = nowMs - standing.sinceMs;
-      const dueMs = AFTER_MS[standing.at] ?? (standing.at - AFTER_MS.length + 1) * EVERY_MS;
+      this.#active.set(key, active);
+      const lastedMs = nowMs - active.sinceMs;
+      const dueMs =
+        REPORT_DELAYS_MS[active.step] ??
+        (active.step - REPORT_DELAYS_MS.length + 1) * REPEAT_INTERVAL_MS;
       // What is over, and only good to know, is told once.
-      const isToldOnce = fact.type === "rot" || fact.type === "headers repaired";
-      if (lastedMs < dueMs || (standing.isTold && isToldOnce)) continue;
-      standing.isTold = true;
-      standing.at += 1;
-      reported.push({ type: "fact", fact, seconds: Math.round(lastedMs / 1_000) });
+      const isReportedOnce = fact.type === "rot" || fact.type === "headers repaired";
+      if (lastedMs < dueMs || (active.isReported && isReportedOnce)) continue;
+      active.isReported = true;
+      active.step += 1;
+      reported.push({
+        type: "diagnostic",
+        diagnostic: fact,
+        durationSeconds: Math.round(lastedMs / 1_000),
+      });
     }
     return reported;
   }
 }
 
-function keyOf(fact: Fact): string {
-  return JSON.stringify(fact, (name, value: unknown) => (DETAILS.has(name) ? undefined : value));
+function keyOf(diagnostic: Fact): string {
+  return JSON.stringify(diagnostic, (name, value: unknown) =>
+    VOLATILE_FIELDS.has(name) ? undefined : value,
+  );
 }

@@ -36,7 +36,7 @@ export interface DispatcherDependencies {
   readonly bootstrapper: Bootstrapper;
   readonly maintenance: Pick<Maintenance, "checkSoon">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
-  readonly shutdown: Pick<Shutdown, "isOver">;
+  readonly shutdown: Pick<Shutdown, "isClosed">;
   /** Returns the discovery service, or null until its sockets are open. */
   readonly discovery: () => Pick<Discovery, "receive"> | null;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
@@ -50,8 +50,8 @@ export interface DispatcherDependencies {
 export class Dispatcher {
   readonly #deps: DispatcherDependencies;
   /** Beacons that lead to a question. */
-  readonly #hinted = new HostRateLimiter();
-  readonly #messages = new MessageTrace();
+  readonly #dialLimiter = new HostRateLimiter();
+  readonly #messageTrace = new MessageTrace();
 
   constructor(deps: DispatcherDependencies) {
     this.#deps = deps;
@@ -60,7 +60,7 @@ export class Dispatcher {
   /** A datagram of the data socket: discovery's, or sealed. */
   handleDatagram(datagram: Uint8Array, from: Address): void {
     const { shutdown, socket, endpoint, scheduler } = this.#deps;
-    if (shutdown.isOver) return;
+    if (shutdown.isClosed) return;
     if (isDiscoveryDatagram(datagram)) {
       const reply = this.#deps.discovery()?.receive(datagram, from) ?? null;
       if (reply !== null) socket.send(reply, from);
@@ -79,7 +79,7 @@ export class Dispatcher {
     if (frame.type === "membershipNotice")
       return this.#deps.startReplica(bootstrapper.handleMembershipNotice(remote.hello, frame));
     if (frame.type === "shutdown") {
-      peers.handleGoodbye(remote.identity, nowMs);
+      peers.handleShutdown(remote.identity, nowMs);
       this.#deps.maintenance.checkSoon();
       endpoint.disconnect(connection);
       // Nothing is signed any more with a process that has gone.
@@ -88,8 +88,8 @@ export class Dispatcher {
     const replica = this.#deps.replica();
     if (options.verbose && frame.type === "raft" && replica !== null) {
       const { message, bytes } = frame;
-      const text = this.#messages.line(options.id, remote.identity.id, message, bytes);
-      if (text !== null) this.#deps.emit({ type: "trace", of: "message", text });
+      const text = this.#messageTrace.line(options.id, remote.identity.id, message, bytes);
+      if (text !== null) this.#deps.emit({ type: "trace", source: "message", text });
     }
     replica?.takeFrame(connection, remote.identity, frame, nowMs);
   }
@@ -97,7 +97,7 @@ export class Dispatcher {
   /** A node was met, or what a met one says of itself has changed. */
   handleHello(connection: Connection, hello: NodeHello, isNew: boolean): void {
     const { peers, endpoint, bootstrapper, scheduler } = this.#deps;
-    if (peers.hasLeft(hello.bootId)) return endpoint.disconnect(connection);
+    if (peers.hasShutDown(hello.bootId)) return endpoint.disconnect(connection);
     const nowMs = this.#deps.clock.monotonicMs();
     peers.handleHello(hello, connection.remote.address, nowMs);
     this.#deps.startReplica(bootstrapper.handleHello(hello));
@@ -109,15 +109,15 @@ export class Dispatcher {
   }
 
   /** Somebody says where a node is. */
-  handleAnnouncement({ beacon, address }: DiscoveredNode): void {
+  handleDiscovered({ beacon, address }: DiscoveredNode): void {
     const { options, peers, endpoint, shutdown, scheduler } = this.#deps;
     const { key } = options;
-    if (shutdown.isOver || beacon.isShuttingDown) return;
+    if (shutdown.isClosed || beacon.isShuttingDown) return;
     if (beacon.cluster !== key.cluster || !hasKeyTag(key, beacon.keyTag)) return;
     const nowMs = this.#deps.clock.monotonicMs();
     if (peers.isInContact(beacon.id, beacon.bootId, nowMs)) return;
     // Once, and not for ever new ones: anybody can make a beacon.
-    if (!this.#hinted.tryConsume(address.host, nowMs)) return;
+    if (!this.#dialLimiter.tryConsume(address.host, nowMs)) return;
     endpoint.dial(address, nowMs, 1);
     scheduler.schedule();
   }

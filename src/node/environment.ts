@@ -22,7 +22,7 @@ import {
   openUdpSocket,
   type UdpSocketOptions,
 } from "../transport/udp-socket.ts";
-import type { DataGround } from "./data-directory.ts";
+import type { StorageEnvironment } from "./data-directory.ts";
 
 export interface NodeEnvironment {
   readonly clock: Clock;
@@ -31,16 +31,16 @@ export interface NodeEnvironment {
   /** "ana@lab-07" */
   readonly userHost: string;
   /** This machine's addresses, the most useful first. */
-  readonly ownHosts: (loopbackOnly: boolean) => readonly string[];
+  readonly localHosts: (loopbackOnly: boolean) => readonly string[];
   /** How large a sealed datagram to an address may be, given what was typed. */
-  readonly datagramSizes: (mtuBytes: number | null) => (address: Address) => number;
+  readonly datagramSizeLimits: (mtuBytes: number | null) => (address: Address) => number;
   /** Processor time that this process has used. */
-  readonly processorMs: () => number;
+  readonly cpuTimeMs: () => number;
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;
-  readonly data: DataGround;
+  readonly storage: StorageEnvironment;
 }
 
-const NO_FULL_SYNC =
+const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
 
 /** This machine as a node's environment. Whatever happens here goes into the node through
@@ -57,26 +57,26 @@ export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
       openLan: (options) =>
         systemDiscovery.openLan({
           ...options,
-          onDatagram: (...arrived) => enter(() => options.onDatagram(...arrived)),
+          onDatagram: (...args) => enter(() => options.onDatagram(...args)),
         }),
     },
     userHost: userAtHost(),
-    ownHosts: localHosts,
-    datagramSizes: datagramSizeLimits,
-    processorMs: cpuTimeMs,
+    localHosts,
+    datagramSizeLimits,
+    cpuTimeMs,
     openUdpSocket: (options) =>
       openUdpSocket({
         ...options,
-        onDatagram: (...arrived) => enter(() => options.onDatagram(...arrived)),
+        onDatagram: (...args) => enter(() => options.onDatagram(...args)),
       }),
-    data: {
+    storage: {
       lock: (path, holder) =>
         acquireLock(path, { ...holder, pid: process.pid, machineBootId: machineBootId() }),
       openDisk: (path) => openRealDisk(path, true, enter),
       isNetworkDisk,
-      lookForSpace: (path, done) => queryDiskSpace(path, (space) => enter(() => done(space))),
+      queryDiskSpace: (path, done) => queryDiskSpace(path, (space) => enter(() => done(space))),
       limits: LOG_LIMITS,
-      syncProblem: hasFullSync() ? null : NO_FULL_SYNC,
+      syncProblem: hasFullSync() ? null : NO_FULL_SYNC_TEXT,
     },
   };
 }

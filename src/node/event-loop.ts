@@ -48,7 +48,7 @@ export class EventLoop {
     endpoint.tick(nowMs);
 
     let replica = this.#deps.replica();
-    if (replica !== null) this.#askCore(replica, nowMs);
+    if (replica !== null) this.#advanceCore(replica, nowMs);
     maintenance.tick(nowMs);
     // The maintenance check may have completed the bootstrap.
     replica ??= this.#deps.replica();
@@ -61,25 +61,25 @@ export class EventLoop {
 
     scheduler.scheduleBy(this.#nextDeadlineMs(nowMs), nowMs);
     const text = pauses.recordIteration(nowMs, this.#deps.clock.monotonicMs(), replica !== null);
-    if (text !== null) emit({ type: "note", topic: "paused", text });
+    if (text !== null) emit({ type: "notice", topic: "paused", text });
   }
 
   /** The core has taken in what arrived. Now it answers, until it has nothing more to say. */
-  #askCore(replica: Replica, nowMs: MonotonicMs): void {
+  #advanceCore(replica: Replica, nowMs: MonotonicMs): void {
     replica.tick(nowMs);
-    while (this.#carryOut(replica, nowMs) || replica.appends.release(nowMs));
+    while (this.#processReady(replica, nowMs) || replica.appends.release(nowMs));
   }
 
   /** One answer of the core, in this order. What depends on a write is not in it: the core holds
    *  that back until the write has ended. */
-  #carryOut(replica: Replica, nowMs: MonotonicMs): boolean {
+  #processReady(replica: Replica, nowMs: MonotonicMs): boolean {
     const ready = replica.core.takeReady();
     // What is written. Entries follow at the end of the turn, all in one batch.
     if (ready.hardState !== null) replica.writeHardState(ready.hardState);
     if (ready.internalEntry !== null) replica.appendOfCore(ready.internalEntry);
     // What is sent.
     for (const message of ready.messages) replica.send(message);
-    for (const order of ready.sends) replica.sendEntries(order, nowMs);
+    for (const action of ready.sends) replica.sendEntries(action, nowMs);
     for (const order of ready.snapshots) replica.sendHead(order);
     // Who is told: people, then whoever waits for an entry or for a read.
     for (const event of ready.events) {
@@ -97,7 +97,7 @@ export class EventLoop {
     const { endpoint, scheduler } = this.#deps;
     replica.writeRecords(nowMs);
     if (replica.owesOld) {
-      this.#sendOld(replica, nowMs);
+      this.#sendCatchUp(replica, nowMs);
       endpoint.flush(nowMs);
     }
     // Parts of old entries, a few a turn; whatever arrived meanwhile goes first.
@@ -105,11 +105,11 @@ export class EventLoop {
     replica.log.releaseReadBuffers();
   }
 
-  #sendOld(replica: Replica, nowMs: MonotonicMs): void {
+  #sendCatchUp(replica: Replica, nowMs: MonotonicMs): void {
     for (let bytes = 0; replica.owesOld;) {
       bytes += replica.sendOld(nowMs);
       if (bytes >= CATCH_UP_BYTES_A_TURN) return this.#deps.scheduler.schedule();
-      this.#carryOut(replica, nowMs);
+      this.#processReady(replica, nowMs);
     }
   }
 

@@ -19,7 +19,7 @@ import type { Configuration, Member } from "../raft/types.ts";
 
 export type NodeEvent =
   | {
-      readonly type: "opened";
+      readonly type: "started";
       readonly version: string;
       readonly id: NodeId;
       readonly cluster: string;
@@ -31,38 +31,38 @@ export type NodeEvent =
       readonly auth: "open" | "key";
       readonly dataDir: string;
       /** null: new. */
-      readonly past: Past | null;
-      readonly portTaken: number | null;
+      readonly existingState: ExistingState | null;
+      readonly unavailablePort: number | null;
       readonly networkDisk: boolean;
     }
   /** The previous process on this data directory did not shut down. `rebooted`: the machine has
    *  restarted since that process started. */
   | { readonly type: "unclean shutdown"; readonly startedMs: WallMs; readonly rebooted: boolean }
   /** An event that is already formatted as a message. */
-  | { readonly type: "note"; readonly topic: NoteTopic; readonly text: string }
+  | { readonly type: "notice"; readonly topic: NoticeTopic; readonly text: string }
   /** What holds, told again from time to time. */
-  | ToldFact
-  | { readonly type: "met"; readonly peer: PeerName }
+  | DiagnosticEvent
+  | { readonly type: "peer connected"; readonly peer: PeerName }
   | {
-      readonly type: "founded";
+      readonly type: "bootstrapped";
       readonly cluster: string;
       readonly clusterId: ClusterId;
-      readonly founders: readonly PeerName[];
-      readonly canLose: number;
+      readonly initialMembers: readonly PeerName[];
+      readonly faultTolerance: number;
       /** The founders run under more than one user name. */
-      readonly mixed: boolean;
+      readonly hasMixedUsers: boolean;
     }
   | {
-      readonly type: "leads";
+      readonly type: "leader changed";
       readonly leader: NodeId;
       readonly term: Term;
       readonly votes: readonly NodeId[];
     }
   | {
-      readonly type: "leader silent";
+      readonly type: "leader unreachable";
       readonly leader: NodeId;
       readonly term: Term;
-      readonly seconds: number;
+      readonly durationSeconds: number;
     }
   /** There is a leader again, after this node reported the loss of the quorum. */
   | {
@@ -82,38 +82,38 @@ export type NodeEvent =
       readonly caller: Caller;
       readonly outcome: AdminOutcome;
       /** The retention policy that the request replaces, if it sets one and this is known. */
-      readonly previousRule?: RetentionPolicy | undefined;
+      readonly previousPolicy?: RetentionPolicy | undefined;
     }
   /** This leader has applied the retention policy, and the log now starts at `firstIndex`. */
   | { readonly type: "trimmed"; readonly firstIndex: LogIndex }
   | { readonly type: "ready" }
   /** One that was missed is heard again, and has caught up. */
   | {
-      readonly type: "peer back";
+      readonly type: "peer recovered";
       readonly peer: PeerName;
-      readonly votersHere: number;
+      readonly reachableVoters: number;
       readonly voters: number;
     }
   | { readonly type: "leadership lost"; readonly term: Term; readonly reason: string }
   | {
       readonly type: "stopping";
       readonly leader: NodeId | null;
-      readonly handedOverMs: number | null;
+      readonly transferMs: number | null;
     }
   | {
-      readonly type: "stopped by";
-      readonly by: string;
+      readonly type: "stop requested";
+      readonly requestedBy: string;
       readonly address: Address;
       readonly kill: boolean;
       /** As the leader, not by its id. */
       readonly asLeader: boolean;
     }
-  | { readonly type: "admitted"; readonly role: Member["role"] }
+  | { readonly type: "role changed"; readonly role: Member["role"] }
   /** verbose: a message that was taken in, or what the core did. */
-  | { readonly type: "trace"; readonly of: "message" | "core"; readonly text: string };
+  | { readonly type: "trace"; readonly source: "message" | "core"; readonly text: string };
 
 /** The subject of a `note` event. */
-export type NoteTopic =
+export type NoticeTopic =
   | "unsafe sync"
   | "network down"
   | "network up"
@@ -151,14 +151,14 @@ export type NodeEnd =
   | { readonly type: "disk"; readonly text: string }
   | { readonly type: "bug"; readonly text: string };
 
-export type ToldFact =
-  /** `seconds`: for how long it has held. */
-  | { readonly type: "fact"; readonly fact: Fact; readonly seconds: number }
+export type DiagnosticEvent =
+  /** `durationSeconds`: for how long it has held. */
+  | { readonly type: "diagnostic"; readonly diagnostic: Fact; readonly durationSeconds: number }
   /** It was told, and holds no more. */
-  | { readonly type: "over"; readonly fact: Fact };
+  | { readonly type: "diagnostic resolved"; readonly diagnostic: Fact };
 
 /** What a directory held before this start. */
-export interface Past {
+export interface ExistingState {
   readonly entries: number;
   readonly createdAtMs: WallMs | null;
   readonly lastUsedMs: WallMs;

@@ -24,23 +24,23 @@ function lastIndexIn(message: RaftMessage): LogIndex {
 }
 
 /** What a data directory was last known to hold: shown to people when it is silent. */
-export interface Seen {
+export interface LogPosition {
   readonly incarnation: Incarnation;
   term: Term;
   lastIndex: LogIndex;
 }
 
 /** Takes from a message what its sender holds. */
-export function noteSeen(
-  lastSeen: Map<NodeId, Seen>,
+export function recordLogPosition(
+  positions: Map<NodeId, LogPosition>,
   { id, incarnation }: NodeIdentity,
   message: RaftMessage,
 ): void {
-  const before = lastSeen.get(id);
-  const seen =
-    before?.incarnation === incarnation ? before : { incarnation, term: 0, lastIndex: 0 };
+  const previous = positions.get(id);
+  const position =
+    previous?.incarnation === incarnation ? previous : { incarnation, term: 0, lastIndex: 0 };
   // A pre-vote names the term that its sender would campaign in, not one that it is in.
-  if (message.type !== "preVote") seen.term = Math.max(seen.term, message.term);
-  seen.lastIndex = Math.max(seen.lastIndex, lastIndexIn(message));
-  lastSeen.set(id, seen);
+  if (message.type !== "preVote") position.term = Math.max(position.term, message.term);
+  position.lastIndex = Math.max(position.lastIndex, lastIndexIn(message));
+  positions.set(id, position);
 }

@@ -11,7 +11,7 @@ import type { DataDirectory } from "./data-directory.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
-import { KEEP_ALIVE_MS, type Peers } from "./peers.ts";
+import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import type { RequestRouter } from "./request-router.ts";
 
 /** How often a node checks its peers and its directory for problems while something is changing. */
@@ -51,7 +51,7 @@ export class Maintenance {
 
   /** Runs the check if it is due. Call in every iteration of the event loop. */
   tick(nowMs: MonotonicMs): void {
-    if (nowMs >= this.#nextCheckMs(nowMs)) this.#lookAround(nowMs);
+    if (nowMs >= this.#nextCheckMs(nowMs)) this.#check(nowMs);
   }
 
   /** Returns the latest time at which the event loop must call `tick` again. */
@@ -84,7 +84,7 @@ export class Maintenance {
   }
 
   /** Dials unconnected peers, expires forwarded requests and reports problems. */
-  #lookAround(nowMs: MonotonicMs): void {
+  #check(nowMs: MonotonicMs): void {
     const { peers, endpoint, directory, bootstrapper, diagnostics, emit } = this.#deps;
     this.#lastCheckMs = nowMs;
     this.#deps.outgoing.tick(nowMs);
@@ -93,13 +93,13 @@ export class Maintenance {
     peers.refresh();
     directory.tick(nowMs);
     if (nowMs >= this.#keepAliveAtMs) {
-      this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS;
+      this.#keepAliveAtMs = nowMs + KEEP_ALIVE_INTERVAL_MS;
       endpoint.helloChanged(nowMs);
       bootstrapper.broadcastMembership();
     }
     this.#deps.startReplica(bootstrapper.advance());
-    const found = this.#deps.diagnose(nowMs);
-    for (const event of diagnostics.update(found, nowMs)) emit(event);
-    this.#wasSteady = found.length === 0 && (this.#deps.core()?.leader ?? null) !== null;
+    const problems = this.#deps.diagnose(nowMs);
+    for (const event of diagnostics.update(problems, nowMs)) emit(event);
+    this.#wasSteady = problems.length === 0 && (this.#deps.core()?.leader ?? null) !== null;
   }
 }

@@ -13,24 +13,26 @@ import type { Configuration, Member, RaftTimings } from "../raft/types.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
-import { KEEP_ALIVE_MS, type Peers } from "./peers.ts";
+import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import { REPORT_TIMEOUT_MS } from "./replica/disk-quorum.ts";
 
 /** What a leader knows of a peer that does not vote. */
-const WHY_NO_VOTE: { readonly [State in CoreStatus["peers"][number]["state"]]?: string } = {
+const VOTING_DISABLED_REASONS: {
+  readonly [State in CoreStatus["peers"][number]["state"]]?: string;
+} = {
   "lost data": "its disk lost entries that it had acknowledged",
   diverged: "its log differs from the leader's log at a committed entry",
 };
 
 /** Whoever waited outside says nothing but a keep-alive until it has been let in. */
-const LET_IN_MS = KEEP_ALIVE_MS + 2_000;
+const JOIN_TIMEOUT_MS = KEEP_ALIVE_INTERVAL_MS + 2_000;
 
 /** What is known of one other member now. */
-interface PeerSight {
+interface MemberStatus {
   readonly name: PeerName;
-  readonly voter: boolean;
+  readonly isVoter: boolean;
   /** null: never in this process. */
-  readonly lastHeardMs: MonotonicMs | null;
+  readonly lastContactMs: MonotonicMs | null;
   /** It said goodbye. */
   readonly stopped: boolean;
   /** The leader's matchIndex for it; null where this node does not lead. */
@@ -57,18 +59,18 @@ export interface MemberWatchDependencies {
 
 export class MemberWatch {
   readonly #deps: MemberWatchDependencies;
-  readonly #silentAfterMs: number;
+  readonly #contactTimeoutMs: number;
   readonly #startedMs: MonotonicMs;
   /** Whom this leader misses: until it is heard again, and has caught up. */
-  readonly #missed = new Set<NodeId>();
+  readonly #unreachable = new Set<NodeId>();
   /** Set while this node's leadership is new and its followers have not all answered yet. */
   #graceUntilMs: MonotonicMs = 0;
   #leader: NodeId | null = null;
   #isReady = false;
   /** This node's own role; the one before its vote until that is committed. */
-  #ownRole: Member["role"] | null = null;
+  #localRole: Member["role"] | null = null;
   /** The leader was said to be silent, and nobody to lead since. */
-  #isLeaderMissed = false;
+  #isLeaderUnreachable = false;
   /** The term of the last leader that was reported. */
   #leaderTerm: Term = 0;
   /** The current period without a leader, if any. */
@@ -84,7 +86,7 @@ export class MemberWatch {
 
   constructor(deps: MemberWatchDependencies) {
     this.#deps = deps;
-    this.#silentAfterMs = deps.timings.electionMaxMs;
+    this.#contactTimeoutMs = deps.timings.electionMaxMs;
     this.#startedMs = deps.clock.monotonicMs();
     this.#outage = { sinceMs: this.#startedMs, wasLeader: false, isReported: false };
     this.#configurationIndex = deps.core.status().configuration.index;
@@ -94,20 +96,25 @@ export class MemberWatch {
   handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
     const { self, peers, emit } = this.#deps;
     const status = this.#deps.core.status();
-    this.#noteVote(status);
+    this.#maybeReportPromotion(status);
     if (status.leader === null)
       this.#outage ??= { sinceMs: nowMs, wasLeader: this.#leader === self.id, isReported: false };
     if (event.type === "transfer") emit({ ...event, term: status.term });
     if (event.type === "configuration") this.#handleConfiguration(event, status);
     if (event.type === "role") {
-      if (event.role === "pre-candidate" && this.#leader !== null && !this.#isLeaderMissed) {
+      if (event.role === "pre-candidate" && this.#leader !== null && !this.#isLeaderUnreachable) {
         const leader = this.#leader;
-        const heardMs = peers.statusOf(leader).lastHeardMs ?? nowMs;
-        this.#isLeaderMissed = true;
-        const seconds = (nowMs - heardMs) / 1_000;
-        emit({ type: "leader silent", leader, term: this.#leaderTerm, seconds });
+        const contactMs = peers.statusOf(leader).lastContactMs ?? nowMs;
+        this.#isLeaderUnreachable = true;
+        const seconds = (nowMs - contactMs) / 1_000;
+        emit({
+          type: "leader unreachable",
+          leader,
+          term: this.#leaderTerm,
+          durationSeconds: seconds,
+        });
       }
-      if (event.role === "leader") this.#lead(event, nowMs);
+      if (event.role === "leader") this.#handleElected(event, nowMs);
       if (event.role === "follower" && this.#leader === self.id) {
         emit({ type: "leadership lost", term: this.#leaderTerm, reason: event.reason });
         this.#leader = null;
@@ -115,8 +122,12 @@ export class MemberWatch {
     }
     if (event.type === "leader" && event.leader !== null && event.leader !== self.id) {
       // Also when the same one is heard again: its silence was the last that was told.
-      if (event.leader !== this.#leader || event.term !== this.#leaderTerm || this.#isLeaderMissed)
-        emit({ type: "leads", leader: event.leader, term: event.term, votes: [] });
+      if (
+        event.leader !== this.#leader ||
+        event.term !== this.#leaderTerm ||
+        this.#isLeaderUnreachable
+      )
+        emit({ type: "leader changed", leader: event.leader, term: event.term, votes: [] });
       this.#handleLeader(event.leader, event.term, nowMs);
     }
   }
@@ -129,8 +140,8 @@ export class MemberWatch {
     this.#outage = null;
     this.#leader = leader;
     this.#leaderTerm = term;
-    this.#isLeaderMissed = false;
-    this.#sayReady();
+    this.#isLeaderUnreachable = false;
+    this.#maybeReportReady();
   }
 
   #handleConfiguration(
@@ -154,13 +165,13 @@ export class MemberWatch {
 
   /** Records whether the loss of the quorum has been reported. A former leader reports it
    *  immediately. Other nodes wait like for any fact, because followers rarely hear each other. */
-  #trackQuorumLoss(found: readonly Fact[]): void {
+  #trackQuorumLoss(causes: readonly Fact[]): void {
     const { diagnostics, emit } = this.#deps;
     const outage = this.#outage;
     if (outage === null || outage.isReported) return;
-    const fact = outage.wasLeader ? found.find(isQuorumLoss) : undefined;
-    if (fact !== undefined) emit({ type: "fact", fact, seconds: 0 });
-    outage.isReported = fact !== undefined || diagnostics.reported.some(isQuorumLoss);
+    const diagnostic = outage.wasLeader ? causes.find(isQuorumLoss) : undefined;
+    if (diagnostic !== undefined) emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
+    outage.isReported = diagnostic !== undefined || diagnostics.reported.some(isQuorumLoss);
   }
 
   /** Looks around for news of the others. Call periodically. Returns who does not vote, and
@@ -168,27 +179,27 @@ export class MemberWatch {
   check(nowMs: MonotonicMs): readonly Fact[] {
     const { self, peers, bootstrapper } = this.#deps;
     const status = this.#deps.core.status();
-    this.#noteVote(status);
+    this.#maybeReportPromotion(status);
     this.#maybeReportReplayed(status);
-    const sights = this.#sights(status, nowMs);
+    const members = this.#memberStatuses(status, nowMs);
     if (status.role === "leader" && nowMs >= this.#graceUntilMs)
-      this.#lookForMissing(sights, status, nowMs);
+      this.#reportUnreachable(members, status, nowMs);
     const type = "does not vote";
-    const facts = status.peers.flatMap(({ id, state }): Fact[] => {
-      const reason = WHY_NO_VOTE[state];
+    const problems = status.peers.flatMap(({ id, state }): Fact[] => {
+      const reason = VOTING_DISABLED_REASONS[state];
       const lostData = state === "lost data";
       return reason === undefined ? [] : [{ type, peer: peers.nameOf(id), reason, lostData }];
     });
     const { votingDisabledReason: reason, hasLostData: lostData } = status;
-    if (reason !== null) facts.push({ type, peer: peers.nameOf(self.id), reason, lostData });
-    if (status.leader !== null || bootstrapper.isNonMember) return facts;
-    const causes = this.#leaderless(sights, status, nowMs);
+    if (reason !== null) problems.push({ type, peer: peers.nameOf(self.id), reason, lostData });
+    if (status.leader !== null || bootstrapper.isNonMember) return problems;
+    const causes = this.#diagnoseNoLeader(members, status, nowMs);
     this.#trackQuorumLoss(causes);
-    return [...facts, ...causes];
+    return [...problems, ...causes];
   }
 
-  #leaderless(
-    sights: readonly PeerSight[],
+  #diagnoseNoLeader(
+    members: readonly MemberStatus[],
     { configuration }: CoreStatus,
     nowMs: MonotonicMs,
   ): readonly Fact[] {
@@ -196,74 +207,83 @@ export class MemberWatch {
     const voters = votersOf(configuration).length;
     // A non-voter takes no part in elections, so it hears a running voter only once a second.
     const isVoter = memberOf(configuration, self.id)?.role === "voter";
-    const silentAfterMs = Math.max(this.#silentAfterMs, isVoter ? 0 : REPORT_TIMEOUT_MS);
-    const silent = sights.filter(({ voter, lastHeardMs }) => {
-      return voter && nowMs - (lastHeardMs ?? -Infinity) > silentAfterMs;
+    const timeoutMs = Math.max(this.#contactTimeoutMs, isVoter ? 0 : REPORT_TIMEOUT_MS);
+    const unreachable = members.filter(({ isVoter: voter, lastContactMs: lastHeardMs }) => {
+      return voter && nowMs - (lastHeardMs ?? -Infinity) > timeoutMs;
     });
-    const ids = silent.map(({ name }) => name.id);
-    const needed = majorityOf(voters);
-    if (voters - ids.length < needed) {
-      const each = silent.map((peer) => this.#silentFact(peer, nowMs, null));
-      return [{ type: "no majority", ids, needed, voters }, ...each];
+    const ids = unreachable.map(({ name }) => name.id);
+    const quorum = majorityOf(voters);
+    if (voters - ids.length < quorum) {
+      const perPeer = unreachable.map((peer) => this.#unreachableDiagnostic(peer, nowMs, null));
+      return [{ type: "no majority", ids, needed: quorum, voters }, ...perPeer];
     }
     // Whoever is not heard here may lead the others.
     const ownHost = peers.nameOf(self.id).address?.host ?? "HOST";
     return ids.length === 0 ? [] : [{ type: "unheard", ids, ownHost }];
   }
 
-  #lead({ term, votes }: Extract<CoreEvent, { type: "role" }>, nowMs: MonotonicMs): void {
+  #handleElected({ term, votes }: Extract<CoreEvent, { type: "role" }>, nowMs: MonotonicMs): void {
     const { self, emit } = this.#deps;
     // It says what it sees afresh.
-    this.#missed.clear();
-    this.#graceUntilMs = nowMs + this.#silentAfterMs;
-    emit({ type: "leads", leader: self.id, term, votes });
+    this.#unreachable.clear();
+    this.#graceUntilMs = nowMs + this.#contactTimeoutMs;
+    emit({ type: "leader changed", leader: self.id, term, votes });
     this.#handleLeader(self.id, term, nowMs);
   }
 
   /** Says once that this node has got a vote, when that is committed. */
-  #noteVote({ configuration, commitIndex }: CoreStatus): void {
+  #maybeReportPromotion({ configuration, commitIndex }: CoreStatus): void {
     const { self, emit } = this.#deps;
     const role = memberOf(configuration, self.id)?.role ?? null;
-    const isNews = this.#ownRole !== null && this.#ownRole !== "voter" && role === "voter";
-    if (isNews && commitIndex < configuration.index) return;
-    this.#ownRole = role;
-    if (isNews) emit({ type: "admitted", role });
+    const isPromoted = this.#localRole !== null && this.#localRole !== "voter" && role === "voter";
+    if (isPromoted && commitIndex < configuration.index) return;
+    this.#localRole = role;
+    if (isPromoted) emit({ type: "role changed", role });
   }
 
-  #sayReady(): void {
+  #maybeReportReady(): void {
     if (!this.#isReady) this.#deps.emit({ type: "ready" });
     this.#isReady = true;
   }
 
   /** Only the leader says who is missing: one voice, not three. */
-  #lookForMissing(
-    sights: readonly PeerSight[],
+  #reportUnreachable(
+    members: readonly MemberStatus[],
     { configuration, commitIndex }: CoreStatus,
     nowMs: MonotonicMs,
   ): void {
     const { emit } = this.#deps;
-    const isSilent = ({ voter, matchIndex, stopped, lastHeardMs }: PeerSight): boolean => {
-      const silentAfterMs = !voter && matchIndex === 0 ? LET_IN_MS : this.#silentAfterMs;
-      return stopped || nowMs - (lastHeardMs ?? -Infinity) > silentAfterMs;
+    const isUnreachable = ({
+      isVoter: voter,
+      matchIndex,
+      stopped,
+      lastContactMs: lastHeardMs,
+    }: MemberStatus): boolean => {
+      const timeoutMs = !voter && matchIndex === 0 ? JOIN_TIMEOUT_MS : this.#contactTimeoutMs;
+      return stopped || nowMs - (lastHeardMs ?? -Infinity) > timeoutMs;
     };
     const voters = votersOf(configuration).length;
-    const votersHere = voters - sights.filter((peer) => peer.voter && isSilent(peer)).length;
-    for (const sight of sights) {
-      const { name: peer, matchIndex } = sight;
-      const isMissed = this.#missed.has(peer.id);
-      if (isSilent(sight)) {
-        const fact = this.#silentFact(sight, nowMs, { here: votersHere, of: voters });
-        if (!isMissed) emit({ type: "fact", fact, seconds: 0 });
-        this.#missed.add(peer.id);
-      } else if (isMissed && (matchIndex ?? 0) >= commitIndex) {
-        emit({ type: "peer back", peer, votersHere, voters });
-        this.#missed.delete(peer.id);
+    const reachableVoters =
+      voters - members.filter((peer) => peer.isVoter && isUnreachable(peer)).length;
+    for (const member of members) {
+      const { name: peer, matchIndex } = member;
+      const wasUnreachable = this.#unreachable.has(peer.id);
+      if (isUnreachable(member)) {
+        const diagnostic = this.#unreachableDiagnostic(member, nowMs, {
+          here: reachableVoters,
+          of: voters,
+        });
+        if (!wasUnreachable) emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
+        this.#unreachable.add(peer.id);
+      } else if (wasUnreachable && (matchIndex ?? 0) >= commitIndex) {
+        emit({ type: "peer recovered", peer, reachableVoters, voters });
+        this.#unreachable.delete(peer.id);
       }
     }
   }
 
-  #silentFact(
-    { name: peer, lastHeardMs, stopped }: PeerSight,
+  #unreachableDiagnostic(
+    { name: peer, lastContactMs: lastHeardMs, stopped }: MemberStatus,
     nowMs: MonotonicMs,
     left: Extract<Fact, { type: "silent" }>["left"],
   ): Fact {
@@ -272,22 +292,25 @@ export class MemberWatch {
     return { type: "silent", peer, sinceMs, silentMs, stopped, suspended: null, left };
   }
 
-  #sights({ configuration, peers: known }: CoreStatus, nowMs: MonotonicMs): readonly PeerSight[] {
+  #memberStatuses(
+    { configuration, peers: followers }: CoreStatus,
+    nowMs: MonotonicMs,
+  ): readonly MemberStatus[] {
     const { self, peers } = this.#deps;
     const others = configuration.members.filter((member) => member.id !== self.id);
     return others.map(({ id, role }) => {
-      const { lastHeardMs, stopped } = peers.statusOf(id);
-      const progress = known.find((peer) => peer.id === id);
+      const { lastContactMs: lastHeardMs, stopped } = peers.statusOf(id);
+      const progress = followers.find((peer) => peer.id === id);
       // What it acknowledged and lost since says nothing of how far it is.
-      const isHeld = progress !== undefined && progress.state !== "lost data";
+      const hasProgress = progress !== undefined && progress.state !== "lost data";
       // Whoever was never heard is given the time from this node's start on.
-      const isEarly = nowMs - this.#startedMs < this.#silentAfterMs;
+      const hasJustStarted = nowMs - this.#startedMs < this.#contactTimeoutMs;
       return {
         name: peers.nameOf(id),
-        voter: role === "voter",
-        lastHeardMs: lastHeardMs ?? (isEarly ? this.#startedMs : null),
+        isVoter: role === "voter",
+        lastContactMs: lastHeardMs ?? (hasJustStarted ? this.#startedMs : null),
         stopped,
-        matchIndex: isHeld ? progress.matchIndex : null,
+        matchIndex: hasProgress ? progress.matchIndex : null,
       };
     });
   }

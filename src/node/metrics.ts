@@ -16,7 +16,7 @@ import type { LoopScheduler } from "./scheduler.ts";
 import type { NodeMetrics, CorruptionCounts } from "./types.ts";
 
 /** The longest wait for other voters. The gateway gives up on a scrape after 2 s. */
-const PROBE_TIMEOUT_MS_MAX = 1_000;
+const MAX_PROBE_TIMEOUT_MS = 1_000;
 const PROBE_POLL_INTERVAL_MS = 10;
 
 const NO_CORRUPTION: CorruptionCounts = { found: 0, repaired: 0, unrepaired: 0 };
@@ -78,7 +78,7 @@ async function countReachableVoters(deps: MetricsDependencies): Promise<number> 
     endpoint.helloChanged(startedMs);
     scheduler.schedule();
   }
-  const deadlineMs = startedMs + Math.min(electionMaxMs, PROBE_TIMEOUT_MS_MAX);
+  const deadlineMs = startedMs + Math.min(electionMaxMs, MAX_PROBE_TIMEOUT_MS);
   while (voters.some(mayStillRespond) && clock.monotonicMs() < deadlineMs)
     await sleep(clock, PROBE_POLL_INTERVAL_MS);
   return voters.filter(isReachable).length;

@@ -38,8 +38,8 @@ import { RequestRouter } from "./request-router.ts";
 import { LoopScheduler } from "./scheduler.ts";
 import { SelfDescription } from "./self-description.ts";
 import { Shutdown } from "./shutdown.ts";
-import { coreEventLine } from "./trace.ts";
-import type { NodeMetrics, NodeMeasures, RunningNode, NodeOptions } from "./types.ts";
+import { formatCoreEvent } from "./trace.ts";
+import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
 
 /** The resources that `startNode` acquires before it creates a node. */
 export interface NodeResources {
@@ -85,8 +85,8 @@ export class RaftNode implements RunningNode {
     const { id, key, listen, timings } = options;
     const { identity } = directory;
     const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-    const maxDatagramBytes = env.datagramSizes(options.mtuBytes);
-    const ownHosts = () => (listen === null ? env.ownHosts(options.loopbackOnly) : [listen]);
+    const maxDatagramBytes = env.datagramSizeLimits(options.mtuBytes);
+    const localHosts = () => (listen === null ? env.localHosts(options.loopbackOnly) : [listen]);
     const replica = () => this.#replica;
     const core = () => this.#replica?.core;
     const log = () => this.#replica?.log;
@@ -105,26 +105,35 @@ export class RaftNode implements RunningNode {
       transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
       onHello: (connection, hello, isNew) => this.dispatcher.handleHello(connection, hello, isNew),
       onFrame: (connection, frame, nowMs) => this.dispatcher.handleFrame(connection, frame, nowMs),
-      onDuplicateId: (hello, address, again) => this.#shutdown.claimed(hello, address, again),
+      onDuplicateId: (hello, address, again) =>
+        this.#shutdown.handleDuplicateId(hello, address, again),
     });
     const bootstrapState = new BootstrapState({
       cluster: key.cluster,
       id,
       incarnation: self.incarnation,
-      initialVoters: options.founders,
+      initialVoters: options.initialVoters,
       record: identity.bootstrapRecord,
-      member: identity.member,
+      isMember: identity.member,
     });
-    const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.processorMs);
+    const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.cpuTimeMs);
     const scheduler = new LoopScheduler(clock, pauses, () => this.loop.runIteration());
     const outgoing = new OutgoingRequests(endpoint);
-    const peers = new Peers({ options, userHost, ownHosts, socket, endpoint, directory, core });
+    const peers = new Peers({
+      options,
+      userHost,
+      localHosts,
+      socket,
+      endpoint,
+      directory,
+      core,
+    });
     const announcer = new Announcer({ peers, discovery, core });
     const description = new SelfDescription({
       options,
       self,
       userHost,
-      ownHosts,
+      localHosts,
       receiveWindowBytes,
       clock,
       socket,
@@ -276,14 +285,14 @@ export class RaftNode implements RunningNode {
 
   /** Returns the beacon with which this node currently responds to discovery queries. */
   beacon(): Beacon {
-    return this.#description.beacon(this.#shutdown.isLeaving || this.#shutdown.isOver);
+    return this.#description.beacon(this.#shutdown.isShuttingDown || this.#shutdown.isClosed);
   }
 
   report(): NodeReport {
     return this.#description.report();
   }
 
-  measures(): NodeMeasures {
+  stats(): NodeStats {
     const replica = this.replica;
     return {
       longestSilenceMs: replica?.core.status().longestContactGapMs ?? 0,
@@ -332,7 +341,7 @@ export class RaftNode implements RunningNode {
       record,
       (text) => void this.#shutdown.close({ type: "disk", text }),
     );
-    for (const text of store.notes) emit({ type: "note", topic: "recovery", text });
+    for (const text of store.notes) emit({ type: "notice", topic: "recovery", text });
     const replica = new Replica(
       {
         self,
@@ -372,7 +381,7 @@ export class RaftNode implements RunningNode {
     if (event.type === "leader") {
       const hasLeader = event.leader !== null;
       this.#peers.leaderSinceMs = hasLeader ? nowMs : null;
-      this.#announcer.leaderChanged(nowMs);
+      this.#announcer.handleLeaderChange(nowMs);
       if (hasLeader) {
         this.#leaderChanges += 1;
         this.#router.notifyClientsOfLeader();
@@ -380,11 +389,11 @@ export class RaftNode implements RunningNode {
     }
     if (event.type === "configuration" && event.reason === "committed")
       this.#bootstrapper.broadcastMembership();
-    if (!this.#shutdown.isLeaving) this.#memberWatch?.handleCoreEvent(event, nowMs);
+    if (!this.#shutdown.isShuttingDown) this.#memberWatch?.handleCoreEvent(event, nowMs);
     // The role event has already reported that this node is the leader.
     const isRedundant = event.type === "leader" && event.leader === this.#options.id;
     if (this.#options.verbose && !isRedundant)
-      this.#resources.emit({ type: "trace", of: "core", text: coreEventLine(event) });
+      this.#resources.emit({ type: "trace", source: "core", text: formatCoreEvent(event) });
   }
 
   /** Collects the current problems from all components. */
@@ -393,9 +402,9 @@ export class RaftNode implements RunningNode {
     return [
       ...(discovery === null ? [] : this.#bootstrapper.diagnose(discovery.report())),
       // A node that is shutting down does not report unresponsive members.
-      ...(this.#shutdown.isLeaving ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
+      ...(this.#shutdown.isShuttingDown ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
       ...(this.#replica?.facts ?? []),
-      ...this.#description.facts,
+      ...this.#description.diagnostics,
     ];
   }
 }

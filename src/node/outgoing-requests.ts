@@ -14,20 +14,20 @@ import type { Connection } from "../transport/types.ts";
 import type { Caller } from "./events.ts";
 
 /** Under way at once; more are refused. */
-const OUTGOING_MAX = 10_000;
+const MAX_PENDING_REQUESTS = 10_000;
 
 /** Is told what came back; null: nothing in time. */
 export type ResponseHandler = (response: Response | null, nowMs: MonotonicMs) => void;
 
-interface Waiting {
+interface PendingRequest {
   readonly to: Connection;
-  readonly asker: ResponseHandler;
-  readonly untilMs: MonotonicMs;
+  readonly onResponse: ResponseHandler;
+  readonly deadlineMs: MonotonicMs;
 }
 
 export class OutgoingRequests {
   readonly #endpoint: Endpoint;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingRequest>();
   #nextId = 1;
 
   constructor(endpoint: Endpoint) {
@@ -36,7 +36,7 @@ export class OutgoingRequests {
 
   /** Whether any request is waiting for its response. */
   get hasPending(): boolean {
-    return this.#waiting.size > 0;
+    return this.#pending.size > 0;
   }
 
   /** Returns false if too many requests are in flight. `caller` is the client whose administrative
@@ -45,12 +45,12 @@ export class OutgoingRequests {
     to: Connection,
     request: Request,
     onResponse: ResponseHandler,
-    untilMs: MonotonicMs,
+    deadlineMs: MonotonicMs,
     caller?: Caller,
   ): boolean {
-    if (this.#waiting.size >= OUTGOING_MAX) return false;
+    if (this.#pending.size >= MAX_PENDING_REQUESTS) return false;
     const requestId = this.#nextId++;
-    this.#waiting.set(requestId, { to, asker: onResponse, untilMs });
+    this.#pending.set(requestId, { to, onResponse, deadlineMs });
     if (caller !== undefined) this.#endpoint.send(to, callerFrame({ requestId, ...caller }));
     const body = encodeRequest(request);
     this.#endpoint.send(to, { type: "request", requestId, hops: 0, body });
@@ -59,18 +59,18 @@ export class OutgoingRequests {
 
   /** A response came in. Only the node that was asked may answer. */
   handleResponse(from: Connection, requestId: number, body: Uint8Array, nowMs: MonotonicMs): void {
-    const waiting = this.#waiting.get(requestId);
-    if (waiting === undefined || waiting.to !== from) return;
-    this.#waiting.delete(requestId);
+    const pending = this.#pending.get(requestId);
+    if (pending === undefined || pending.to !== from) return;
+    this.#pending.delete(requestId);
     const response = decodeResponse(body);
-    waiting.asker(typeof response === "string" ? null : response, nowMs);
+    pending.onResponse(typeof response === "string" ? null : response, nowMs);
   }
 
   /** Gives up what has waited too long. Call about ten times a second. */
   tick(nowMs: MonotonicMs): void {
-    for (const [requestId, { asker: onResponse, untilMs }] of this.#waiting) {
+    for (const [requestId, { onResponse, deadlineMs: untilMs }] of this.#pending) {
       if (nowMs < untilMs) continue;
-      this.#waiting.delete(requestId);
+      this.#pending.delete(requestId);
       onResponse(null, nowMs);
     }
   }

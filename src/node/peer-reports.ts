@@ -17,7 +17,7 @@ export interface PeerReportDependencies {
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes">;
   readonly peers: Peers;
-  readonly bootstrapState: Pick<BootstrapState, "founderIds">;
+  readonly bootstrapState: Pick<BootstrapState, "effectiveVoters">;
 }
 
 /** One row per configured member (or founder) other than this node and per stranger, by id; under
@@ -28,21 +28,24 @@ export function peerReports(
 ): PeerReport[] {
   const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
   const members = status?.configuration.members ?? [];
-  const configured = status === null ? bootstrapState.founderIds : members.map(({ id }) => id);
+  const configured = status === null ? bootstrapState.effectiveVoters : members.map(({ id }) => id);
   // Whoever belongs to another cluster waits for nobody here.
-  const strangers = [...peers.memories.values()].flatMap(({ hello }) =>
+  const knownIds = [...peers.known.values()].flatMap(({ hello }) =>
     peers.isForeign(hello) ? [] : hello.id,
   );
-  const ids = [...new Set([...configured, ...strangers])];
+  const ids = [...new Set([...configured, ...knownIds])];
   const rows = ids
     .filter((id) => id !== self.id)
     .map((id): PeerReport => {
       const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
-      const { connection, memory, lastHeardMs, stopped } = peers.statusOf(id);
+      const { connection, known: memory, lastContactMs: lastHeardMs, stopped } = peers.statusOf(id);
       const { userHost, address, dataDir } = peers.nameOf(id);
       const progress = status?.peers.find((peer) => peer.id === id);
-      const last = peers.lastSeen.get(id);
-      const seen = incarnation === null || last?.incarnation === incarnation ? last : undefined;
+      const lastPosition = peers.logPositions.get(id);
+      const position =
+        incarnation === null || lastPosition?.incarnation === incarnation
+          ? lastPosition
+          : undefined;
       return {
         id,
         incarnation: incarnation ?? memory?.hello.incarnation ?? null,
@@ -54,19 +57,21 @@ export function peerReports(
         stopped,
         dataDir,
         matchIndex:
-          seen === undefined && progress === undefined
+          position === undefined && progress === undefined
             ? null
-            : Math.max(progress?.matchIndex ?? 0, seen?.lastIndex ?? 0),
-        term: seen?.term ?? null,
+            : Math.max(progress?.matchIndex ?? 0, position?.lastIndex ?? 0),
+        term: position?.term ?? null,
         member: configured.includes(id),
         successor: peers.successorOf(id),
       };
     });
-  return [...rows, ...impostors(members, endpoint.nodes(), nowMs)].sort((a, b) => a.id - b.id);
+  return [...rows, ...otherIncarnationReports(members, endpoint.nodes(), nowMs)].sort(
+    (a, b) => a.id - b.id,
+  );
 }
 
 /** Processes under a member's id with other data: wiped, or another seat. */
-function impostors(
+function otherIncarnationReports(
   members: readonly Member[],
   connections: readonly NodeConnection[],
   nowMs: MonotonicMs,

@@ -20,28 +20,28 @@ import type { Endpoint } from "../transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
 import type { Connection, UdpSocket } from "../transport/types.ts";
 import { AddressBook } from "./address-book.ts";
-import { sameRecord } from "./bootstrap/bootstrap-record.ts";
+import { isSameRecord } from "./bootstrap/bootstrap-record.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { Seen } from "./log-positions.ts";
-import { toldDirectory, type NodeOptions } from "./types.ts";
+import type { LogPosition } from "./log-positions.ts";
+import { advertisedDataDir, type NodeOptions } from "./types.ts";
 
 /** Firewalls forget a silent pair after 30 s: met nodes hear from us at least this often. */
-export const KEEP_ALIVE_MS = 8_000;
+export const KEEP_ALIVE_INTERVAL_MS = 8_000;
 
 /** Silent for longer than two keep-alives: dialed again. */
-const MET_MS = 2 * KEEP_ALIVE_MS;
+const REDIAL_AFTER_SILENCE_MS = 2 * KEEP_ALIVE_INTERVAL_MS;
 
 /** Whoever lives answers a hello sooner. */
-const ANSWERED_MS = 250;
+const RESPONSE_TIMEOUT_MS = 250;
 
 /** Processes that said goodbye and may still have datagrams under way. */
-const GONE_MAX = 64;
+const MAX_STOPPED_PROCESSES = 64;
 
 /** What this node remembers of a peer after the connection is gone. */
-export interface PeerInfo {
+export interface KnownPeer {
   readonly hello: NodeHello;
   readonly address: Address;
-  lastHeardMs: MonotonicMs;
+  lastContactMs: MonotonicMs;
   /** It said goodbye and was not met again since. */
   stopped: boolean;
 }
@@ -49,9 +49,9 @@ export interface PeerInfo {
 /** What is known of a node, whether it is here or gone. */
 interface PeerStatus {
   readonly connection: Connection | undefined;
-  readonly memory: PeerInfo | undefined;
+  readonly known: KnownPeer | undefined;
   /** null: never in this process. */
-  readonly lastHeardMs: MonotonicMs | null;
+  readonly lastContactMs: MonotonicMs | null;
   /** It said goodbye. */
   readonly stopped: boolean;
 }
@@ -62,12 +62,12 @@ export interface PeersDependencies {
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
   /** Returns the IP addresses of this machine, the most useful one first. */
-  readonly ownHosts: () => readonly string[];
+  readonly localHosts: () => readonly string[];
   readonly socket: Pick<UdpSocket, "address">;
   readonly endpoint: Pick<Endpoint, "nodes" | "nodeConnection">;
   readonly directory: Pick<
     DataDirectory,
-    "identity" | "clusterId" | "rememberAddress" | "rememberedAddress" | "rememberSuccessor"
+    "identity" | "clusterId" | "rememberAddress" | "rememberedAddress" | "rememberSuccessorMember"
   >;
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () => Pick<Core, "leader" | "term" | "configuration"> | undefined;
@@ -75,13 +75,13 @@ export interface PeersDependencies {
 
 export class Peers {
   /** What each node last said, also after its connection is gone. */
-  readonly memories = new Map<NodeId, PeerInfo>();
+  readonly known = new Map<NodeId, KnownPeer>();
   /** What each was last known to hold: shown to people when it is silent. */
-  readonly lastSeen = new Map<NodeId, Seen>();
+  readonly logPositions = new Map<NodeId, LogPosition>();
   /** Since when this node has known the leader. */
   leaderSinceMs: MonotonicMs | null = null;
   readonly #addressBook = new AddressBook();
-  readonly #gone = new Set<BootId>();
+  readonly #stoppedProcesses = new Set<BootId>();
   readonly #deps: PeersDependencies;
 
   constructor(deps: PeersDependencies) {
@@ -93,18 +93,19 @@ export class Peers {
   }
 
   handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
-    const { id, bootstrapRecord: founding, userHost, dataDir } = hello;
+    const { id, bootstrapRecord, userHost, dataDir } = hello;
     const { directory } = this.#deps;
-    const own = directory.identity.bootstrapRecord;
+    const local = directory.identity.bootstrapRecord;
     const incarnation = this.#memberIncarnation(id);
-    const isSuccessor = own !== null && founding !== null && isSuccessorOf(founding, own);
-    if (!isSuccessor) directory.rememberSuccessor(id, null);
+    const isSuccessor =
+      local !== null && bootstrapRecord !== null && isSuccessorOf(bootstrapRecord, local);
+    if (!isSuccessor) directory.rememberSuccessorMember(id, null);
     else if (incarnation !== null) {
-      const clusterId = clusterIdOf(founding);
-      directory.rememberSuccessor(id, { id, incarnation, clusterId, userHost, dataDir });
+      const clusterId = clusterIdOf(bootstrapRecord);
+      directory.rememberSuccessorMember(id, { id, incarnation, clusterId, userHost, dataDir });
     }
-    if (this.#isImpostor(hello)) return;
-    this.memories.set(hello.id, { hello, address, lastHeardMs: nowMs, stopped: false });
+    if (this.#hasOtherIncarnation(hello)) return;
+    this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
     // Another cluster of this name is not looked for on the next network.
     if (!this.isForeign(hello)) directory.rememberAddress(hello.id, address);
     this.#addressBook.add(address);
@@ -113,49 +114,54 @@ export class Peers {
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
   successorOf(id: NodeId): SuccessorNode | undefined {
     return this.#deps.directory.identity.successorMembers?.find(
-      (one) => one.id === id && one.incarnation === this.#memberIncarnation(id),
+      (successor) => successor.id === id && successor.incarnation === this.#memberIncarnation(id),
     );
   }
 
   /** That process said goodbye just now; its connection, which knows when, is dropped. */
-  handleGoodbye({ id, bootId }: NodeIdentity, nowMs: MonotonicMs): void {
-    this.#gone.add(bootId);
-    const oldest = this.#gone.values().next();
-    if (this.#gone.size > GONE_MAX && !oldest.done) this.#gone.delete(oldest.value);
-    const memory = this.memories.get(id);
-    if (memory?.hello.bootId === bootId)
-      Object.assign(memory, { lastHeardMs: nowMs, stopped: true });
+  handleShutdown({ id, bootId }: NodeIdentity, nowMs: MonotonicMs): void {
+    this.#stoppedProcesses.add(bootId);
+    const oldest = this.#stoppedProcesses.values().next();
+    if (this.#stoppedProcesses.size > MAX_STOPPED_PROCESSES && !oldest.done)
+      this.#stoppedProcesses.delete(oldest.value);
+    const known = this.known.get(id);
+    if (known?.hello.bootId === bootId)
+      Object.assign(known, { lastContactMs: nowMs, stopped: true });
   }
 
   /** True for a process that said goodbye: a hello that its goodbye has overtaken is no
    *  return. */
-  hasLeft(bootId: BootId): boolean {
-    return this.#gone.has(bootId);
+  hasShutDown(bootId: BootId): boolean {
+    return this.#stoppedProcesses.has(bootId);
   }
 
   /** A process under a member's id with other data does not take that member's place in memory. */
-  #isImpostor(hello: NodeHello): boolean {
-    const named = this.#memberIncarnation(hello.id);
-    return named !== null && named !== hello.incarnation && this.memories.has(hello.id);
+  #hasOtherIncarnation(hello: NodeHello): boolean {
+    const memberIncarnation = this.#memberIncarnation(hello.id);
+    return (
+      memberIncarnation !== null &&
+      memberIncarnation !== hello.incarnation &&
+      this.known.has(hello.id)
+    );
   }
 
   /** Keeps the memories as fresh as the connections. */
   refresh(): void {
-    for (const { remote, lastContactMs: lastHeardMs } of this.#deps.endpoint.nodes()) {
-      const memory = this.memories.get(remote.identity.id);
-      if (memory?.hello.bootId === remote.identity.bootId)
-        memory.lastHeardMs = Math.max(memory.lastHeardMs, lastHeardMs);
+    for (const { remote, lastContactMs } of this.#deps.endpoint.nodes()) {
+      const known = this.known.get(remote.identity.id);
+      if (known?.hello.bootId === remote.identity.bootId)
+        known.lastContactMs = Math.max(known.lastContactMs, lastContactMs);
     }
   }
 
   /** Known addresses where nobody is met, each at most every few seconds, for ever. */
   takeAddressesToDial(nowMs: MonotonicMs): readonly Address[] {
-    const met = this.#deps.endpoint
+    const connection = this.#deps.endpoint
       .nodes()
-      .filter(({ lastContactMs: lastHeardMs }) => nowMs - lastHeardMs < MET_MS);
-    const isMet = (address: Address): boolean =>
-      met.some(({ remote }) => isSameAddress(remote.address, address));
-    return this.#addressBook.due(isMet, nowMs);
+      .filter(({ lastContactMs }) => nowMs - lastContactMs < REDIAL_AFTER_SILENCE_MS);
+    const isConnected = (address: Address): boolean =>
+      connection.some(({ remote }) => isSameAddress(remote.address, address));
+    return this.#addressBook.takeDue(isConnected, nowMs);
   }
 
   /** The live connection to that very (id, incarnation); null: to whoever counts for that id. */
@@ -173,39 +179,41 @@ export class Peers {
   }
 
   /** Of a second cluster under this one's name, such as the one on whose log it was founded. */
-  isForeign({ bootstrapRecord: founding }: NodeHello): boolean {
-    const own = this.#deps.directory.identity.bootstrapRecord;
-    return own !== null && founding !== null && !sameRecord(own, founding);
+  isForeign({ bootstrapRecord }: NodeHello): boolean {
+    const local = this.#deps.directory.identity.bootstrapRecord;
+    return local !== null && bootstrapRecord !== null && !isSameRecord(local, bootstrapRecord);
   }
 
   /** The data directory of the process that lives under that id: a member's own while it is heard,
    *  else whoever has said something just now, for one that crashed may be followed at once. */
   liveIncarnation(id: NodeId, nowMs: MonotonicMs): Incarnation | null {
-    const named = this.#memberIncarnation(id);
-    const living = this.#deps.endpoint.nodes().flatMap(({ remote, lastContactMs: lastHeardMs }) => {
+    const memberIncarnation = this.#memberIncarnation(id);
+    const candidates = this.#deps.endpoint.nodes().flatMap(({ remote, lastContactMs }) => {
       if (remote.identity.id !== id) return [];
       const { incarnation } = remote.identity;
-      const withinMs = incarnation === named ? ACTIVE_PEER_TIMEOUT_MS : ANSWERED_MS;
-      const isLiving = nowMs - lastHeardMs < withinMs && !this.isForeign(remote.hello);
-      return isLiving ? [{ incarnation, lastHeardMs }] : [];
+      const withinMs =
+        incarnation === memberIncarnation ? ACTIVE_PEER_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
+      const isLive = nowMs - lastContactMs < withinMs && !this.isForeign(remote.hello);
+      return isLive ? [{ incarnation, lastContactMs: lastContactMs }] : [];
     });
-    const own = living.find(({ incarnation }) => incarnation === named);
-    const [latest] = living.toSorted((a, b) => b.lastHeardMs - a.lastHeardMs);
-    return (own ?? latest)?.incarnation ?? null;
+    const local = candidates.find(({ incarnation }) => incarnation === memberIncarnation);
+    const [latest] = candidates.toSorted((a, b) => b.lastContactMs - a.lastContactMs);
+    return (local ?? latest)?.incarnation ?? null;
   }
 
   /** True for a member that did not crash just now. */
   hasJustResponded(id: NodeId, nowMs: MonotonicMs): boolean {
     const { connection } = this.statusOf(id);
-    return connection !== undefined && nowMs - connection.lastContactMs < ANSWERED_MS;
+    return connection !== undefined && nowMs - connection.lastContactMs < RESPONSE_TIMEOUT_MS;
   }
 
   /** True for a process that is heard. One that was met and fell silent may have another address by
    *  now. */
   isInContact(id: NodeId, bootId: BootId, nowMs: MonotonicMs): boolean {
-    const met = this.#deps.endpoint.nodeConnection(id);
-    if (met?.remote.kind !== "node" || met.remote.identity.bootId !== bootId) return false;
-    return nowMs - met.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
+    const connection = this.#deps.endpoint.nodeConnection(id);
+    if (connection?.remote.kind !== "node" || connection.remote.identity.bootId !== bootId)
+      return false;
+    return nowMs - connection.lastContactMs < UNRESPONSIVE_TIMEOUT_MS;
   }
 
   /** True while somebody is worth asking for: a founder, a configured member that is not met, or
@@ -227,21 +235,21 @@ export class Peers {
 
   leaderConnection(): Connection | undefined {
     const leader = this.#deps.core()?.leader ?? null;
-    return leader === null ? undefined : this.#fellow(leader);
+    return leader === null ? undefined : this.#connectionInCluster(leader);
   }
 
   /** Who is met under that id in this cluster: a second one of its name may have the same ids, and
    *  would take what is passed on to its node. */
-  #fellow(id: NodeId): Connection | undefined {
-    const own = this.#deps.directory.clusterId;
-    return this.#deps.endpoint.nodeConnection(id, (_, { clusterId }) => clusterId === own);
+  #connectionInCluster(id: NodeId): Connection | undefined {
+    const local = this.#deps.directory.clusterId;
+    return this.#deps.endpoint.nodeConnection(id, (_, { clusterId }) => clusterId === local);
   }
 
   leaderHint(): LeaderHint | null {
     const core = this.#deps.core();
     if (core === undefined || core.leader === null) return null;
-    const own = core.leader === this.#deps.options.id;
-    const address = own ? this.localAddress() : addressOf(this.#fellow(core.leader));
+    const local = core.leader === this.#deps.options.id;
+    const address = local ? this.localAddress() : addressOf(this.#connectionInCluster(core.leader));
     return { id: core.leader, term: core.term, address };
   }
 
@@ -252,33 +260,33 @@ export class Peers {
     if (remote.kind === "client" && !remote.hasNodeKey) return false;
     const { host } = remote.address;
     if (this.#deps.options.key.auth === "key" || isLoopback(host)) return true;
-    if (this.#deps.ownHosts().includes(host)) return true;
+    if (this.#deps.localHosts().includes(host)) return true;
     const members = this.#deps.core()?.configuration.members;
-    const operators =
+    const memberConnections =
       members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
       this.#deps.endpoint.nodes().filter(({ remote: other }) => other.hello.isMember);
-    return operators.some((connection) => connection?.remote.address.host === host);
+    return memberConnections.some((connection) => connection?.remote.address.host === host);
   }
 
   /** Of a member's own data directory: another process under its id says nothing about it. */
   statusOf(id: NodeId): PeerStatus {
     const incarnation = this.#memberIncarnation(id);
     const connection = this.connectionTo(id, incarnation);
-    const remembered = this.memories.get(id);
-    const isOther = incarnation !== null && remembered?.hello.incarnation !== incarnation;
-    const memory = isOther ? undefined : remembered;
-    const lastHeardMs = connection?.lastContactMs ?? memory?.lastHeardMs ?? null;
-    const stopped = connection === undefined && memory?.stopped === true;
-    return { connection, memory, lastHeardMs, stopped };
+    const entry = this.known.get(id);
+    const isOther = incarnation !== null && entry?.hello.incarnation !== incarnation;
+    const known = isOther ? undefined : entry;
+    const lastContactMs = connection?.lastContactMs ?? known?.lastContactMs ?? null;
+    const stopped = connection === undefined && known?.stopped === true;
+    return { connection, known, lastContactMs: lastContactMs, stopped };
   }
 
   /** A node as people know it, from what was heard last. */
   nameOf(id: NodeId): PeerName {
     if (id === this.#deps.options.id) {
       const { userHost, options } = this.#deps;
-      return { id, userHost, address: this.localAddress(), dataDir: toldDirectory(options) };
+      return { id, userHost, address: this.localAddress(), dataDir: advertisedDataDir(options) };
     }
-    const { memory } = this.statusOf(id);
+    const { known: memory } = this.statusOf(id);
     if (memory === undefined)
       return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
     const { userHost, addresses, dataDir } = memory.hello;
@@ -287,11 +295,11 @@ export class Peers {
 
   /** Where others find a node that this one met before its start, perhaps on this very machine. */
   #rememberedAddress(id: NodeId): Address | null {
-    const met = this.#deps.directory.rememberedAddress(id);
-    if (met === null) return null;
+    const connection = this.#deps.directory.rememberedAddress(id);
+    if (connection === null) return null;
     return externalAddress(
-      met,
-      this.#deps.ownHosts().map((host) => ({ host, port: met.port })),
+      connection,
+      this.#deps.localHosts().map((host) => ({ host, port: connection.port })),
     );
   }
 
@@ -301,23 +309,26 @@ export class Peers {
     return members.find((member) => member.id === id)?.incarnation ?? null;
   }
 
-  /** The lowest id that nobody is known to have. `theirs`: how the cluster was founded that has
+  /** The lowest id that nobody is known to have. `record`: how the cluster was founded that has
    *  this node's; null: none was. One that was recovered names a single founder, though the others
    *  were let in again: so those count too that this node was told of, or knew as members. */
-  freeId(theirs: BootstrapRecord | null): NodeId {
+  findFreeId(record: BootstrapRecord | null): NodeId {
     const { options } = this.#deps;
     const members = this.#deps.core()?.configuration.members ?? [];
-    const taken = new Set([options.id, ...this.memories.keys(), ...members.map(({ id }) => id)]);
-    if (theirs !== null)
-      for (const id of [...options.founders, ...theirs.initialMembers.map((founder) => founder.id)])
-        taken.add(id);
+    const usedIds = new Set([options.id, ...this.known.keys(), ...members.map(({ id }) => id)]);
+    if (record !== null)
+      for (const id of [
+        ...options.initialVoters,
+        ...record.initialMembers.map((member) => member.id),
+      ])
+        usedIds.add(id);
     let id = 1;
-    while (taken.has(id)) id += 1;
+    while (usedIds.has(id)) id += 1;
     return id;
   }
 
   localAddress(): Address {
-    const { socket, ownHosts } = this.#deps;
+    const { socket, localHosts: ownHosts } = this.#deps;
     const { host, port } = socket.address;
     return { host: host === "0.0.0.0" ? (ownHosts()[0] ?? "127.0.0.1") : host, port };
   }

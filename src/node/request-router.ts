@@ -20,7 +20,7 @@ import type { Member as ConfiguredMember, MembershipChange } from "../raft/types
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
 import { AdminAudit } from "./admin-audit.ts";
-import { namedIncarnation } from "./bootstrap/bootstrap-record.ts";
+import { incarnationIn } from "./bootstrap/bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
@@ -33,19 +33,23 @@ import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
 
 /** A request passed on to the leader is given up after this; its client then says "unknown". */
-const PASS_ON_MS = 5_000;
+const FORWARD_TIMEOUT_MS = 5_000;
 
 /** Another node's view that was not answered by then is not passed on. */
-const STATUS_OF_MS = 1_000;
+const PEER_STATUS_TIMEOUT_MS = 1_000;
 
 /** Clients that are told of a new leader, each with a small datagram; more find it by asking. */
-const CLIENTS_TOLD_MAX = 1_000;
+const MAX_NOTIFIED_CLIENTS = 1_000;
 
 /** What a client's key is enough for, of what the leader does. */
-const CLIENTS_OWN: ReadonlySet<Request["type"]> = new Set(["append", "lockedAppend", "names"]);
+const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
+  "append",
+  "lockedAppend",
+  "names",
+]);
 
 /** A client numbers its questions from 1. */
-const UNASKED = 0;
+const UNSOLICITED_REQUEST_ID = 0;
 
 /** The dependencies of `RequestRouter`. */
 export interface RequestRouterDependencies {
@@ -57,10 +61,10 @@ export interface RequestRouterDependencies {
   readonly peers: Peers;
   readonly outgoing: Pick<OutgoingRequests, "send">;
   readonly directory: Pick<DataDirectory, "identity">;
-  readonly bootstrapState: Pick<BootstrapState, "standing">;
+  readonly bootstrapState: Pick<BootstrapState, "phase">;
   readonly bootstrapper: Pick<Bootstrapper, "resume">;
   readonly description: Pick<SelfDescription, "report">;
-  readonly shutdown: Pick<Shutdown, "isLeaving" | "stopFor">;
+  readonly shutdown: Pick<Shutdown, "isShuttingDown" | "handleStopRequest">;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Replica | null;
   readonly emit: Emit;
@@ -97,40 +101,41 @@ export class RequestRouter {
       from.remote.kind === "client" &&
       typeof request !== "string" &&
       (request.type === "append" || request.type === "lockedAppend");
-    const respond = (said: Response): void => {
+    const sendResponse = (result: Response): void => {
       const { peers, endpoint } = this.#deps;
-      if (isClientAppend && said.type === "refused")
-        this.rejectedAppends[said.code] = (this.rejectedAppends[said.code] ?? 0) + 1;
-      const isRefused = said.type === "refused" && said.leader === null;
-      const response = isRefused ? { ...said, leader: peers.leaderHint() } : said;
+      if (isClientAppend && result.type === "refused")
+        this.rejectedAppends[result.code] = (this.rejectedAppends[result.code] ?? 0) + 1;
+      const needsLeaderHint = result.type === "refused" && result.leader === null;
+      const response = needsLeaderHint ? { ...result, leader: peers.leaderHint() } : result;
       const body = response.type === "records" ? packedPage(response) : encodeResponse(response);
       endpoint.send(from, { type: "response", requestId, body });
     };
     if (typeof request === "string") {
       const text = `the request cannot be decoded (${request}); check that the client and the node run the same version`;
-      return respond(rejection("bad request", text));
+      return sendResponse(rejection("bad request", text));
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
     const policy = request.type === "keep" ? replica?.log.state.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
     const isPrevious = request.type === "keep" && policy?.index === request.replacesIndex;
-    const previousRule = isPrevious ? policy.policy : undefined;
-    const answer = this.#audit.observe(from, caller, request, respond, previousRule);
+    const previousPolicy = isPrevious ? policy.policy : undefined;
+    const answer = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
     switch (request.type) {
       case "status":
-        if (request.targetId !== null) return this.#statusOf(request.targetId, answer, nowMs);
+        if (request.targetId !== null)
+          return this.#forwardStatusRequest(request.targetId, answer, nowMs);
         return answer({ type: "status", report: this.#deps.description.report() });
       case "leader":
-        return answer(this.#leader());
+        return answer(this.#leaderResponse());
       case "stop":
-        return this.#stop(from, request, answer);
+        return this.#handleStop(from, request, answer);
       case "resume":
-        return answer(this.#resume(from, request.successors, nowMs));
+        return answer(this.#handleResume(from, request.successors, nowMs));
       default: {
         // The leader reports the outcome of a forwarded request.
-        const forward = (): void => this.#passOn(request, caller, hops, respond, nowMs);
-        return this.#ofMember(replica, from, request, forward, answer, nowMs);
+        const forward = (): void => this.#forward(request, caller, hops, sendResponse, nowMs);
+        return this.#routeToReplica(replica, from, request, forward, answer, nowMs);
       }
     }
   }
@@ -138,83 +143,93 @@ export class RequestRouter {
   /** Tells the clients who leads now, as an answer to a question that nobody asked. Whoever waits
    *  for a leader that died goes on at once; a lost datagram is made up for by its own asking. */
   notifyClientsOfLeader(): void {
-    const body = encodeResponse(this.#leader());
+    const body = encodeResponse(this.#leaderResponse());
     const clients = this.#deps.endpoint
       .connections()
       .filter(({ remote }) => remote.kind === "client");
-    for (const client of clients.slice(0, CLIENTS_TOLD_MAX))
-      this.#deps.endpoint.send(client, { type: "response", requestId: UNASKED, body });
+    for (const client of clients.slice(0, MAX_NOTIFIED_CLIENTS))
+      this.#deps.endpoint.send(client, {
+        type: "response",
+        requestId: UNSOLICITED_REQUEST_ID,
+        body,
+      });
   }
 
-  #ofMember(
+  #routeToReplica(
     replica: Replica | null,
     from: Connection,
     request: Exclude<Request, { type: "status" | "leader" | "stop" | "resume" | "caller" }>,
     forward: () => void,
-    answer: Respond,
+    respond: Respond,
     nowMs: MonotonicMs,
   ): void {
     if (replica === null) {
-      const isOutside = this.#deps.bootstrapState.standing === "outside";
-      return answer(rejection(isOutside ? "not member" : "not founded"));
+      const isNonMember = this.#deps.bootstrapState.phase === "non-member";
+      return respond(rejection(isNonMember ? "not member" : "not founded"));
     }
-    if (this.#deps.shutdown.isLeaving)
-      return answer(rejection("stopping", "the node is shutting down"));
-    if (request.type === "read") return replica.reads.offer(request, answer, nowMs);
+    if (this.#deps.shutdown.isShuttingDown)
+      return respond(rejection("stopping", "the node is shutting down"));
+    if (request.type === "read") return replica.reads.offer(request, respond, nowMs);
     if (request.type === "readEntries")
-      return replica.reads.offerEntries(request.indexes, answer, nowMs);
+      return replica.reads.offerEntries(request.indexes, respond, nowMs);
     if (request.type === "readIndex") {
-      if (replica.core.role !== "leader") return answer(rejection("not leader"));
-      return replica.reads.offer(null, answer, nowMs);
+      if (replica.core.role !== "leader") return respond(rejection("not leader"));
+      return replica.reads.offer(null, respond, nowMs);
     }
-    if (request.type === "sessions") return replica.reads.offerSessions(answer, nowMs);
-    const operates = !CLIENTS_OWN.has(request.type);
-    if (operates && !this.#deps.peers.isAdmin(from)) return answer(this.#forbidden(from));
+    if (request.type === "sessions") return replica.reads.offerSessions(respond, nowMs);
+    const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
+    if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
       case "lockedAppend":
-        return replica.appends.offer(request, answer, nowMs);
+        return replica.appends.offer(request, respond, nowMs);
       case "names":
-        return replica.offerName(request.ask, answer, nowMs);
+        return replica.offerName(request.ask, respond, nowMs);
       case "transfer":
-        return answer(this.#transfer(replica, request.term, request.to, nowMs));
+        return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
       case "members":
-        return this.#members(replica, request.change, request.configurationIndex, answer, nowMs);
+        return this.#handleMembershipChange(
+          replica,
+          request.change,
+          request.configurationIndex,
+          respond,
+          nowMs,
+        );
       case "keep":
       case "trim":
-        return replica.offerKeep(request, answer);
+        return replica.offerKeep(request, respond);
     }
   }
 
   /** Hands a request to the leader for a client that cannot reach it. No answer means unknown, and
    *  none is given. */
-  #passOn(
+  #forward(
     request: Request,
     caller: Caller | undefined,
     hops: number,
-    answer: Respond,
+    respond: Respond,
     nowMs: MonotonicMs,
   ): void {
     const { peers, outgoing } = this.#deps;
-    if (peers.leaderHint() === null) return answer(rejection("no leader"));
+    if (peers.leaderHint() === null) return respond(rejection("no leader"));
     const leader = peers.leaderConnection();
-    if (hops < 1 || leader === undefined) return answer(rejection("not leader"));
-    if (!outgoing.send(leader, request, lasting(answer), nowMs + PASS_ON_MS, caller))
-      answer(rejection("busy", "the node is already forwarding too many requests to the leader"));
+    if (hops < 1 || leader === undefined) return respond(rejection("not leader"));
+    if (!outgoing.send(leader, request, relayTo(respond), nowMs + FORWARD_TIMEOUT_MS, caller))
+      respond(rejection("busy", "the node is already forwarding too many requests to the leader"));
   }
 
   /** Asks another node for its own view, for a client that cannot reach it. */
-  #statusOf(id: NodeId, answer: Respond, nowMs: MonotonicMs): void {
+  #forwardStatusRequest(id: NodeId, respond: Respond, nowMs: MonotonicMs): void {
     const { peers, outgoing } = this.#deps;
     const node = peers.connectionOf(id);
     if (node === undefined)
-      return answer(rejection("bad request", `it is not connected to node ${id}`));
+      return respond(rejection("bad request", `it is not connected to node ${id}`));
     const request = { type: "status", targetId: null } as const;
-    outgoing.send(node, request, lasting(answer), nowMs + STATUS_OF_MS);
+    outgoing.send(node, request, relayTo(respond), nowMs + PEER_STATUS_TIMEOUT_MS);
   }
 
-  #leader(): Response {
+  #leaderResponse(): Response {
     const core = this.#deps.replica()?.core;
     return {
       type: "leader",
@@ -225,86 +240,90 @@ export class RequestRouter {
     };
   }
 
-  #stop(from: Connection, request: Extract<Request, { type: "stop" }>, answer: Respond): void {
-    if (!this.#deps.peers.isAdmin(from)) return answer(this.#forbidden(from));
+  #handleStop(
+    from: Connection,
+    request: Extract<Request, { type: "stop" }>,
+    respond: Respond,
+  ): void {
+    if (!this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (request.bootId !== this.#deps.self.bootId) {
-      return answer(rejection("outdated", "the node's process has already exited"));
+      return respond(rejection("outdated", "the node's process has already exited"));
     }
-    answer({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
-    this.#deps.shutdown.stopFor(request, from.remote.address);
+    respond({ type: "done", text: request.kill ? "killed" : "stopping", configuration: null });
+    this.#deps.shutdown.handleStopRequest(request, from.remote.address);
   }
 
-  #resume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
+  #handleResume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
     if (!this.#deps.peers.isAdmin(from)) return this.#forbidden(from);
     const running = this.#deps.bootstrapper.resume(successors, nowMs);
     if (running === null) return { type: "done", text: "", configuration: null };
     return rejection("busy", `it is still in contact with cluster ${shortId(running)}`);
   }
 
-  #transfer(replica: Replica, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
+  #handleTransfer(replica: Replica, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
     if (term !== replica.core.term)
       return rejection("outdated", "the leader changed while the request was in flight");
-    const ordered = replica.core.transferLeadership(to, nowMs);
+    const transfer = replica.core.transferLeadership(to, nowMs);
     // It may be under way by an earlier copy.
-    const isMeant = ordered.to !== null && (to === null || to === ordered.to);
-    if (!isMeant) return rejection("bad request", ordered.reason);
+    const isRequestedTarget = transfer.to !== null && (to === null || to === transfer.to);
+    if (!isRequestedTarget) return rejection("bad request", transfer.reason);
     return {
       type: "done",
-      text: `transferring leadership to node ${ordered.to}`,
+      text: `transferring leadership to node ${transfer.to}`,
       configuration: null,
     };
   }
 
-  #members(
+  #handleMembershipChange(
     replica: Replica,
-    asked: MembershipChange,
+    requested: MembershipChange,
     configurationIndex: number,
-    answer: Respond,
+    respond: Respond,
     nowMs: MonotonicMs,
   ): void {
     const { self, peers, endpoint, directory } = this.#deps;
     const { configuration } = replica.core;
-    const { id } = asked;
-    const named = memberOf(configuration, id);
-    let change = asked;
+    const { id } = requested;
+    const current = memberOf(configuration, id);
+    let change = requested;
     if ("incarnation" in change && change.incarnation === "") {
-      const isOwn = id === self.id;
-      const incarnation = isOwn ? self.incarnation : peers.liveIncarnation(id, nowMs);
+      const isSelf = id === self.id;
+      const incarnation = isSelf ? self.incarnation : peers.liveIncarnation(id, nowMs);
       if (incarnation === null) {
         // Whoever lives answers that within a moment, and then the question comes again.
         endpoint.helloChanged(nowMs);
         const remote = peers.connectionTo(id, null)?.remote;
         const isForeign = remote?.kind === "node" && peers.isForeign(remote.hello);
-        const why = isForeign
+        const reason = isForeign
           ? "belongs to a different cluster; the log output of that node explains how to make it join this one"
           : "is not connected to the leader; start the node first. If it is already running, it needs the same key and cluster name as the other nodes; its log output says more";
-        return answer(rejection("busy", `node ${id} ${why}`));
+        return respond(rejection("busy", `node ${id} ${reason}`));
       }
       change = { ...change, incarnation };
     }
-    const isSame = !("incarnation" in change) || change.incarnation === named?.incarnation;
+    const isSame = !("incarnation" in change) || change.incarnation === current?.incarnation;
     // Typed again, or a copy: it becomes a voter by itself, or is one.
-    if (isSame && isUnderWay(change.type, named?.role))
-      return answer({ type: "done", text: "", configuration });
+    if (isSame && isVoterOrJoining(change.type, current?.role))
+      return respond({ type: "done", text: "", configuration });
     // What was meant for other members is refused for that: its first copy may have been done.
     if (change.type === "replace" && isSame && configurationIndex === configuration.index) {
-      const founding = directory.identity.bootstrapRecord;
-      const isFirst = founding !== null && namedIncarnation(founding, id) === named?.incarnation;
-      const isThere = id === self.id || peers.hasJustResponded(id, nowMs);
-      if (!isFirst && isThere) return answer({ type: "done", text: "", configuration });
+      const record = directory.identity.bootstrapRecord;
+      const isInitialMember = record !== null && incarnationIn(record, id) === current?.incarnation;
+      const isRunning = id === self.id || peers.hasJustResponded(id, nowMs);
+      if (!isInitialMember && isRunning) return respond({ type: "done", text: "", configuration });
       // Another process under that id may be met in a moment.
       const text = `there is nothing to replace: node ${id} is already a member with its current data directory`;
-      return answer(rejection("busy", text));
+      return respond(rejection("busy", text));
     }
-    replica.offerConfiguration(change, configurationIndex, answer);
+    replica.offerConfiguration(change, configurationIndex, respond);
   }
 
   #forbidden({ remote }: Connection): Response {
     const { host } = splitUserHost(this.#deps.userHost);
-    const isClients = remote.kind === "client" && !remote.hasNodeKey;
+    const hasClientKey = remote.kind === "client" && !remote.hasNodeKey;
     return rejection(
       "forbidden",
-      isClients
+      hasClientKey
         ? "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)"
         : `a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on ${host}, or set up a cluster key`,
     );
@@ -312,7 +331,7 @@ export class RequestRouter {
 }
 
 /** Whether a member of that role has, or will have by itself, the vote that is asked for. */
-function isUnderWay(
+function isVoterOrJoining(
   type: MembershipChange["type"],
   role: ConfiguredMember["role"] | undefined,
 ): boolean {
@@ -321,8 +340,8 @@ function isUnderWay(
 }
 
 /** Nobody passes on who wants to read; the bytes of records would be gone before they leave. */
-function lasting(answer: Respond): ResponseHandler {
+function relayTo(respond: Respond): ResponseHandler {
   return (response) => {
-    if (response !== null && response.type !== "records") answer(response);
+    if (response !== null && response.type !== "records") respond(response);
   };
 }

@@ -20,14 +20,14 @@ import type { Endpoint } from "../transport/endpoint.ts";
 import { keyTagOf } from "../transport/key.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
-import { heirOf } from "./bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "./bootstrap/successors.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";
 import { peerReports } from "./peer-reports.ts";
 import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
-import { hintsOf, toldDirectory, type NodeOptions } from "./types.ts";
+import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 
 /** The dependencies of `SelfDescription`. */
 export interface SelfDescriptionDependencies {
@@ -36,7 +36,7 @@ export interface SelfDescriptionDependencies {
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
   /** Returns the IP addresses of this machine, the most useful one first. */
-  readonly ownHosts: () => readonly string[];
+  readonly localHosts: () => readonly string[];
   /** The number of bytes that a peer may have in flight to this node. */
   readonly receiveWindowBytes: number;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
@@ -71,22 +71,22 @@ export class SelfDescription {
       bootstrapRecord: bootstrapState.record,
       createdAtMs: directory.identity.createdAtMs,
       lastIndex: this.#deps.replica()?.log?.lastIndex ?? 0,
-      isMember: bootstrapState.member,
+      isMember: bootstrapState.isMember,
       initialVoters: bootstrapState.initialVoters,
       timings: options.timings,
-      connectedMembers: bootstrapState.met(),
+      connectedMembers: bootstrapState.connectedMembers(),
       version: options.version,
-      addresses: this.#deps.ownHosts().map((host) => ({ host, port: socket.address.port })),
+      addresses: this.#deps.localHosts().map((host) => ({ host, port: socket.address.port })),
       receiveWindowBytes: this.#deps.receiveWindowBytes,
       userHost,
       uptimeMs: Math.floor(this.#deps.clock.monotonicMs() - this.#startedMs),
-      dataDir: toldDirectory(options),
+      dataDir: advertisedDataDir(options),
       successors: directory.identity.successors,
     };
   }
 
-  /** `bye`: this node is going. */
-  beacon(bye: boolean): Beacon {
+  /** `isShuttingDown`: this node is going. */
+  beacon(isShuttingDown: boolean): Beacon {
     const { options, self, socket, directory, userHost } = this.#deps;
     return {
       cluster: options.key.cluster,
@@ -99,7 +99,7 @@ export class SelfDescription {
       userHost,
       port: socket.address.port,
       state: this.#beaconState(),
-      isShuttingDown: bye,
+      isShuttingDown,
     };
   }
 
@@ -109,25 +109,26 @@ export class SelfDescription {
     const replica = this.#deps.replica();
     const status = replica?.core.status() ?? null;
     const sinceMs = peers.leaderSinceMs;
-    const parent = directory.identity.bootstrapRecord?.predecessor ?? null;
-    const before = replica?.log.state.configurations.findLast(
-      ({ index }) => index <= (parent?.index ?? -1),
+    const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
+    const inheritedConfiguration = replica?.log.state.configurations.findLast(
+      ({ index }) => index <= (predecessor?.index ?? -1),
     );
-    const waits = bootstrapState.standing === "outside" ? "outside" : "waiting";
+    const pendingState = bootstrapState.phase === "non-member" ? "outside" : "waiting";
     return {
       cluster: options.key.cluster,
       auth: options.key.auth,
       clusterId: directory.clusterId,
       createdAtMs: directory.identity.createdAtMs,
-      predecessor: parent,
-      predecessorVoters: before === undefined ? 0 : votersOf(before).length,
+      predecessor,
+      predecessorVoters:
+        inheritedConfiguration === undefined ? 0 : votersOf(inheritedConfiguration).length,
       id: options.id,
       incarnation: self.incarnation,
       bootId: self.bootId,
       version: options.version,
-      state: replica === null ? waits : "member",
+      state: replica === null ? pendingState : "member",
       leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
-      initialVoters: bootstrapState.founderIds,
+      initialVoters: bootstrapState.effectiveVoters,
       syncMs: replica?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#deps.pauses.longestMs,
       address: peers.localAddress(),
@@ -135,12 +136,12 @@ export class SelfDescription {
       uptimeMs: nowMs - this.#startedMs,
       executable: options.executable,
       networkDisk: directory.networkDisk,
-      acceptsEntries: directory.roomBytes > 0,
-      disk: { ...this.#diskUse(), scrubbedMs: replica?.scrub.endedMs ?? null },
-      dataDir: toldDirectory(options),
+      acceptsEntries: directory.availableBytes > 0,
+      disk: { ...this.#diskUsage(), scrubbedMs: replica?.scrub.endedMs ?? null },
+      dataDir: advertisedDataDir(options),
       dataPath: options.dataDir,
-      awaitedSuccessor: heirOf(directory.identity.successors)?.clusterId,
-      warnings: this.#troubles(),
+      awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,
+      warnings: this.#warnings(),
       // Before it is a member it has no term, no log and no configuration.
       role: status?.role ?? "follower",
       term: status?.term ?? 0,
@@ -160,17 +161,17 @@ export class SelfDescription {
   }
 
   /** What people should know of this node's disk. */
-  get facts(): readonly Fact[] {
+  get diagnostics(): readonly Fact[] {
     const { self, directory, peers } = this.#deps;
-    if (directory.roomBytes > 0) return [];
-    return fullDisks([{ ...this.#diskUse(), peer: peers.nameOf(self.id) }]);
+    if (directory.availableBytes > 0) return [];
+    return fullDisks([{ ...this.#diskUsage(), peer: peers.nameOf(self.id) }]);
   }
 
-  #diskUse(): DiskUse {
+  #diskUsage(): DiskUse {
     const { directory, clock } = this.#deps;
     const log = this.#deps.replica()?.log;
     const logBytes = log?.recordBytes ?? 0;
-    const { roomBytes, space } = directory;
+    const { availableBytes: roomBytes, space } = directory;
     const { policy: rule } = log?.state.summary.retention ?? NO_RETENTION_POLICY;
     const closed = log?.closedSegments ?? [];
     return {
@@ -180,18 +181,20 @@ export class SelfDescription {
     };
   }
 
-  #troubles(): readonly string[] {
+  #warnings(): readonly string[] {
     const { options, diagnostics, peers } = this.#deps;
     // Who asks is elsewhere.
     const machine = hostText(peers.nameOf(options.id), false);
-    const voice = {
-      ...commandVoice(options.key.cluster, hintsOf(options)),
+    const context = {
+      ...commandVoice(options.key.cluster, commandSuggestionsFor(options)),
       self: options.id,
       machine,
     };
-    const seen = diagnostics.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
-    const troubles = seen.map((fact) => sentenceOf(fact, voice).slice(0, MAX_TEXT_CHARACTERS));
-    return troubles.slice(0, MAX_WARNINGS);
+    const localOnly = diagnostics.reported.filter(({ type }) => SEEN_BY_ONE.has(type));
+    const warnings = localOnly.map((diagnostic) =>
+      sentenceOf(diagnostic, context).slice(0, MAX_TEXT_CHARACTERS),
+    );
+    return warnings.slice(0, MAX_WARNINGS);
   }
 
   #beaconState(): Beacon["state"] {
@@ -199,7 +202,7 @@ export class SelfDescription {
     const core = this.#deps.replica()?.core;
     if (core?.role === "leader") return { type: "leader", term: core.term };
     if (core !== undefined) return { type: "member", term: core.term, leader: core.leader };
-    if (bootstrapState.standing === "outside") return { type: "nonMember" };
+    if (bootstrapState.phase === "non-member") return { type: "nonMember" };
     return { type: "waiting", for: bootstrapState.waitingFor };
   }
 }

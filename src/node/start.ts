@@ -12,9 +12,9 @@ import { openDataSocket } from "./data-socket.ts";
 import { type NodeEnvironment, systemEnvironment } from "./environment.ts";
 import type { Emit } from "./events.ts";
 import { RaftNode } from "./node.ts";
-import { hintsOf, type NodeOptions, type RunningNode } from "./types.ts";
+import { commandSuggestionsFor, type NodeOptions, type RunningNode } from "./types.ts";
 
-const AGAIN_MS = 10_000;
+const NETWORK_CHECK_INTERVAL_MS = 10_000;
 
 /** Starts a node on this machine. It runs until `stop`, `kill`, or its end; `ended` says which.
  *  Throws StartError when the directory, the port or the id cannot be had. */
@@ -24,12 +24,12 @@ export function startNode(options: NodeOptions): Promise<RunningNode> {
 
 /** The same in any environment. */
 export async function startNodeIn(
-  envOf: (enter: CallbackRunner) => NodeEnvironment,
+  createEnvironment: (enter: CallbackRunner) => NodeEnvironment,
   options: NodeOptions,
 ): Promise<RaftNode> {
   let running: RaftNode | null = null;
-  const env = envOf((run) => (running === null ? run() : running.enter(run)));
-  const { clock, discovery, userHost, data } = env;
+  const env = createEnvironment((run) => (running === null ? run() : running.enter(run)));
+  const { clock, discovery, userHost, storage: data } = env;
   const bootId = randomId(discovery.entropy);
   const emit: Emit = (event) => options.onEvent(event, clock.wallMs());
   const directory = openDataDirectory({
@@ -39,8 +39,8 @@ export async function startNodeIn(
     entropy: discovery.entropy,
     clock,
     userHost,
-    hints: hintsOf(options),
-    ground: data,
+    hints: commandSuggestionsFor(options),
+    storage: data,
   });
   let { uncleanShutdown } = directory;
   try {
@@ -50,104 +50,117 @@ export async function startNodeIn(
       directory.identity.port,
       (datagram, from) => running?.dispatcher.handleDatagram(datagram, from),
     );
-    const { socket, portTaken } = dataSocket;
+    const { socket, unavailablePort } = dataSocket;
     const { port } = socket.address;
     directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
     const self = { id: options.id, incarnation: directory.identity.incarnation, bootId };
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    directory.describeAddress(address);
+    directory.recordAddressInLock(address);
     const { id, version, key, dataDir } = options;
-    const { past, networkDisk, clusterId } = directory;
-    const parent = directory.identity.bootstrapRecord?.predecessor ?? null;
+    const { existingState, networkDisk, clusterId } = directory;
+    const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
     // Without a network a node that listens on all interfaces is still not confined to loopback.
-    const shown = isLoopback(address.host) ? socket.address : address;
-    const opened = { version, id, address: shown, dataDir, past, portTaken, networkDisk };
+    const reportedAddress = isLoopback(address.host) ? socket.address : address;
+    const details = {
+      version,
+      id,
+      address: reportedAddress,
+      dataDir,
+      existingState,
+      unavailablePort,
+      networkDisk,
+    };
     emit({
-      type: "opened",
+      type: "started",
       cluster: key.cluster,
       auth: key.auth,
       clusterId,
-      predecessor: parent,
-      ...opened,
+      predecessor,
+      ...details,
     });
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
-    sayOtherFounders(options, directory, emit);
+    warnIfInitialVotersDiffer(options, directory, emit);
     if (data.syncProblem !== null)
-      emit({ type: "note", topic: "unsafe sync", text: data.syncProblem });
-    const heard: DiscoveryOptions = {
+      emit({ type: "notice", topic: "unsafe sync", text: data.syncProblem });
+    const discoveryOptions: DiscoveryOptions = {
       host: socket.address.host,
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
       beacon: () => node.beacon(),
-      onDiscovered: (hint) => node.dispatcher.handleAnnouncement(hint),
+      onDiscovered: (discovered) => node.dispatcher.handleDiscovered(discovered),
       onAddress: (address) => node.dispatcher.handleAddress(address),
       multicastPort: options.multicastPort,
       now: clock.monotonicMs,
       after: clock.after,
     };
-    node.start(await Discovery.open(heard, discovery));
-    const listening =
+    node.start(await Discovery.open(discoveryOptions, discovery));
+    const networkUpText =
       options.listen === null
         ? `the network is up: other machines can reach this node on UDP port ${address.port}`
         : `the network is up: this node is now listening on ${formatAddress(socket.address)}`;
-    void keepTrying({ ended: node.ended, clock, emit }, dataSocket.listen, listening);
+    void watchNetwork({ ended: node.ended, clock, emit }, dataSocket.listen, networkUpText);
     return node;
   } catch (error) {
     // Taking the lock has removed the evidence, so the next start could not report it.
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     running?.kill();
     await running?.ended;
-    directory.giveUp();
+    directory.closeAfterFailedStart();
     throw error;
   }
 }
 
 /** Until when something is tried again, by which clock, and who is told how it goes. */
-interface Trying {
+interface NetworkWatchDependencies {
   readonly ended: Promise<unknown>;
   readonly clock: Clock;
   readonly emit: Emit;
 }
 
 /** What others may take from a node, and give back: an address, a port. No node ends for want of
- *  it: `attempt` runs at once and every 10 s, does what is missing, and returns what is in the way,
- *  or null. That is said once, and `regained` when it is over. */
-async function keepTrying(
-  { ended, clock, emit }: Trying,
-  attempt: () => Promise<string | null>,
-  regained: string,
+ *  it: `tryListen` runs at once and every 10 s, does what is missing, and returns what is in the way,
+ *  or null. That is said once, and `networkUpText` when it is over. */
+async function watchNetwork(
+  { ended, clock, emit }: NetworkWatchDependencies,
+  tryListen: () => Promise<string | null>,
+  networkUpText: string,
 ): Promise<void> {
-  let isWell = true;
-  let isOver = false;
+  let wasUp = true;
+  let hasEnded = false;
   let cancel = (): void => {};
   void ended.then(() => {
-    isOver = true;
+    hasEnded = true;
     cancel();
   });
-  const tryNow = async (): Promise<void> => {
-    const problem = await attempt();
-    if (isOver) return;
+  const check = async (): Promise<void> => {
+    const problem = await tryListen();
+    if (hasEnded) return;
     const topic = problem === null ? "network up" : "network down";
-    if ((problem === null) !== isWell) emit({ type: "note", topic, text: problem ?? regained });
-    isWell = problem === null;
-    cancel = clock.after(AGAIN_MS, () => void tryNow());
+    if ((problem === null) !== wasUp)
+      emit({ type: "notice", topic, text: problem ?? networkUpText });
+    wasUp = problem === null;
+    cancel = clock.after(NETWORK_CHECK_INTERVAL_MS, () => void check());
   };
-  await tryNow();
+  await check();
 }
 
 /** Founders that are typed after the founding change nothing, and a person who typed them should
  *  know. */
-function sayOtherFounders(options: NodeOptions, directory: DataDirectory, emit: Emit): void {
-  const founded = directory.identity.bootstrapRecord?.initialMembers.map(({ id }) => id);
-  if (!options.foundersTyped || founded === undefined) return;
-  if (founded.join() === options.founders.join()) return;
+function warnIfInitialVotersDiffer(
+  options: NodeOptions,
+  directory: DataDirectory,
+  emit: Emit,
+): void {
+  const bootstrapVoters = directory.identity.bootstrapRecord?.initialMembers.map(({ id }) => id);
+  if (!options.foundersTyped || bootstrapVoters === undefined) return;
+  if (bootstrapVoters.join() === options.initialVoters.join()) return;
   const text = advice(
-    `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${formatNodes(founded)}\n` +
+    `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${formatNodes(bootstrapVoters)}\n` +
       "To see how to add or remove members:",
     `${options.executable} members --help`,
   );
-  emit({ type: "note", topic: "option ignored", text });
+  emit({ type: "notice", topic: "option ignored", text });
 }

@@ -114,17 +114,17 @@ function formatEntries(prevIndex: LogIndex, records: Uint8Array = new Uint8Array
   let lastIndex = prevIndex;
   let offset = 0;
   while (offset < records.length) {
-    const head = readRecordHeader(records, offset);
-    if (typeof head === "string") return "corrupt";
-    lastIndex = head.lastIndex;
-    offset += head.bytes;
+    const header = readRecordHeader(records, offset);
+    if (typeof header === "string") return "corrupt";
+    lastIndex = header.lastIndex;
+    offset += header.bytes;
   }
   if (lastIndex === prevIndex) return "[]";
   return lastIndex === prevIndex + 1 ? `[${lastIndex}]` : `[${prevIndex + 1}..${lastIndex}]`;
 }
 
 /** Formats an event as a clause whose subject is the node: "becomes leader in term 3: ...". */
-export function coreEventLine(event: CoreEvent): string {
+export function formatCoreEvent(event: CoreEvent): string {
   switch (event.type) {
     case "role": {
       const { role, term, reason } = event;

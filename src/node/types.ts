@@ -13,7 +13,7 @@ export interface NodeOptions {
   /** 1 to 999. */
   readonly id: NodeId;
   /** Founders: ids; sorted. `--size 3` is [1, 2, 3]. Used at founding only. */
-  readonly founders: readonly NodeId[];
+  readonly initialVoters: readonly NodeId[];
   /** True when the user typed --size or --voters (a later difference is then one sentence). */
   readonly foundersTyped: boolean;
   readonly key: ClusterKey;
@@ -42,17 +42,17 @@ export interface NodeOptions {
 }
 
 /** Where the node's data is, as others are told; null: in the usual place. */
-export function toldDirectory({ dataDir, dataDirTyped }: NodeOptions): string | null {
+export function advertisedDataDir({ dataDir, dataDirTyped }: NodeOptions): string | null {
   return dataDirTyped === null ? null : dataDir;
 }
 
 /** Commands about a node and its cluster, for wherever somebody reads them. */
-export function hintsOf(options: NodeOptions): Hints {
-  const dataDir = toldDirectory(options);
+export function commandSuggestionsFor(options: NodeOptions): Hints {
+  const dataDir = advertisedDataDir(options);
   return new Hints(options.executable, clusterFlag(options.key.cluster)).with({
     directoryOf: (id) => (id === options.id ? dataDir : null),
     areElsewhere: dataDir !== null,
-    timingFlags: () => timingFlags(options.timings),
+    timingFlags: () => formatTimingFlags(options.timings),
   });
 }
 
@@ -63,7 +63,7 @@ export interface RunningNode {
   /** Ends at once, as a crash would: nothing is handed over, nothing said. */
   kill(): void;
   report(): NodeReport;
-  measures(): NodeMeasures;
+  stats(): NodeStats;
   /** Collects further values for monitoring. Takes up to 1 s if a voter does not respond. */
   metrics(): Promise<NodeMetrics>;
   /** Settles when the node has ended, for whatever reason. */
@@ -71,7 +71,7 @@ export interface RunningNode {
 }
 
 /** What only this process knows, for monitors. */
-export interface NodeMeasures {
+export interface NodeStats {
   /** Without word of its leader, in that leader's term: how near this follower came to an
    *  election, ms. */
   readonly longestSilenceMs: number;
@@ -127,15 +127,15 @@ export const DEFAULT_TIMINGS: RaftTimings = {
 };
 
 /** "--heartbeat-interval 500ms --election-timeout 1500ms" */
-export function timingsText({ heartbeatMs, electionMinMs }: RaftTimings): string {
+export function formatTimings({ heartbeatMs, electionMinMs }: RaftTimings): string {
   return `--heartbeat-interval ${heartbeatMs}ms --election-timeout ${electionMinMs}ms`;
 }
 
 /** The same behind a space, where they are not the usual ones: then they are typed at each
  *  start. */
-export function timingFlags(timings: RaftTimings): string {
-  const text = timingsText(timings);
-  return text === timingsText(DEFAULT_TIMINGS) ? "" : ` ${text}`;
+export function formatTimingFlags(timings: RaftTimings): string {
+  const text = formatTimings(timings);
+  return text === formatTimings(DEFAULT_TIMINGS) ? "" : ` ${text}`;
 }
 
 export const DEFAULT_LIMITS: RaftLimits = {

@@ -106,7 +106,7 @@ export class Cluster {
       entropyStream: this.stream(`dice ${host}`),
       node: {
         id,
-        founders: Array.from({ length: plan.nodes }, (_, at) => at + 1),
+        initialVoters: Array.from({ length: plan.nodes }, (_, at) => at + 1),
         foundersTyped: false,
         key,
         peers: [],

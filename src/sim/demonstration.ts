@@ -165,10 +165,10 @@ function planOf(wish: Wish): Plan {
 type Say = (line: string, detail: boolean) => void;
 
 function tellEvent(id: number, event: NodeEvent, say: Say): void {
-  if (event.type === "founded")
+  if (event.type === "bootstrapped")
     say(`node ${id} completes the cluster bootstrap and is now a member`, false);
   if (event.type !== "trace") return;
-  if (event.of === "message") return say(event.text, true);
+  if (event.source === "message") return say(event.text, true);
   say(`node ${id} ${event.text}`, false);
 }
 

@@ -94,7 +94,7 @@ export class Machine {
     const options: NodeOptions = {
       ...this.options.node,
       onEvent: (event) => {
-        if (event.type === "stopped by") this.#stopping = life;
+        if (event.type === "stop requested") this.#stopping = life;
         if (event.type !== "trace") onPromise();
         if (life.alive) watcher.onEvent?.(this, event);
       },
@@ -157,14 +157,14 @@ export class Machine {
       ...network.around(life, host, entropyOf(entropyStream)),
       clock: life.clock,
       userHost: `ana@lab-${this.id}`,
-      ownHosts: () => [host],
-      processorMs: () => 0,
-      datagramSizes: (mtuBytes) => () => mtuBytes ?? 1_200,
-      data: {
+      localHosts: () => [host],
+      cpuTimeMs: () => 0,
+      datagramSizeLimits: (mtuBytes) => () => mtuBytes ?? 1_200,
+      storage: {
         lock: () => ({ ok: true, lock: { updateHolder() {}, release() {}, abandon() {} } }),
         openDisk: () => disk,
         isNetworkDisk: () => false,
-        lookForSpace: (_, done) => done(this.space()),
+        queryDiskSpace: (_, done) => done(this.space()),
         limits,
         syncProblem: null,
       },

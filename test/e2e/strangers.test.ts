@@ -16,7 +16,7 @@ async function changedNode(made: World, id: number): Promise<void> {
   const node = await startNodeIn((enter) => ({ ...systemEnvironment(enter), userHost: EVIL }), {
     id,
     key: unauthenticatedKey(made.cluster),
-    founders: [1, 2, 3],
+    initialVoters: [1, 2, 3],
     foundersTyped: false,
     dataDir: join(made.directory, `changed-${id}`),
     dataDirTyped: null,

@@ -43,10 +43,10 @@ describe("the leader", () => {
     const { stage, client, eventsOf } = await start();
     const { id } = stage.follower();
     await stage.settled("the transfer", client.transferLeadership(id));
-    expect(eventsOf("admin", "transfer", "leads").slice(0, 3)).toMatchObject([
+    expect(eventsOf("admin", "transfer", "leader changed").slice(0, 3)).toMatchObject([
       { type: "admin", action: { type: "transfer", to: id }, outcome: { type: "done" } },
       { type: "transfer", to: id, outcome: "ordered" },
-      { type: "leads", leader: id },
+      { type: "leader changed", leader: id },
     ]);
   });
 
@@ -74,8 +74,12 @@ describe("a learner", () => {
     await stage.pass(5);
     const reported: (readonly number[])[] = [];
     stage.onEvent = (event, machine) => {
-      if (machine === learner && event.type === "fact" && event.fact.type === "no majority")
-        reported.push(event.fact.ids);
+      if (
+        machine === learner &&
+        event.type === "diagnostic" &&
+        event.diagnostic.type === "no majority"
+      )
+        reported.push(event.diagnostic.ids);
     };
     if (isLost) for (const machine of [leader, follower]) machine.kill();
     else cluster.network.cut(leader.host, learner.host);

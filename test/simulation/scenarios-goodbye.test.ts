@@ -31,7 +31,7 @@ it("a client whose order to stop was taken, and the answer lost, hears the goodb
   const { network } = stage.cluster;
   let taken = false;
   stage.onEvent = ({ type }) => {
-    if (type !== "stopped by") return;
+    if (type !== "stop requested") return;
     taken = true;
     network.cut(host, here);
   };

@@ -73,7 +73,7 @@ it("a founder keeps its id before a younger machine, and says so once", async ()
   const said: NodeEvent[] = [];
   const types = ["id in use", "second node"];
   stage.onEvent = (event) =>
-    event.type === "fact" && types.includes(event.fact.type) && said.push(event);
+    event.type === "diagnostic" && types.includes(event.diagnostic.type) && said.push(event);
   for (const id of [1, 2]) stage.machine(id).start();
   await cluster.run(cluster.nowMs + 5_000);
   const double = cluster.addStranger(2, "10.2.0.2", cluster.key);
@@ -82,5 +82,5 @@ it("a founder keeps its id before a younger machine, and says so once", async ()
   stage.machine(3).start();
   await stage.until("the younger one ends", () => double.ended !== null);
   await stage.until("all are members", () => stage.members().length === 3);
-  expect(said).toMatchObject([{ fact: { type: "second node" } }]);
+  expect(said).toMatchObject([{ diagnostic: { type: "second node" } }]);
 });

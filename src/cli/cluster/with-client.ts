@@ -5,7 +5,7 @@ import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
-import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
+import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -109,7 +109,7 @@ export async function withClient<Code extends number = ExitCode>(
     userHost: userAtHost(),
   });
   const hints = target.hints.with({
-    timingFlags: () => timingFlags(client.timings ?? DEFAULT_TIMINGS),
+    timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
   const explain = (error: unknown, includeAdvice = true): unknown =>
     explainClientError(error, context, { ...target, hints }, wanted, includeAdvice);

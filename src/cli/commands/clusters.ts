@@ -5,7 +5,7 @@ import { publicAuth } from "../../client/json.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { Hints } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
-import { DEFAULT_TIMINGS, timingFlags } from "../../node/types.ts";
+import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
 import { formatClusterState } from "../cluster/unreachable-message.ts";
 import { CLIENT_FLAGS, type ClientSession, withClient } from "../cluster/with-client.ts";
@@ -114,7 +114,7 @@ async function findConflicts(
     const nodes = await client.survey((survey) => survey.nodes(), target);
     const base = name === ownName ? ownHints : new Hints(ownHints.executable, ` --cluster ${name}`);
     const timings = nodes[0]?.hello.timings ?? DEFAULT_TIMINGS;
-    const hints = base.with({ timingFlags: () => timingFlags(timings) });
+    const hints = base.with({ timingFlags: () => formatTimingFlags(timings) });
     return { name, clusters: summarizeClusters(nodes), hints };
   });
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);

@@ -16,7 +16,7 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
-import { heirOf } from "../../node/bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { randomId, systemEntropy } from "../../os/clock.ts";
 import { openRealDisk } from "../../os/file-system.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
@@ -290,7 +290,10 @@ function refuseToLose(
 ): void {
   if (status === null) return;
   const { reachableVoters, voters } = status;
-  if (heirOf(identity.successors) === undefined && reachableVoters >= majorityOf(voters)) {
+  if (
+    awaitedSuccessorOf(identity.successors) === undefined &&
+    reachableVoters >= majorityOf(voters)
+  ) {
     const lines = [
       `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
       advice("To check whether they have elected one:", hints.command("status")),
@@ -407,7 +410,7 @@ function whatIsLeft(
     ...(status === null ? [] : factLines(silent, status, hints)),
     "If you can start enough voters to form a quorum, start them instead of recovering, because recovery can lose entries.",
     "Nodes that do not respond may still be running, cut off by a failed switch or a firewall. Check their machines before you recover.",
-    ...(heirOf(best.identity.successors) === undefined
+    ...(awaitedSuccessorOf(best.identity.successors) === undefined
       ? []
       : [
           advice(

@@ -258,7 +258,15 @@ function exitCodeOf(end: NodeEnd): ExitCode {
 
 /** What a node says before it is a member that knows the leader, or waits for others. */
 const BEGINNING: readonly NodeEvent["type"][] = [
-  ...(["opened", "unclean shutdown", "note", "trace", "met", "founded", "leads"] as const),
+  ...([
+    "started",
+    "unclean shutdown",
+    "notice",
+    "trace",
+    "peer connected",
+    "bootstrapped",
+    "leader changed",
+  ] as const),
 ];
 
 /** A node that has begun to wait hears within this time that its id is in use. */

@@ -5,7 +5,7 @@ import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, dayAndTime, entriesText } from "../../diagnostics/format.ts";
-import { heirOf } from "../../node/bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/identity.ts";
 import { DEFAULT_CLUSTER, customFlag, FLAGS } from "../args/options.ts";
@@ -156,7 +156,7 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
     );
   if (lastUsedMs !== null) lines.push(`  Last used: ${dayAndTime(lastUsedMs)}`);
   // A node whose cluster has been replaced is not a member of the new cluster.
-  if (identity?.member === true && heirOf(identity.successors) === undefined) {
+  if (identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined) {
     lines.push(
       advice(
         `Node ${node.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`,

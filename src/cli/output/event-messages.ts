@@ -30,7 +30,7 @@ import {
   retentionText,
   shortId,
 } from "../../diagnostics/format.ts";
-import type { Caller, NodeEvent, NoteTopic } from "../../node/events.ts";
+import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
 import { successorStartIndex } from "../../storage/directory/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
@@ -74,14 +74,14 @@ export function createNarrator(
   return (event, timeMs) => {
     if (hints.local !== null && isExpected(event)) return [];
     const described =
-      event.type === "opened" ? describeStart(event, hints) : describe(event, voice);
+      event.type === "started" ? describeStart(event, hints) : describe(event, voice);
     const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
-    if (event.type === "fact" || event.type === "note")
+    if (event.type === "diagnostic" || event.type === "notice")
       return records.filter((record) => isNew(record, timeMs));
     if (event.type === "admin" && event.outcome.type === "rejected")
       return records.flatMap((record) => limitRejections(record, timeMs));
     // A problem that returns after a recovery is logged again, however soon.
-    if (event.type === "quorum restored" || event.type === "peer back") recentMs.clear();
+    if (event.type === "quorum restored" || event.type === "peer recovered") recentMs.clear();
     return records;
   };
 }
@@ -101,11 +101,14 @@ function createRejectionLimit(): (record: LogRecord, wallMs: WallMs) => readonly
 
 /** Nodes that are started together meet in a moment. */
 function isExpected(event: NodeEvent): boolean {
-  const waits = event.type === "fact" && event.fact.type === "not founded" && event.seconds === 0;
-  return event.type === "met" || waits;
+  const waits =
+    event.type === "diagnostic" &&
+    event.diagnostic.type === "not founded" &&
+    event.durationSeconds === 0;
+  return event.type === "peer connected" || waits;
 }
 
-const NOTE_EVENTS: Readonly<Record<NoteTopic, EventName>> = {
+const NOTE_EVENTS: Readonly<Record<NoticeTopic, EventName>> = {
   "unsafe sync": "disk.sync_unsafe",
   "network down": "network.down",
   "network up": "network.up",
@@ -125,30 +128,34 @@ function record(event: EventName, message: string, fields: LogRecord["fields"] =
   return { event, message, fields };
 }
 
-function describe(event: Exclude<NodeEvent, EventOf<"opened">>, voice: Voice): LogRecord | null {
+function describe(event: Exclude<NodeEvent, EventOf<"started">>, voice: Voice): LogRecord | null {
   switch (event.type) {
-    case "note":
+    case "notice":
       return record(NOTE_EVENTS[event.topic], event.text);
     case "trace":
-      return record(event.of === "message" ? "raft.message" : "raft.state", event.text);
-    case "fact":
-      return record(diagnosticName(event.fact), sentenceOf(event.fact, voice, event.seconds), {
-        ...diagnosticFields(event.fact),
-        durationMs: diagnosticDurationMs(event),
-      });
-    case "over":
-      return describeDiagnosticEnd(event.fact, voice);
+      return record(event.source === "message" ? "raft.message" : "raft.state", event.text);
+    case "diagnostic":
+      return record(
+        diagnosticName(event.diagnostic),
+        sentenceOf(event.diagnostic, voice, event.durationSeconds),
+        {
+          ...diagnosticFields(event.diagnostic),
+          durationMs: diagnosticDurationMs(event),
+        },
+      );
+    case "diagnostic resolved":
+      return describeDiagnosticEnd(event.diagnostic, voice);
     case "unclean shutdown":
       return describeUncleanShutdown(event);
-    case "met":
+    case "peer connected":
       return record(
         "peer.connected",
         `connected to ${peerText(event.peer, true)}`,
         peerFields(event.peer),
       );
-    case "founded":
+    case "bootstrapped":
       return describeBootstrap(event, voice);
-    case "admitted":
+    case "role changed":
       return record("member.role_changed", OWN_ROLES[event.role], { role: event.role });
     case "members changed":
       return describeMembers(event);
@@ -156,7 +163,7 @@ function describe(event: Exclude<NodeEvent, EventOf<"opened">>, voice: Voice): L
       return record("node.ready", formatReady(voice));
     case "stopping":
       return describeShutdown(event);
-    case "stopped by":
+    case "stop requested":
       return describeStopRequest(event, voice.self);
     case "admin":
       return describeAdminRequest(event);
@@ -166,11 +173,11 @@ function describe(event: Exclude<NodeEvent, EventOf<"opened">>, voice: Voice): L
         `trimmed the entries before index ${event.firstIndex}, as the retention policy requires`,
         { firstIndex: event.firstIndex },
       );
-    case "peer back":
+    case "peer recovered":
       return record(
         "peer.recovered",
-        `node ${event.peer.id} is reachable again and has caught up (${event.votersHere} of ${event.voters} voters are reachable)`,
-        { ...peerFields(event.peer), reachableVoters: event.votersHere, voters: event.voters },
+        `node ${event.peer.id} is reachable again and has caught up (${event.reachableVoters} of ${event.voters} voters are reachable)`,
+        { ...peerFields(event.peer), reachableVoters: event.reachableVoters, voters: event.voters },
       );
     default:
       return describeLeadership(event);
@@ -178,11 +185,13 @@ function describe(event: Exclude<NodeEvent, EventOf<"opened">>, voice: Voice): L
 }
 
 function describeLeadership(
-  event: EventOf<"leads" | "leader silent" | "leadership lost" | "transfer" | "quorum restored">,
+  event: EventOf<
+    "leader changed" | "leader unreachable" | "leadership lost" | "transfer" | "quorum restored"
+  >,
 ): LogRecord {
   const { term } = event;
   switch (event.type) {
-    case "leads": {
+    case "leader changed": {
       const { leader, votes } = event;
       const elected =
         votes.length === 0 ? "" : ` (elected by ${formatNodes(votes.toSorted((a, b) => a - b))})`;
@@ -193,8 +202,8 @@ function describeLeadership(
         fields,
       );
     }
-    case "leader silent": {
-      const lastContactMs = Math.round(event.seconds * 1_000);
+    case "leader unreachable": {
+      const lastContactMs = Math.round(event.durationSeconds * 1_000);
       return record(
         "leader.unreachable",
         `the leader, node ${event.leader}, has not responded for ${formatLatency(lastContactMs)}; trying to elect a new leader`,
@@ -236,7 +245,10 @@ function diagnosticName(fact: Fact): EventName {
   return DIAGNOSTIC_EVENTS[fact.type][0];
 }
 
-function diagnosticDurationMs({ fact, seconds }: EventOf<"fact">): number {
+function diagnosticDurationMs({
+  diagnostic: fact,
+  durationSeconds: seconds,
+}: EventOf<"diagnostic">): number {
   // A peer has already been silent for some time when the node detects it.
   if (fact.type === "silent" && fact.sinceMs !== null) return Math.round(fact.silentMs);
   return seconds * 1_000;
@@ -278,8 +290,17 @@ function formatTime(wallMs: WallMs): string | null {
 // ---------------------------------------------------------------------------------------------
 // Start and shutdown.
 
-function describeStart(event: EventOf<"opened">, hints: Hints): readonly LogRecord[] {
-  const { version, id, cluster, clusterId, predecessor: parent, dataDir, past, portTaken } = event;
+function describeStart(event: EventOf<"started">, hints: Hints): readonly LogRecord[] {
+  const {
+    version,
+    id,
+    cluster,
+    clusterId,
+    predecessor: parent,
+    dataDir,
+    existingState: past,
+    unavailablePort: portTaken,
+  } = event;
   const address = formatAddress(event.address);
   // The nodes of `--local` produce identical text, so that their terminal shows it once.
   const [subject, directory] =
@@ -332,7 +353,7 @@ function describeOrigin(
   );
 }
 
-function formatExistingData({ past }: EventOf<"opened">, hints: Hints): string {
+function formatExistingData({ existingState: past }: EventOf<"started">, hints: Hints): string {
   if (past === null) return "new";
   const created =
     past.createdAtMs === null
@@ -342,7 +363,10 @@ function formatExistingData({ past }: EventOf<"opened">, hints: Hints): string {
   return `${entriesText(past.entries)}, ${created}, last used ${dayAndTime(past.lastUsedMs)}`;
 }
 
-function formatAuthentication({ auth, address, cluster }: EventOf<"opened">, hints: Hints): string {
+function formatAuthentication(
+  { auth, address, cluster }: EventOf<"started">,
+  hints: Hints,
+): string {
   if (auth === "key") return "Nodes and clients authenticate with a key.";
   const where = isLoopback(address.host) ? "machine" : "network";
   const risk = `No authentication: anyone on this ${where} can read, write or falsify the log and stop the cluster.`;
@@ -366,12 +390,12 @@ function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogRecord 
   );
 }
 
-function describeBootstrap(event: EventOf<"founded">, { hints, self }: Voice): LogRecord {
-  const { cluster, clusterId, founders, canLose } = event;
+function describeBootstrap(event: EventOf<"bootstrapped">, { hints, self }: Voice): LogRecord {
+  const { cluster, clusterId, initialMembers: founders, faultTolerance: canLose } = event;
   const voters = founders.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
   const fields = { clusterId, members: voters };
-  if (event.mixed) {
+  if (event.hasMixedUsers) {
     const message = advice(
       `${heading} nodes that were started by different users: ${formatList(founders.map((peer) => peerText(peer)))}\n` +
         "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
@@ -398,7 +422,7 @@ function formatReady({ hints, ending }: Voice): string {
   return `${usage}\n${advice("To stop this node:", ending)}`;
 }
 
-function describeShutdown({ leader, handedOverMs }: EventOf<"stopping">): LogRecord {
+function describeShutdown({ leader, transferMs: handedOverMs }: EventOf<"stopping">): LogRecord {
   if (leader === null || handedOverMs === null) return record("node.stopping", "shutting down");
   const durationMs = Math.round(handedOverMs);
   const message = `shutting down after transferring leadership to node ${leader} in ${durationMs} ms`;
@@ -418,9 +442,9 @@ function describeMembers({
   });
 }
 
-function describeStopRequest(event: EventOf<"stopped by">, self: NodeId): LogRecord {
+function describeStopRequest(event: EventOf<"stop requested">, self: NodeId): LogRecord {
   const { kill } = event;
-  const caller = { userHost: event.by, address: event.address, via: null };
+  const caller = { userHost: event.requestedBy, address: event.address, via: null };
   const command = `raft stop ${event.asLeader ? "leader" : self}${kill ? " --kill" : ""}`;
   const message = `${formatCaller(caller)} asked this node to stop (${command})`;
   return record("node.stop_requested", message, { ...callerFields(caller), kill });
@@ -439,7 +463,7 @@ function describeAdminRequest({
   action,
   caller,
   outcome,
-  previousRule,
+  previousPolicy: previousRule,
 }: EventOf<"admin">): LogRecord {
   const { event, request, result, fields: details } = describeAction(action, previousRule);
   const who = formatCaller(caller);

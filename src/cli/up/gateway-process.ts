@@ -53,7 +53,7 @@ export interface GatewaySettings {
   readonly logLevel: LogLevel;
 }
 
-type Node = Pick<RunningNode, "report" | "measures" | "metrics">;
+type Node = Pick<RunningNode, "report" | "stats" | "metrics">;
 
 /** The parent's side: starts the gateway and restarts it whenever it exits, until `stop`. */
 export class GatewayProcess {
@@ -172,12 +172,12 @@ export class GatewayProcess {
 }
 
 async function takeSnapshot(node: Node, kind: SnapshotKind): Promise<NodeSnapshot> {
-  if (kind === "snapshot") return { report: node.report(), measures: node.measures() };
+  if (kind === "snapshot") return { report: node.report(), measures: node.stats() };
   // A node that is never scraped does not load prom-client.
   const { formatProcessMetrics } = await import("./process-metrics.ts");
   const processMetrics = await formatProcessMetrics();
   const metrics = await node.metrics();
-  return { report: node.report(), measures: node.measures(), metrics, processMetrics };
+  return { report: node.report(), measures: node.stats(), metrics, processMetrics };
 }
 
 /** The child's side of the pipes. */

@@ -6,7 +6,7 @@ import { shellQuote, parseDuration } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/session.ts";
 import type { Hints } from "../../diagnostics/command-suggestions.ts";
-import { DEFAULT_TIMINGS, type NodeOptions, timingFlags } from "../../node/types.ts";
+import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
@@ -153,7 +153,7 @@ export function readUpSettings(
     ...flags,
     id: of,
     verbose: logging.level === "debug",
-    founders,
+    initialVoters: founders,
     key,
     dataDir: directoryOf(of),
     dataDirTyped: isElsewhere ? shellQuote(directoryOf(of), machine.platform) : null,
@@ -171,7 +171,7 @@ export function readUpSettings(
     hints: (local === null ? hints : hints.forLocal(local)).with({
       directoryOf: (of) => (isElsewhere && (isLocal || of === id) ? directoryOf(of) : null),
       areElsewhere: isElsewhere,
-      timingFlags: () => timingFlags(flags.timings),
+      timingFlags: () => formatTimingFlags(flags.timings),
     }),
     gatewayArgs:
       isChild || http === null

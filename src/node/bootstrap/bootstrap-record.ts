@@ -7,13 +7,19 @@ import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import { canonicalBootstrapText } from "../../storage/directory/identity.ts";
 
 /** One founder as the record names it. */
-export type Founder = BootstrapRecord["initialMembers"][number];
+export type InitialMember = BootstrapRecord["initialMembers"][number];
 
 /** The record of a first founding. Every founder makes the same one by itself: it is sorted by
  *  id and holds nothing local. */
-export function foundingRecord(cluster: string, founders: readonly Founder[]): BootstrapRecord {
-  assert(founders.length > 0 && founders.length <= MAX_MEMBERS, "a record has 1 to 16 founders");
-  const sorted = founders
+export function createBootstrapRecord(
+  cluster: string,
+  initialMembers: readonly InitialMember[],
+): BootstrapRecord {
+  assert(
+    initialMembers.length > 0 && initialMembers.length <= MAX_MEMBERS,
+    "a record has 1 to 16 founders",
+  );
+  const sorted = initialMembers
     .map(({ id, incarnation }) => ({ id, incarnation }))
     .sort((a, b) => a.id - b.id);
   assert(new Set(sorted.map(({ id }) => id)).size === sorted.length, "a record names an id once");
@@ -21,16 +27,16 @@ export function foundingRecord(cluster: string, founders: readonly Founder[]): B
 }
 
 /** True when both are one founding: name, pairs and parent. */
-export function sameRecord(a: BootstrapRecord, b: BootstrapRecord): boolean {
+export function isSameRecord(a: BootstrapRecord, b: BootstrapRecord): boolean {
   return canonicalBootstrapText(a) === canonicalBootstrapText(b);
 }
 
 /** The incarnation under which a record names `id`, or null when it does not name it. */
-export function namedIncarnation(record: BootstrapRecord, id: NodeId): Incarnation | null {
-  return record.initialMembers.find((founder) => founder.id === id)?.incarnation ?? null;
+export function incarnationIn(record: BootstrapRecord, id: NodeId): Incarnation | null {
+  return record.initialMembers.find((member) => member.id === id)?.incarnation ?? null;
 }
 
 /** Both lists are sorted. */
-export function sameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a.length === b.length && a.every((id, at) => id === b[at]);
+export function isSameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((id, index) => id === b[index]);
 }

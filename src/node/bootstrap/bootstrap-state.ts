@@ -13,7 +13,12 @@
 
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import { foundingRecord, namedIncarnation, sameIds, sameRecord } from "./bootstrap-record.ts";
+import {
+  createBootstrapRecord,
+  incarnationIn,
+  isSameIds,
+  isSameRecord,
+} from "./bootstrap-record.ts";
 
 export interface BootstrapStateOptions {
   readonly cluster: string;
@@ -24,13 +29,13 @@ export interface BootstrapStateOptions {
   /** What the data directory holds. */
   readonly record: BootstrapRecord | null;
   /** True when the directory has ever been a member's: it never founds again. */
-  readonly member: boolean;
+  readonly isMember: boolean;
 }
 
 /** waiting: a founder without a record. signed: holds a record, not yet a member. copy: holds one
  *  that knows its id by other data, and waits to be let in. outside: neither a founder nor a
  *  member. */
-export type FormationStanding = "waiting" | "signed" | "member" | "copy" | "outside";
+export type BootstrapPhase = "waiting" | "accepted" | "member" | "copy" | "non-member";
 
 export class BootstrapState {
   readonly cluster: string;
@@ -41,12 +46,12 @@ export class BootstrapState {
    *  changes. */
   record: BootstrapRecord | null;
   /** From then on it votes, leads, counts and answers clients. */
-  member: boolean;
+  isMember: boolean;
   /** What each process that is met says. */
-  processes: readonly NodeHello[] = [];
+  hellos: readonly NodeHello[] = [];
   /** Founders of `record` seen holding it; never forgotten, because a directory holds its record
    *  for ever. */
-  readonly signers = new Set<NodeId>();
+  readonly acceptedBy = new Set<NodeId>();
 
   constructor(options: BootstrapStateOptions) {
     this.cluster = options.cluster;
@@ -54,72 +59,72 @@ export class BootstrapState {
     this.incarnation = options.incarnation;
     this.initialVoters = [...options.initialVoters].sort((a, b) => a - b);
     this.record = options.record;
-    this.member = options.member;
+    this.isMember = options.isMember;
   }
 
-  /** `processes`: what each process that is met says now, over a connection whose key contains this
+  /** `hellos`: what each process that is met says now, over a connection whose key contains this
    *  node's boot id, so that both directions are proven. Call it at the start, and when that has
    *  changed. A single founder signs at once. */
-  look(processes: readonly NodeHello[]): void {
-    this.processes = processes;
-    if (this.member) return;
-    this.record ??= this.#shownRecord() ?? this.#ownRecord();
-    if (this.record === null || this.standing === "copy") return;
-    this.member = this.#recordIsComplete(this.record);
+  update(hellos: readonly NodeHello[]): void {
+    this.hellos = hellos;
+    if (this.isMember) return;
+    this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
+    if (this.record === null || this.phase === "copy") return;
+    this.isMember = this.#isAcceptedByAll(this.record);
   }
 
   /** Whether a member's committed configuration may let this directory in under `record`: nothing
    *  was founded here, or this very admission was cut off between the record and the log. */
-  admits(record: BootstrapRecord): boolean {
-    return !this.member && (this.record === null || sameRecord(this.record, record));
+  canJoin(record: BootstrapRecord): boolean {
+    return !this.isMember && (this.record === null || isSameRecord(this.record, record));
   }
 
   /** By an operator: the record is the cluster's, whether it names this node or not. */
-  admitted(record: BootstrapRecord): void {
+  join(record: BootstrapRecord): void {
     this.record = record;
-    this.member = true;
+    this.isMember = true;
   }
 
-  get standing(): FormationStanding {
-    if (this.member) return "member";
+  get phase(): BootstrapPhase {
+    if (this.isMember) return "member";
     if (this.record !== null)
-      return namedIncarnation(this.record, this.id) === this.incarnation ? "signed" : "copy";
-    return this.initialVoters.includes(this.id) ? "waiting" : "outside";
+      return incarnationIn(this.record, this.id) === this.incarnation ? "accepted" : "copy";
+    return this.initialVoters.includes(this.id) ? "waiting" : "non-member";
   }
 
   /** The record's founders, or those this node was told to found with; sorted. */
-  get founderIds(): readonly NodeId[] {
+  get effectiveVoters(): readonly NodeId[] {
     return this.record?.initialMembers.map(({ id }) => id) ?? this.initialVoters;
   }
 
   /** Founders that were not met; of one who has signed: not yet seen holding the record. */
   get waitingFor(): readonly NodeId[] {
-    const { standing } = this;
-    return this.founderIds.filter((id) => {
+    const { phase: standing } = this;
+    return this.effectiveVoters.filter((id) => {
       if (id === this.id) return false;
-      if (standing === "waiting") return this.metAs(id).length === 0;
-      return standing === "signed" && !this.signers.has(id);
+      if (standing === "waiting") return this.hellosFrom(id).length === 0;
+      return standing === "accepted" && !this.acceptedBy.has(id);
     });
   }
 
   /** For the hello: whom of the founders this node has met, sorted by id. */
-  met(): readonly { readonly id: NodeId; readonly incarnation: Incarnation }[] {
-    return this.founderIds.flatMap((id) =>
-      this.metAs(id).map(({ incarnation }) => ({ id, incarnation })),
+  connectedMembers(): readonly { readonly id: NodeId; readonly incarnation: Incarnation }[] {
+    return this.effectiveVoters.flatMap((id) =>
+      this.hellosFrom(id).map(({ incarnation }) => ({ id, incarnation })),
     );
   }
 
   /** Processes that claim `id`; more than one is a doubled id, or a restart whose earlier
    *  conversation has not ended yet. */
-  metAs(id: NodeId): readonly NodeHello[] {
-    return this.processes.filter((hello) => hello.id === id);
+  hellosFrom(id: NodeId): readonly NodeHello[] {
+    return this.hellos.filter((hello) => hello.id === id);
   }
 
   /** A record that names this very directory, shown by somebody who is met. */
-  #shownRecord(): BootstrapRecord | null {
-    for (const { bootstrapRecord: founding } of this.processes) {
-      if (founding === null || founding.cluster !== this.cluster) continue;
-      if (namedIncarnation(founding, this.id) === this.incarnation) return founding;
+  #findPeerRecord(): BootstrapRecord | null {
+    for (const { bootstrapRecord } of this.hellos) {
+      if (bootstrapRecord === null || bootstrapRecord.cluster !== this.cluster) continue;
+      if (incarnationIn(bootstrapRecord, this.id) === this.incarnation) return bootstrapRecord;
     }
     return null;
   }
@@ -128,40 +133,42 @@ export class BootstrapState {
    *  on the founders, none with a record (one that names this node was taken above, any other
    *  forbids). Each has met this one, and no second process of anybody: of two that start under
    *  one id some founders hear the one first and some the other, and would sign two records. */
-  #ownRecord(): BootstrapRecord | null {
+  #maybeCreateRecord(): BootstrapRecord | null {
     if (!this.initialVoters.includes(this.id)) return null;
     const peers: NodeHello[] = [];
     for (const id of this.initialVoters) {
       if (id === this.id) continue;
-      const [peer, second] = this.metAs(id);
+      const [peer, second] = this.hellosFrom(id);
       if (peer === undefined || second !== undefined) return null;
       if (peer.bootstrapRecord !== null || peer.isMember) return null;
-      if (!sameIds(peer.initialVoters, this.initialVoters)) return null;
+      if (!isSameIds(peer.initialVoters, this.initialVoters)) return null;
       peers.push(peer);
     }
-    const record = foundingRecord(this.cluster, [this, ...peers]);
-    const agree = peers.every(
-      ({ connectedMembers: met }) =>
-        met.some(({ id }) => id === this.id) &&
-        met.every(({ id, incarnation }) => namedIncarnation(record, id) === incarnation),
+    const record = createBootstrapRecord(this.cluster, [this, ...peers]);
+    const allAgree = peers.every(
+      ({ connectedMembers }) =>
+        connectedMembers.some(({ id }) => id === this.id) &&
+        connectedMembers.every(({ id, incarnation }) => incarnationIn(record, id) === incarnation),
     );
-    return agree ? record : null;
+    return allAgree ? record : null;
   }
 
   /** True when every founder is known to hold this record: each has shown it, or a member says
    *  so. Another record shown by one who claims a founder's id forbids the first way, not the
    *  second. */
-  #recordIsComplete(record: BootstrapRecord): boolean {
-    let rival = false;
-    for (const hello of this.processes) {
+  #isAcceptedByAll(record: BootstrapRecord): boolean {
+    let hasConflict = false;
+    for (const hello of this.hellos) {
       if (hello.bootstrapRecord === null) continue;
-      const named = namedIncarnation(record, hello.id);
-      if (!sameRecord(hello.bootstrapRecord, record)) rival ||= named !== null;
+      const expectedIncarnation = incarnationIn(record, hello.id);
+      if (!isSameRecord(hello.bootstrapRecord, record))
+        hasConflict ||= expectedIncarnation !== null;
       else if (hello.isMember) return true;
-      else if (named === hello.incarnation) this.signers.add(hello.id);
+      else if (expectedIncarnation === hello.incarnation) this.acceptedBy.add(hello.id);
     }
     return (
-      !rival && record.initialMembers.every(({ id }) => id === this.id || this.signers.has(id))
+      !hasConflict &&
+      record.initialMembers.every(({ id }) => id === this.id || this.acceptedBy.has(id))
     );
   }
 }

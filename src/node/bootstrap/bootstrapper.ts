@@ -26,26 +26,26 @@ import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
-import { KEEP_ALIVE_MS, type Peers } from "../peers.ts";
+import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "../peers.ts";
 import type { NodeOptions } from "../types.ts";
 import {
-  formationFacts,
+  diagnoseBootstrap,
   nameOf,
-  otherTimings,
-  type PresentCluster,
+  diagnoseTimings,
+  type ObservedCluster,
 } from "./bootstrap-diagnostics.ts";
-import type { Founder } from "./bootstrap-record.ts";
+import type { InitialMember } from "./bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap-state.ts";
-import { type Child, childrenHeard, heirOf } from "./successors.ts";
+import { type KnownSuccessor, mergeSuccessors, awaitedSuccessorOf } from "./successors.ts";
 import type { SupersededReport } from "./superseded.ts";
 
 /** Whoever is there has answered by then. */
-const LISTEN_MS = 1_000;
+const SUCCESSOR_WAIT_MS = 1_000;
 
 /** Nobody is said to be waited for before. */
-const ANSWERED_MS = 500;
+const WAITING_REPORT_DELAY_MS = 500;
 
-type Shown = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
+type MembershipNotice = Configuration & Pick<NodeHello, "clusterId" | "createdAtMs">;
 
 /** The dependencies of `Bootstrapper`. */
 export interface BootstrapperDependencies {
@@ -53,14 +53,19 @@ export interface BootstrapperDependencies {
   readonly self: NodeIdentity;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
-  readonly peers: Pick<Peers, "memories" | "connectionTo" | "nameOf" | "localAddress">;
+  readonly peers: Pick<Peers, "known" | "connectionTo" | "nameOf" | "localAddress">;
   readonly directory: Pick<
     DataDirectory,
-    "identity" | "clusterId" | "isCopy" | "writeFounding" | "writeChildren" | "becomeMember"
+    | "identity"
+    | "clusterId"
+    | "isCopy"
+    | "writeBootstrapRecord"
+    | "writeSuccessorClusters"
+    | "becomeMember"
   >;
   readonly bootstrapState: BootstrapState;
   /** The source of the diagnostics for a cluster that has been superseded. */
-  readonly superseded: Pick<SupersededReport, "facts">;
+  readonly superseded: Pick<SupersededReport, "diagnostics">;
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () =>
     | Pick<
@@ -81,18 +86,18 @@ export interface BootstrapperDependencies {
  *  is one from now on, else null. */
 export class Bootstrapper {
   readonly #deps: BootstrapperDependencies;
-  /** Founders for whom a "met" event was emitted. */
-  readonly #met = new Set<NodeId>();
+  /** Founders for whom a "peer connected" event was emitted. */
+  readonly #reportedConnected = new Set<NodeId>();
   readonly #startedMs: MonotonicMs;
   /** For whom it was last told that this node waits. */
-  #waitsFor = "";
+  #reportedWaitingFor = "";
   /** The newest committed configuration that a member of that cluster showed: an older one is late
    *  and says nothing. */
-  #shown: Shown = { clusterId: null, createdAtMs: null, index: 0, members: [] };
+  #latestNotice: MembershipNotice = { clusterId: null, createdAtMs: null, index: 0, members: [] };
   /** The cluster that had a leader while this node runs. */
-  #living: ClusterId | null = null;
+  #activeClusterId: ClusterId | null = null;
   /** Until then nobody knows whether this cluster was founded anew while the node was away. */
-  #listensUntilMs: MonotonicMs = -Infinity;
+  #abstainUntilMs: MonotonicMs = -Infinity;
 
   constructor(deps: BootstrapperDependencies) {
     this.#deps = deps;
@@ -101,8 +106,8 @@ export class Bootstrapper {
 
   /** Call it when a member that was one before has begun. It listens before it votes. */
   start(): BootstrapRecord | null {
-    this.#listensUntilMs = this.#deps.clock.monotonicMs() + LISTEN_MS;
-    this.#heedChildren();
+    this.#abstainUntilMs = this.#deps.clock.monotonicMs() + SUCCESSOR_WAIT_MS;
+    this.#updateAbstention();
     return this.advance();
   }
 
@@ -110,16 +115,20 @@ export class Bootstrapper {
   handleHello(hello: NodeHello): BootstrapRecord | null {
     const { bootstrapState, emit } = this.#deps;
     // At once: all may have signed before this node looks around.
-    if (this.#waits && bootstrapState.founderIds.includes(hello.id) && !this.#met.has(hello.id)) {
-      this.#met.add(hello.id);
-      emit({ type: "met", peer: nameOf(hello) });
+    if (
+      this.#isBootstrapping &&
+      bootstrapState.effectiveVoters.includes(hello.id) &&
+      !this.#reportedConnected.has(hello.id)
+    ) {
+      this.#reportedConnected.add(hello.id);
+      emit({ type: "peer connected", peer: nameOf(hello) });
     }
     return this.advance();
   }
 
-  get #waits(): boolean {
-    const { standing } = this.#deps.bootstrapState;
-    return standing === "waiting" || standing === "signed";
+  get #isBootstrapping(): boolean {
+    const { phase: standing } = this.#deps.bootstrapState;
+    return standing === "waiting" || standing === "accepted";
   }
 
   /** A member's committed configuration. It admits this node when it names this very incarnation
@@ -127,41 +136,47 @@ export class Bootstrapper {
    *  never let in. */
   handleMembershipNotice(
     hello: NodeHello,
-    fence: Extract<Frame, { type: "membershipNotice" }>,
+    notice: Extract<Frame, { type: "membershipNotice" }>,
   ): BootstrapRecord | null {
     const { directory, bootstrapState, self, emit } = this.#deps;
     const core = this.#deps.core();
-    const { clusterId, configuration } = fence;
+    const { clusterId, configuration } = notice;
     const { index, members } = configuration;
     if (clusterId !== (core === undefined ? hello.clusterId : directory.clusterId)) return null;
-    if (clusterId === this.#shown.clusterId && index < this.#shown.index) return null;
+    if (clusterId === this.#latestNotice.clusterId && index < this.#latestNotice.index) return null;
     if (core !== undefined && core.configuration.index > index) return null;
-    const { createdAtMs, bootstrapRecord: founding } = hello;
-    this.#shown = { clusterId, createdAtMs, ...configuration };
-    const named = members.find((member) => isSame(member, self));
-    if (named === undefined) core?.reportRemoved(index);
+    const { createdAtMs, bootstrapRecord } = hello;
+    this.#latestNotice = { clusterId, createdAtMs, ...configuration };
+    const entry = members.find((member) => isSameMember(member, self));
+    if (entry === undefined) core?.reportRemoved(index);
     if (
-      named === undefined ||
+      entry === undefined ||
       !hello.isMember ||
-      founding === null ||
-      !bootstrapState.admits(founding)
+      bootstrapRecord === null ||
+      !bootstrapState.canJoin(bootstrapRecord)
     )
       return null;
-    bootstrapState.admitted(founding);
-    const record = this.#makeDurable(createdAtMs);
-    emit({ type: "admitted", role: named.role });
+    bootstrapState.join(bootstrapRecord);
+    const record = this.#persist(createdAtMs);
+    emit({ type: "role changed", role: entry.role });
     return record;
   }
 
   /** What tells a member that it is none any more. One that was let in again hears of it through
    *  its log, not by a fence. */
-  get #removal(): Fact | null {
+  get #removalDiagnostic(): Fact | null {
     const { self, directory } = this.#deps;
-    const own = this.#deps.core()?.configuration;
-    const { clusterId, createdAtMs, index, members } = this.#shown;
-    const names = (of: Configuration): boolean => of.members.some((one) => isSame(one, self));
-    if (own === undefined || clusterId !== directory.clusterId || names(this.#shown)) return null;
-    if (own.index > index && names(own)) return null;
+    const local = this.#deps.core()?.configuration;
+    const { clusterId, createdAtMs, index, members } = this.#latestNotice;
+    const includesSelf = (configuration: Configuration): boolean =>
+      configuration.members.some((member) => isSameMember(member, self));
+    if (
+      local === undefined ||
+      clusterId !== directory.clusterId ||
+      includesSelf(this.#latestNotice)
+    )
+      return null;
+    if (local.index > index && includesSelf(local)) return null;
     const { id } = self;
     const ids = members.map((member) => member.id);
     return ids.includes(id)
@@ -170,39 +185,43 @@ export class Bootstrapper {
   }
 
   get isNonMember(): boolean {
-    return this.#removal !== null || this.#deps.directory.isCopy || this.#heir !== undefined;
+    return (
+      this.#removalDiagnostic !== null ||
+      this.#deps.directory.isCopy ||
+      this.#awaitedSuccessor !== undefined
+    );
   }
 
-  get #heir(): Child | undefined {
-    return heirOf(this.#deps.directory.identity.successors);
+  get #awaitedSuccessor(): KnownSuccessor | undefined {
+    return awaitedSuccessorOf(this.#deps.directory.identity.successors);
   }
 
   /** This node gives no vote while its cluster may be over: it waits for a child, or listens for
    *  one. That it does at its start, and while it hears no other voter, and for a moment after; but
    *  not where all members are there. */
-  #heedChildren(): void {
+  #updateAbstention(): void {
     const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;
     const core = this.#deps.core();
-    const { bootstrapRecord: founding, successors: known } = directory.identity;
-    if (core === undefined || founding === null) return;
+    const { bootstrapRecord, successors: known } = directory.identity;
+    if (core === undefined || bootstrapRecord === null) return;
     const nowMs = clock.monotonicMs();
-    const leads = core.role === "leader";
-    const children = childrenHeard(known, founding, leads, bootstrapState.processes);
-    if (JSON.stringify(children) !== JSON.stringify(known)) {
-      directory.writeChildren(children);
+    const isLeader = core.role === "leader";
+    const successors = mergeSuccessors(known, bootstrapRecord, isLeader, bootstrapState.hellos);
+    if (JSON.stringify(successors) !== JSON.stringify(known)) {
+      directory.writeSuccessorClusters(successors);
       endpoint.helloChanged(nowMs);
     }
     const { configuration } = core;
     const missing = configuration.members.filter(({ id, incarnation }) => {
-      const heardMs = peers.connectionTo(id, incarnation)?.lastContactMs ?? -Infinity;
-      return id !== self.id && nowMs - heardMs >= ACTIVE_PEER_TIMEOUT_MS;
+      const contactMs = peers.connectionTo(id, incarnation)?.lastContactMs ?? -Infinity;
+      return id !== self.id && nowMs - contactMs >= ACTIVE_PEER_TIMEOUT_MS;
     });
     const others = votersOf(configuration).filter(({ id }) => id !== self.id);
     if (others.length > 0 && others.every((voter) => missing.includes(voter)))
-      this.#listensUntilMs = nowMs + LISTEN_MS;
+      this.#abstainUntilMs = nowMs + SUCCESSOR_WAIT_MS;
     // Also a learner may have founded a child.
-    const listens = missing.length > 0 && nowMs < this.#listensUntilMs;
-    core.setAbstaining(this.#heir !== undefined || listens);
+    const isWaiting = missing.length > 0 && nowMs < this.#abstainUntilMs;
+    core.setAbstaining(this.#awaitedSuccessor !== undefined || isWaiting);
   }
 
   /**
@@ -219,10 +238,10 @@ export class Bootstrapper {
     const { directory, endpoint } = this.#deps;
     for (const { remote, lastContactMs: lastHeardMs } of endpoint.nodes()) {
       const { clusterId } = remote.hello;
-      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_MS + ACTIVE_PEER_TIMEOUT_MS;
+      const isRunning = nowMs - lastHeardMs < KEEP_ALIVE_INTERVAL_MS + ACTIVE_PEER_TIMEOUT_MS;
       if (isRunning && clusterId !== null && successors.includes(clusterId)) return clusterId;
     }
-    directory.writeChildren(
+    directory.writeSuccessorClusters(
       directory.identity.successors.map(({ clusterId, resumed }) => ({
         clusterId,
         resumed: resumed || successors.includes(clusterId),
@@ -242,57 +261,61 @@ export class Bootstrapper {
   /** What stands in the way now. */
   diagnose(discovery: DiscoveryReport): readonly Fact[] {
     const { options, bootstrapState, peers, directory } = this.#deps;
-    this.#heedChildren();
-    const heir = this.#heir;
-    if (heir !== undefined) return this.#deps.superseded.facts(heir);
-    this.#tellMissing();
-    const timings = otherTimings(bootstrapState.processes, options.timings);
+    this.#updateAbstention();
+    const successor = this.#awaitedSuccessor;
+    if (successor !== undefined) return this.#deps.superseded.diagnostics(successor);
+    this.#maybeReportWaiting();
+    const timings = diagnoseTimings(bootstrapState.hellos, options.timings);
     const { host } = peers.localAddress();
-    const around = formationFacts(bootstrapState, {
+    const problems = diagnoseBootstrap(bootstrapState, {
       discovery,
       key: options.key,
-      ownHost: isLoopback(host) && !options.loopbackOnly ? null : host,
-      cluster: this.#cluster(discovery),
-      unmet: discovery.discovered.filter(({ beacon: { clusterId, id, bootId } }) => {
-        const isMet = peers.memories.get(id)?.hello.bootId === bootId;
-        return clusterId === directory.clusterId && !isMet;
+      localHost: isLoopback(host) && !options.loopbackOnly ? null : host,
+      cluster: this.#observedCluster(discovery),
+      unconnected: discovery.discovered.filter(({ beacon: { clusterId, id, bootId } }) => {
+        const wasConnected = peers.known.get(id)?.hello.bootId === bootId;
+        return clusterId === directory.clusterId && !wasConnected;
       }),
     });
-    const facts = [...timings, ...around];
-    const removal = this.#removal;
+    const diagnostics = [...timings, ...problems];
+    const removal = this.#removalDiagnostic;
     // Whoever fences may be one of too few: that is told as the older cluster.
-    const isTold = facts.some(({ type }) => type === "older cluster" || type === "copied");
-    return removal === null || (removal.type === "fenced" && isTold) ? facts : [...facts, removal];
+    const isCovered = diagnostics.some(({ type }) => type === "older cluster" || type === "copied");
+    return removal === null || (removal.type === "fenced" && isCovered)
+      ? diagnostics
+      : [...diagnostics, removal];
   }
 
   /** For whom this node waits: once. */
-  #tellMissing(): void {
+  #maybeReportWaiting(): void {
     const { self, bootstrapState, clock, emit } = this.#deps;
     // Those who run answer in that time, and may say that the cluster is there.
-    const isFounded = bootstrapState.processes.some(({ isMember: member }) => member);
-    const isEarly = clock.monotonicMs() < this.#startedMs + ANSWERED_MS;
-    if (!this.#waits || isFounded || isEarly) return;
-    const ids = bootstrapState.founderIds.filter((id) => id !== self.id && !this.#met.has(id));
-    if (ids.length === 0 || this.#waitsFor === ids.join()) return;
-    this.#waitsFor = ids.join();
-    emit({ type: "fact", fact: { type: "not founded", ids }, seconds: 0 });
+    const isBootstrapped = bootstrapState.hellos.some(({ isMember: member }) => member);
+    const isEarly = clock.monotonicMs() < this.#startedMs + WAITING_REPORT_DELAY_MS;
+    if (!this.#isBootstrapping || isBootstrapped || isEarly) return;
+    const ids = bootstrapState.effectiveVoters.filter(
+      (id) => id !== self.id && !this.#reportedConnected.has(id),
+    );
+    if (ids.length === 0 || this.#reportedWaitingFor === ids.join()) return;
+    this.#reportedWaitingFor = ids.join();
+    emit({ type: "diagnostic", diagnostic: { type: "not founded", ids }, durationSeconds: 0 });
   }
 
   /** This node's cluster, or the one that has shown itself to it; null: none. */
-  #cluster({ discovered }: DiscoveryReport): PresentCluster | null {
+  #observedCluster({ discovered }: DiscoveryReport): ObservedCluster | null {
     const { bootstrapState, directory } = this.#deps;
     const core = this.#deps.core();
-    const clusterId = core === undefined ? this.#shown.clusterId : directory.clusterId;
+    const clusterId = core === undefined ? this.#latestNotice.clusterId : directory.clusterId;
     if (clusterId === null) return null;
-    const saysSo = ({ beacon }: DiscoveredNode): boolean =>
+    const reportsLeader = ({ beacon }: DiscoveredNode): boolean =>
       beacon.clusterId === clusterId &&
-      bootstrapState.processes.some(({ bootId }) => bootId === beacon.bootId) &&
+      bootstrapState.hellos.some(({ bootId }) => bootId === beacon.bootId) &&
       knowsLeader(beacon);
-    const isLed = core === undefined ? discovered.some(saysSo) : core.leader !== null;
-    if (isLed) this.#living = clusterId;
-    const own = core?.configuration ?? this.#shown;
-    const { members } = own.index < this.#shown.index ? this.#shown : own;
-    return { clusterId, members, lives: this.#living === clusterId };
+    const hasLeader = core === undefined ? discovered.some(reportsLeader) : core.leader !== null;
+    if (hasLeader) this.#activeClusterId = clusterId;
+    const local = core?.configuration ?? this.#latestNotice;
+    const { members } = local.index < this.#latestNotice.index ? this.#latestNotice : local;
+    return { clusterId, members, isActive: this.#activeClusterId === clusterId };
   }
 
   /** Goes by who is met now. Whose connection has ended is met no more, for a process that was
@@ -300,41 +323,41 @@ export class Bootstrapper {
    *  id. */
   advance(): BootstrapRecord | null {
     const { bootstrapState, endpoint, clock } = this.#deps;
-    const before = bootstrapState.processes.length;
-    bootstrapState.look(endpoint.nodes().map(({ remote }) => remote.hello));
-    const record = this.#makeDurable(null);
-    if (record !== null) this.#sayFounded(record);
-    if (bootstrapState.processes.length < before) endpoint.helloChanged(clock.monotonicMs());
+    const before = bootstrapState.hellos.length;
+    bootstrapState.update(endpoint.nodes().map(({ remote }) => remote.hello));
+    const record = this.#persist(null);
+    if (record !== null) this.#reportBootstrapped(record);
+    if (bootstrapState.hellos.length < before) endpoint.helloChanged(clock.monotonicMs());
     return record;
   }
 
   /** What the formation has decided: before anybody hears of it, and once each. `createdAtMs`: when
    *  the cluster was founded, as the member has it that admits this node; null: now. */
-  #makeDurable(createdAtMs: WallMs | null): BootstrapRecord | null {
+  #persist(createdAtMs: WallMs | null): BootstrapRecord | null {
     const { bootstrapState, directory, endpoint, clock } = this.#deps;
-    const { record, member } = bootstrapState;
+    const { record, isMember: member } = bootstrapState;
     const { identity } = directory;
     const becomesMember = member && !identity.member;
     if (record === null || (identity.bootstrapRecord !== null && !becomesMember)) return null;
     if (identity.bootstrapRecord === null)
-      directory.writeFounding(record, createdAtMs ?? clock.wallMs());
+      directory.writeBootstrapRecord(record, createdAtMs ?? clock.wallMs());
     if (becomesMember) directory.becomeMember(record);
     endpoint.helloChanged(clock.monotonicMs());
     return becomesMember ? record : null;
   }
 
-  #sayFounded(record: BootstrapRecord): void {
+  #reportBootstrapped(record: BootstrapRecord): void {
     const { peers, directory, emit } = this.#deps;
-    const founders = record.initialMembers.map(({ id }) => peers.nameOf(id));
-    const users = new Set(founders.map(({ userHost }) => splitUserHost(userHost ?? "").user));
+    const initialMembers = record.initialMembers.map(({ id }) => peers.nameOf(id));
+    const users = new Set(initialMembers.map(({ userHost }) => splitUserHost(userHost ?? "").user));
     assert(directory.clusterId !== null, "founded with a cluster id");
     emit({
-      type: "founded",
+      type: "bootstrapped",
       cluster: record.cluster,
       clusterId: directory.clusterId,
-      founders,
-      canLose: founders.length - majorityOf(founders.length),
-      mixed: users.size > 1,
+      initialMembers,
+      faultTolerance: initialMembers.length - majorityOf(initialMembers.length),
+      hasMixedUsers: users.size > 1,
     });
   }
 
@@ -346,9 +369,9 @@ export class Bootstrapper {
     const { clusterId } = directory;
     if (core === undefined || clusterId === null) return;
     const { configuration, term, commitIndex } = core;
-    const named = configuration.members.find((member) => member.id === hello.id);
-    const settled = named?.incarnation === hello.incarnation && hello.isMember;
-    if (settled || commitIndex < configuration.index) return;
+    const entry = configuration.members.find((member) => member.id === hello.id);
+    const isUpToDate = entry?.incarnation === hello.incarnation && hello.isMember;
+    if (isUpToDate || commitIndex < configuration.index) return;
     endpoint.send(connection, { type: "membershipNotice", clusterId, term, configuration });
   }
 }
@@ -357,6 +380,6 @@ function knowsLeader({ state }: Beacon): boolean {
   return state.type === "leader" || (state.type === "member" && state.leader !== null);
 }
 
-function isSame(one: Founder, other: Founder): boolean {
-  return one.id === other.id && one.incarnation === other.incarnation;
+function isSameMember(member: InitialMember, other: InitialMember): boolean {
+  return member.id === other.id && member.incarnation === other.incarnation;
 }

@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { successorCluster } from "../../protocol/schemas.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { whichIsSuccessor } from "../../storage/directory/successor.ts";
-import { sameRecord, namedIncarnation } from "./bootstrap-record.ts";
+import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
 
 /** Uptimes that differ by less count as equal: each side compares its own uptime now with the
  *  other's of some time ago, so for processes started together both would believe that they are
@@ -13,10 +13,10 @@ const UPTIME_TIE_MS = 2_000;
 
 /** Who keeps an id that two live processes claim. "both": the hellos are of one process (an echo),
  *  or each has the id in a cluster of its own. */
-type ClaimOutcome = "mine" | "theirs" | "neither" | "both";
+type IdConflictWinner = "local" | "remote" | "neither" | "both";
 
 /** What of a hello decides a claim. */
-type Claim = Pick<
+type Contender = Pick<
   NodeHello,
   "id" | "incarnation" | "bootId" | "bootstrapRecord" | "isMember" | "uptimeMs"
 >;
@@ -24,7 +24,7 @@ type Claim = Pick<
 /** Decides who keeps an id; the other one ends with exit code 8.
  *
  *  Both sides decide alone, each from its own hello and the other's, so the answer is
- *  antisymmetric for one pair of hellos: "mine" here is "theirs" there. Give it only a hello
+ *  antisymmetric for one pair of hellos: "local" here is "remote" there. Give it only a hello
  *  whose sender is alive now (it echoed this process's boot id).
  *
  *  - A member of a cluster and one that was let into its child both stay: neither cluster ends the
@@ -36,40 +36,40 @@ type Claim = Pick<
  *  - Of two members of one cluster the one that an operator let in before the one that the founding
  *    record names: only a replacement gives an id another incarnation.
  *  - Equals: the process that has run longer; the larger incarnation breaks the tie. */
-export function claimOfId(mine: Claim, theirs: Claim): ClaimOutcome {
-  assert(mine.id === theirs.id, "only one id can be claimed twice");
-  if (mine.bootId === theirs.bootId || areOfParentAndChild(mine, theirs)) return "both";
-  if (mine.incarnation === theirs.incarnation) return "neither";
-  const rank = claimRank(mine) - claimRank(theirs);
-  if (rank !== 0) return rank > 0 ? "mine" : "theirs";
-  if (isReplacement(mine, theirs)) return "mine";
-  if (isReplacement(theirs, mine)) return "theirs";
-  const longerMs = mine.uptimeMs - theirs.uptimeMs;
-  if (Math.abs(longerMs) >= UPTIME_TIE_MS) return longerMs > 0 ? "mine" : "theirs";
-  return mine.incarnation > theirs.incarnation ? "mine" : "theirs";
+export function resolveIdConflict(local: Contender, remote: Contender): IdConflictWinner {
+  assert(local.id === remote.id, "only one id can be claimed twice");
+  if (local.bootId === remote.bootId || areInPredecessorAndSuccessor(local, remote)) return "both";
+  if (local.incarnation === remote.incarnation) return "neither";
+  const rank = rankOf(local) - rankOf(remote);
+  if (rank !== 0) return rank > 0 ? "local" : "remote";
+  if (isReplacement(local, remote)) return "local";
+  if (isReplacement(remote, local)) return "remote";
+  const longerMs = local.uptimeMs - remote.uptimeMs;
+  if (Math.abs(longerMs) >= UPTIME_TIE_MS) return longerMs > 0 ? "local" : "remote";
+  return local.incarnation > remote.incarnation ? "local" : "remote";
 }
 
 /** Not where the child was founded under that id, with the other one's data: of a node and its copy
  *  one must end. */
-function areOfParentAndChild(mine: Claim, theirs: Claim): boolean {
-  const records = [mine.bootstrapRecord, theirs.bootstrapRecord] as const;
+function areInPredecessorAndSuccessor(local: Contender, remote: Contender): boolean {
+  const records = [local.bootstrapRecord, remote.bootstrapRecord] as const;
   const newer = whichIsSuccessor(...records);
-  if (!mine.isMember || !theirs.isMember || newer === null) return false;
-  const child = records[newer];
-  return child !== null && namedIncarnation(child, mine.id) === null;
+  if (!local.isMember || !remote.isMember || newer === null) return false;
+  const successor = records[newer];
+  return successor !== null && incarnationIn(successor, local.id) === null;
 }
 
 /** Both are members of one cluster, and only the other one has been one since its founding. */
-function isReplacement(claim: Claim, other: Claim): boolean {
-  const { bootstrapRecord: founding } = claim;
-  if (!claim.isMember || !other.isMember || founding === null || other.bootstrapRecord === null)
+function isReplacement(contender: Contender, other: Contender): boolean {
+  const { bootstrapRecord: record } = contender;
+  if (!contender.isMember || !other.isMember || record === null || other.bootstrapRecord === null)
     return false;
-  if (!sameRecord(founding, other.bootstrapRecord)) return false;
-  const founder = namedIncarnation(founding, claim.id);
-  return founder === other.incarnation && founder !== claim.incarnation;
+  if (!isSameRecord(record, other.bootstrapRecord)) return false;
+  const initialIncarnation = incarnationIn(record, contender.id);
+  return initialIncarnation === other.incarnation && initialIncarnation !== contender.incarnation;
 }
 
-function claimRank(claim: Claim): number {
-  if (claim.isMember) return 2;
-  return claim.bootstrapRecord === null ? 0 : 1;
+function rankOf(contender: Contender): number {
+  if (contender.isMember) return 2;
+  return contender.bootstrapRecord === null ? 0 : 1;
 }

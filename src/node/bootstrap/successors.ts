@@ -3,8 +3,8 @@
  * it lives, or its members come back?
  *
  *     hears a child, or a member that knows one ──> waits: gives no vote, after a restart too
- *     leads                                     ──> has outlived every child that it knows, for good
- *     hears a member that has outlived one      ──> the same
+ *     leads                                     ──> has resumed every child that it knows, for good
+ *     hears a member that has resumed one      ──> the same
  *     the user runs `raft resume`               ──> the same, for the clusters that it names
  *
  * To have a leader proves less: a late word of one that leads no more looks like that.
@@ -19,28 +19,31 @@ import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import { clusterIdOf } from "../../storage/directory/identity.ts";
 import { isSuccessorOf } from "../../storage/directory/successor.ts";
-import { sameRecord } from "./bootstrap-record.ts";
+import { isSameRecord } from "./bootstrap-record.ts";
 
-export type Child = ValueOf<typeof successorCluster>;
+export type KnownSuccessor = ValueOf<typeof successorCluster>;
 
-/** All children that a member of the cluster `own` knows of, `known` those before. `leads`: it does
+/** All children that a member of the cluster `localRecord` knows of, `known` those before. `isLeader`: it does
  *  so now. */
-export function childrenHeard(
-  known: readonly Child[],
-  own: BootstrapRecord,
-  leads: boolean,
+export function mergeSuccessors(
+  known: readonly KnownSuccessor[],
+  localRecord: BootstrapRecord,
+  isLeader: boolean,
   hellos: Iterable<Pick<NodeHello, "bootstrapRecord" | "successors">>,
-): readonly Child[] {
+): readonly KnownSuccessor[] {
   const all = [...known];
-  for (const { bootstrapRecord: founding, successors: children } of hellos) {
-    if (founding === null) continue;
-    if (sameRecord(founding, own)) all.push(...children);
-    else if (isSuccessorOf(founding, own))
-      all.push({ clusterId: clusterIdOf(founding), resumed: false });
+  for (const { bootstrapRecord, successors } of hellos) {
+    if (bootstrapRecord === null) continue;
+    if (isSameRecord(bootstrapRecord, localRecord)) all.push(...successors);
+    else if (isSuccessorOf(bootstrapRecord, localRecord))
+      all.push({ clusterId: clusterIdOf(bootstrapRecord), resumed: false });
   }
   const resumed = new Map<ClusterId, boolean>();
-  for (const child of all)
-    resumed.set(child.clusterId, leads || child.resumed || resumed.get(child.clusterId) === true);
+  for (const successor of all)
+    resumed.set(
+      successor.clusterId,
+      isLeader || successor.resumed || resumed.get(successor.clusterId) === true,
+    );
   // Those for which members wait are kept before all others.
   return [...resumed]
     .map(([clusterId, resumed]) => ({ clusterId, resumed }))
@@ -49,6 +52,8 @@ export function childrenHeard(
 }
 
 /** The child because of which a member waits; undefined: it does not. */
-export function heirOf(children: readonly Child[]): Child | undefined {
-  return children.find(({ resumed }) => !resumed);
+export function awaitedSuccessorOf(
+  successors: readonly KnownSuccessor[],
+): KnownSuccessor | undefined {
+  return successors.find(({ resumed }) => !resumed);
 }

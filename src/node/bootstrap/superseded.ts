@@ -13,10 +13,10 @@ import type { Endpoint } from "../../transport/endpoint.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { NodeOptions } from "../types.ts";
-import type { Child } from "./successors.ts";
+import type { KnownSuccessor } from "./successors.ts";
 
 /** The child is asked again while nobody has answered. */
-const ASK_AGAIN_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 
 /** The dependencies of `SupersededReport`. */
 export interface SupersededReportDependencies {
@@ -32,50 +32,51 @@ export interface SupersededReportDependencies {
 export class SupersededReport {
   readonly #deps: SupersededReportDependencies;
   /** Up to there the child has what this log has; null: not known, or it differs before. */
-  #sharedTo: LogIndex | null = null;
+  #lastCommonIndex: LogIndex | null = null;
   #isCompared = false;
-  #askAtMs: MonotonicMs = -Infinity;
+  #nextRequestMs: MonotonicMs = -Infinity;
 
   constructor(deps: SupersededReportDependencies) {
     this.#deps = deps;
   }
 
   /** Call about ten times a second. */
-  facts({ clusterId }: Child): readonly Fact[] {
+  diagnostics({ clusterId }: KnownSuccessor): readonly Fact[] {
     const { options, directory } = this.#deps;
-    if (!this.#isCompared) this.#ask(clusterId);
+    if (!this.#isCompared) this.#compareWithSuccessor(clusterId);
     const lastIndex = this.#deps.log()?.lastIndex ?? 0;
-    const shared = this.#sharedTo;
-    const entries = shared === null ? null : lastIndex - shared;
+    const lastCommonIndex = this.#lastCommonIndex;
+    const entries = lastCommonIndex === null ? null : lastIndex - lastCommonIndex;
     const { id, dataDir } = options;
-    const from = (shared ?? 0) + 1;
+    const from = (lastCommonIndex ?? 0) + 1;
     const own = directory.clusterId ?? "";
     return [{ type: "left behind", id, own, child: clusterId, entries, from, dataDir }];
   }
 
   /** The same chain at an index means the same entries up to there. A log that ends earlier than
    *  the other one proves nothing by that. */
-  #ask(clusterId: Child["clusterId"]): void {
+  #compareWithSuccessor(clusterId: KnownSuccessor["clusterId"]): void {
     const { endpoint, outgoing, clock } = this.#deps;
     const log = this.#deps.log();
     const nowMs = clock.monotonicMs();
-    if (log === undefined || nowMs < this.#askAtMs) return;
+    if (log === undefined || nowMs < this.#nextRequestMs) return;
     for (const connection of endpoint.nodes()) {
-      const { bootstrapRecord: founding } = connection.remote.hello;
-      if (founding === null || clusterIdOf(founding) !== clusterId) continue;
-      const from = Math.min(log.lastIndex, founding.predecessor?.index ?? 0);
-      const here = log.checksumAt(from);
+      const { bootstrapRecord } = connection.remote.hello;
+      if (bootstrapRecord === null || clusterIdOf(bootstrapRecord) !== clusterId) continue;
+      const from = Math.min(log.lastIndex, bootstrapRecord.predecessor?.index ?? 0);
+      const local = log.checksumAt(from);
       // It is looked for meanwhile.
-      if (here === undefined) return;
+      if (local === undefined) return;
       const request = { type: "read", from, maxBytes: 1, consistency: "stale", waitMs: 0 } as const;
-      this.#askAtMs = nowMs + ASK_AGAIN_MS;
-      const asker: ResponseHandler = (response) => {
+      this.#nextRequestMs = nowMs + RETRY_INTERVAL_MS;
+      const onResponse: ResponseHandler = (response) => {
         if (response?.type !== "records" || response.bytes.length === 0) return;
-        const there = readRecordHeader(response.bytes, 0);
+        const header = readRecordHeader(response.bytes, 0);
         this.#isCompared = true;
-        if (typeof there !== "string" && there.checksum === here.checksum) this.#sharedTo = from;
+        if (typeof header !== "string" && header.checksum === local.checksum)
+          this.#lastCommonIndex = from;
       };
-      outgoing.send(connection, request, asker, this.#askAtMs);
+      outgoing.send(connection, request, onResponse, this.#nextRequestMs);
       return;
     }
   }

@@ -24,7 +24,7 @@ export interface DiskQuorumDependencies {
   readonly self: Pick<NodeIdentity, "id" | "incarnation">;
   readonly core: Pick<Core, "configuration">;
   readonly log: Pick<LogStore, "state">;
-  readonly directory: Pick<DataDirectory, "roomBytes">;
+  readonly directory: Pick<DataDirectory, "availableBytes">;
 }
 
 /** Collects the disk limits of the members. Members exchange them because each may lead next. */
@@ -46,7 +46,7 @@ export class DiskQuorum {
   localLimitBytes(): number {
     const { log, directory } = this.#deps;
     return Math.min(
-      Math.floor(log.state.summary.recordBytes + directory.roomBytes),
+      Math.floor(log.state.summary.recordBytes + directory.availableBytes),
       Number.MAX_SAFE_INTEGER,
     );
   }

@@ -37,10 +37,10 @@ import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
-import { heirOf } from "../bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../bootstrap/successors.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
-import { noteSeen } from "../log-positions.ts";
+import { recordLogPosition } from "../log-positions.ts";
 import type { OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
@@ -89,9 +89,9 @@ export interface ReplicaDependencies {
   readonly receiveWindowBytes: number;
   /** Returns the size limit for a datagram to the given address, in bytes. */
   readonly maxDatagramBytes: (address: Address) => number;
-  readonly peers: Pick<Peers, "connectionTo" | "leaderConnection" | "lastSeen">;
+  readonly peers: Pick<Peers, "connectionTo" | "leaderConnection" | "logPositions">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
-  readonly directory: Pick<DataDirectory, "identity" | "roomBytes">;
+  readonly directory: Pick<DataDirectory, "identity" | "availableBytes">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   readonly emit: Emit;
 }
@@ -299,7 +299,7 @@ export class Replica {
     const { message } = frame;
     const problem = raftProblem(frame, this.log);
     if (problem !== null) return this.#dropped(peer.id, "a Raft message", problem);
-    noteSeen(this.#deps.peers.lastSeen, peer, message);
+    recordLogPosition(this.#deps.peers.logPositions, peer, message);
     const isLeaders = LEADERS_OWN.has(message.type);
     if (isLeaders && peer.id === this.#unheeded.id && nowMs < this.#unheeded.untilMs) return;
     // The trim that caused a snapshot is itself a committed entry after that snapshot.
@@ -332,7 +332,7 @@ export class Replica {
 
   #dropped(from: NodeId, what: string, reason: string): void {
     const text = `rejected ${what} from node ${from} because it is invalid: ${reason}`;
-    this.#deps.emit({ type: "note", topic: "message rejected", text });
+    this.#deps.emit({ type: "notice", topic: "message rejected", text });
   }
 
   // ------------------------------------------------------------------------------------------
@@ -459,7 +459,7 @@ export class Replica {
     return {
       writePendingMs: Math.max(0, nowMs - core.oldestWriteStartedMs),
       diverged: core.isDiverged,
-      superseded: heirOf(this.#deps.directory.identity.successors) !== undefined,
+      superseded: awaitedSuccessorOf(this.#deps.directory.identity.successors) !== undefined,
       corrupt: log.repair.corruptRanges.length > 0,
       corruptHeader: log.headerScrubber.corrupt.length > 0,
       intactFrom: log.repair.intactFrom,

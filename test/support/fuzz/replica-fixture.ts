@@ -133,13 +133,13 @@ export class MemberWorld {
       receiveWindowBytes: 524_288,
       maxDatagramBytes: () => 1_200,
       peers: {
-        lastSeen: new Map(),
+        logPositions: new Map(),
         connectionTo: (peer, incarnation) =>
           identityOf(peer).incarnation === incarnation ? connections.get(peer) : undefined,
         leaderConnection: () => connections.get(member.core.leader ?? 0),
       },
       outgoing: { send: (to, _, onResponse) => this.#askReadIndex(id, to, onResponse) },
-      directory: { identity: { bootstrapRecord: FOUNDING }, roomBytes: Infinity },
+      directory: { identity: { bootstrapRecord: FOUNDING }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
       emit: ignore,
     });
@@ -184,7 +184,7 @@ function loopAround(
     leaderCommitIndex: () => replica.leaderCommitIndex,
     peers: stub<Peers>({
       statusOf: (id) => ({
-        lastHeardMs: connections.get(id)?.lastContactMs ?? null,
+        lastContactMs: connections.get(id)?.lastContactMs ?? null,
         stopped: false,
       }),
       nameOf: (id) => ({ id }),

@@ -10,8 +10,8 @@ export const CLUSTER = "raft";
 /** Of each process only the last hello counts. */
 export function hear(formation: BootstrapState, ...hellos: readonly NodeHello[]): void {
   for (const hello of hellos) {
-    const others = formation.processes.filter(({ bootId }) => bootId !== hello.bootId);
-    formation.look([...others, hello]);
+    const others = formation.hellos.filter(({ bootId }) => bootId !== hello.bootId);
+    formation.update([...others, hello]);
   }
 }
 

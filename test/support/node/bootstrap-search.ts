@@ -4,7 +4,7 @@
  *  sort. */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import { obstaclesOf } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { diagnosePeers } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { CLUSTER, helloOf } from "./bootstrap-fixture.ts";
@@ -167,7 +167,7 @@ const reasons = new Map<string, boolean>();
 function canSayWhy(machine: Machine, machines: readonly Machine[]): boolean {
   const hellos = machines.flatMap(({ hello }) => (hello === machine.hello ? [] : hello));
   const key = [machine.text, ...hellos.map((said) => helloText(said))].join();
-  return remembered(reasons, key, () => obstaclesOf(formationOf(machine, hellos)).length > 0);
+  return remembered(reasons, key, () => diagnosePeers(formationOf(machine, hellos)).length > 0);
 }
 
 // ---------------------------------------------------------------------------------------------
@@ -206,7 +206,11 @@ function started(as: Parameters<typeof saidBy>[0]): Machine {
 }
 
 function run(held: Held): Machine {
-  const { record: founding, member, signers } = formationOf(held, held.processes);
+  const {
+    record: founding,
+    isMember: member,
+    acceptedBy: signers,
+  } = formationOf(held, held.processes);
   const hello = saidBy({ ...held.hello, bootstrapRecord: founding, isMember: member });
   return machineOf({ ...held, hello, signers: [...signers] });
 }
@@ -215,11 +219,11 @@ function run(held: Held): Machine {
 function formationOf({ hello, signers }: Held, processes: readonly NodeHello[]): BootstrapState {
   const { id, incarnation, bootstrapRecord: record, isMember: member } = hello;
   const who = { cluster: CLUSTER, id, incarnation, initialVoters: IDS };
-  const formation = new BootstrapState({ ...who, record, member });
-  for (const signer of signers) formation.signers.add(signer);
+  const formation = new BootstrapState({ ...who, record, isMember: member });
+  for (const signer of signers) formation.acceptedBy.add(signer);
   // Whoever says it has met the one that hears it, and nobody else: so nothing that others have met
   // keeps anybody from signing, and more foundings are searched than there can be.
-  formation.look(processes.map((said) => ({ ...said, connectedMembers: [{ id, incarnation }] })));
+  formation.update(processes.map((said) => ({ ...said, connectedMembers: [{ id, incarnation }] })));
   return formation;
 }
 

@@ -6,7 +6,7 @@ import type { AppendAction, Configuration, MembershipChange } from "../../../src
 import type { InternalEntry, Ready } from "../../../src/raft/ready.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import { coreEventLine } from "../../../src/node/trace.ts";
+import { formatCoreEvent } from "../../../src/node/trace.ts";
 import { Oracle } from "./safety-checker.ts";
 import { renderMessage } from "./transcript-format.ts";
 import { membersOf, readRecords, RECORD_BYTES, TestNode, TIMINGS } from "./node-fixture.ts";
@@ -299,7 +299,7 @@ export class Cluster {
     if (ready.internalEntry !== null) this.#appendOwn(node, ready.internalEntry);
     for (const event of ready.events) {
       node.events.push(event);
-      this.#trace(`${node.id} ${coreEventLine(event)}`);
+      this.#trace(`${node.id} ${formatCoreEvent(event)}`);
       if (event.type === "role" && event.role === "leader") this.oracle.elected(node, event.term);
     }
     if (ready.hardState !== null) {

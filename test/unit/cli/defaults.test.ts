@@ -40,7 +40,7 @@ async function effectOf(command: RaftCommand, option: string, typed: readonly st
   }
   if (command.name === "bench") return readBenchOptions(args);
   if (command.name === "simulate") return readSimulateOptions(args, 0);
-  const [{ founders, timings, mtuBytes }] = readUpSettings(
+  const [{ initialVoters: founders, timings, mtuBytes }] = readUpSettings(
     args,
     readLogSettings(args),
     context,

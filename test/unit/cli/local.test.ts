@@ -28,7 +28,7 @@ it("nodes tell each happening once, and the next one again", () => {
 it("nodes that are started together say nothing of their handshakes, and all else alike", () => {
   const opened = (id: number) =>
     ({
-      type: "opened",
+      type: "started",
       version: "1.0.0",
       id,
       cluster: "local",
@@ -37,16 +37,16 @@ it("nodes that are started together say nothing of their handshakes, and all els
       address: { host: "127.0.0.1", port: 7_400 + id },
       auth: "key",
       dataDir: `/home/ana/lab/${id}`,
-      past: null,
-      portTaken: id === 2 ? 7_402 : null,
+      existingState: null,
+      unavailablePort: id === 2 ? 7_402 : null,
       networkDisk: false,
     }) as const;
   const said = [1, 2].map((id) => {
     const fact = { type: "not founded", ids: [3] } as const;
     const events = [
       opened(id),
-      { type: "met", peer: peer(3) },
-      { type: "fact", fact, seconds: 0 },
+      { type: "peer connected", peer: peer(3) },
+      { type: "diagnostic", diagnostic: fact, durationSeconds: 0 },
       { type: "ready" },
     ] as const;
     const moments = events.map((event) => [at(14, 5, 24), event] as const);

@@ -5,20 +5,24 @@ import { createNarrator } from "../../../src/cli/output/event-messages.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { at, hints, lab, peer, told } from "../../support/cli/cli-fixture.ts";
 
-const founded: Extract<NodeEvent, { type: "founded" }> = {
-  type: "founded",
+const founded: Extract<NodeEvent, { type: "bootstrapped" }> = {
+  type: "bootstrapped",
   cluster: "raft",
   clusterId: "5f3c19ab00112233445566778899aabb",
-  founders: [lab[1], lab[2], lab[3]],
-  canLose: 1,
-  mixed: false,
+  initialMembers: [lab[1], lab[2], lab[3]],
+  faultTolerance: 1,
+  hasMixedUsers: false,
 };
 
-const missing: NodeEvent = { type: "fact", fact: { type: "not founded", ids: [3] }, seconds: 0 };
+const missing: NodeEvent = {
+  type: "diagnostic",
+  diagnostic: { type: "not founded", ids: [3] },
+  durationSeconds: 0,
+};
 
 it("a week later it says what its data holds and that its port was taken", () => {
   const opened: NodeEvent = {
-    type: "opened",
+    type: "started",
     version: "1.0.0",
     id: 1,
     cluster: "g4",
@@ -27,8 +31,8 @@ it("a week later it says what its data holds and that its port was taken", () =>
     address: { host: "10.0.0.7", port: 7401 },
     auth: "open",
     dataDir: "/home/ana/.local/state/raft/g4/1",
-    past: { entries: 42, createdAtMs: at(14, 5), lastUsedMs: at(15, 31) },
-    portTaken: 7400,
+    existingState: { entries: 42, createdAtMs: at(14, 5), lastUsedMs: at(15, 31) },
+    unavailablePort: 7400,
     networkDisk: false,
   };
   const text = told(1, [[at(16, 0), opened]]);
@@ -50,9 +54,9 @@ it.each([
 ])("it says how many of %i may fail", (size, rest) => {
   const founders = Array.from({ length: size }, (_, index) => peer(index + 1));
   const canLose = Math.ceil(size / 2) - 1;
-  expect(told(1, [[at(14, 5), { ...founded, founders, canLose }]])).toBe(
-    `bootstrapped cluster "raft" (5f3c19ab) with ${rest}`,
-  );
+  expect(
+    told(1, [[at(14, 5), { ...founded, initialMembers: founders, faultTolerance: canLose }]]),
+  ).toBe(`bootstrapped cluster "raft" (5f3c19ab) with ${rest}`);
 });
 
 it("it says the same once, and without a terminal how it is stopped", () => {
@@ -66,9 +70,15 @@ it("it says the same once, and without a terminal how it is stopped", () => {
 it("logs a second loss of the quorum, however soon it follows the first", () => {
   const narrate = createNarrator(1, "raft", hints);
   const fact = { type: "no majority", ids: [2, 3], needed: 2, voters: 3 } as const;
-  const lost = { type: "fact", fact, seconds: 0 } as const;
+  const lost = { type: "diagnostic", diagnostic: fact, durationSeconds: 0 } as const;
   const restored = { type: "quorum restored", leader: 1, term: 2, outageMs: 900 } as const;
-  const events = [lost, lost, restored, { type: "over", fact }, lost] as const;
+  const events = [
+    lost,
+    lost,
+    restored,
+    { type: "diagnostic resolved", diagnostic: fact },
+    lost,
+  ] as const;
   const names = events.flatMap((event) => narrate(event, at(14, 5))).map(({ event }) => event);
   expect(names).toEqual(["quorum.lost", "quorum.restored", "quorum.lost"]);
 });
@@ -103,8 +113,8 @@ it("limits a flood of rejected requests, says so, and still logs the accepted on
 
 it("logs an election only on the node that won it", () => {
   const narrate = createNarrator(1, "raft", hints);
-  const won = { type: "leads", leader: 1, term: 2, votes: [1, 3] } as const;
-  const learned = { type: "leads", leader: 2, term: 3, votes: [] } as const;
+  const won = { type: "leader changed", leader: 1, term: 2, votes: [1, 3] } as const;
+  const learned = { type: "leader changed", leader: 2, term: 3, votes: [] } as const;
   const names = [won, learned].flatMap((one) => narrate(one, at(14, 5))).map(({ event }) => event);
   expect(names).toEqual(["leader.elected", "leader.following"]);
 });
@@ -112,6 +122,10 @@ it("logs an election only on the node that won it", () => {
 it("counts the duration of a peer's silence from the last contact", () => {
   const silence = { sinceMs: at(14, 5) - 760, silentMs: 760, stopped: false, suspended: null };
   const fact = { type: "silent", peer: peer(2), left: null, ...silence } as const;
-  const records = createNarrator(1, "raft", hints)({ type: "fact", fact, seconds: 0 }, at(14, 5));
+  const records = createNarrator(
+    1,
+    "raft",
+    hints,
+  )({ type: "diagnostic", diagnostic: fact, durationSeconds: 0 }, at(14, 5));
   expect(records).toMatchObject([{ event: "peer.unreachable", fields: { durationMs: 760 } }]);
 });

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { childrenHeard, heirOf } from "../../../src/node/bootstrap/successors.ts";
+import { mergeSuccessors, awaitedSuccessorOf } from "../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../src/storage/directory/identity.ts";
 import { FOUNDING } from "../../support/storage/log-fixture.ts";
@@ -25,39 +25,39 @@ const OUTLIVED = [{ clusterId: ID, resumed: true }];
 
 describe("a member that hears a child of its cluster", () => {
   it("waits while it has no leader, also when the child is silent again", () => {
-    const waits = childrenHeard([], FOUNDING, false, [hears(CHILD)]);
+    const waits = mergeSuccessors([], FOUNDING, false, [hears(CHILD)]);
     expect(waits).toEqual(WAITS);
-    expect(childrenHeard(waits, FOUNDING, false, [])).toEqual(WAITS);
-    expect(heirOf(waits)?.clusterId).toBe(ID);
+    expect(mergeSuccessors(waits, FOUNDING, false, [])).toEqual(WAITS);
+    expect(awaitedSuccessorOf(waits)?.clusterId).toBe(ID);
   });
 
   it("waits for no child that was founded while it led, now or later", () => {
-    const lives = childrenHeard([], FOUNDING, true, [hears(CHILD)]);
+    const lives = mergeSuccessors([], FOUNDING, true, [hears(CHILD)]);
     expect(lives).toEqual(OUTLIVED);
-    expect(childrenHeard(lives, FOUNDING, false, [hears(CHILD)])).toEqual(OUTLIVED);
-    expect(heirOf(lives)).toBeUndefined();
+    expect(mergeSuccessors(lives, FOUNDING, false, [hears(CHILD)])).toEqual(OUTLIVED);
+    expect(awaitedSuccessorOf(lives)).toBeUndefined();
   });
 
   it("waits for a child that another member knows", () => {
     expect(
-      childrenHeard([], FOUNDING, false, [{ bootstrapRecord: FOUNDING, successors: WAITS }]),
+      mergeSuccessors([], FOUNDING, false, [{ bootstrapRecord: FOUNDING, successors: WAITS }]),
     ).toEqual(WAITS);
   });
 
   it("waits no more when it leads, or hears a member that did so since", () => {
-    expect(childrenHeard(WAITS, FOUNDING, true, [])).toEqual(OUTLIVED);
+    expect(mergeSuccessors(WAITS, FOUNDING, true, [])).toEqual(OUTLIVED);
     const member = { bootstrapRecord: FOUNDING, successors: OUTLIVED };
-    expect(childrenHeard(WAITS, FOUNDING, false, [hears(CHILD), member])).toEqual(OUTLIVED);
+    expect(mergeSuccessors(WAITS, FOUNDING, false, [hears(CHILD), member])).toEqual(OUTLIVED);
     const another = { bootstrapRecord: CHILD, successors: OUTLIVED };
-    expect(childrenHeard(WAITS, FOUNDING, false, [another])).toEqual(WAITS);
+    expect(mergeSuccessors(WAITS, FOUNDING, false, [another])).toEqual(WAITS);
   });
 
   it("waits for a child's child too, and no child for another one, nor for its parent", () => {
     const next = childOf(CHILD, 1_000_000_005, "8");
     const beside = childOf(FOUNDING, 25, "9");
-    expect(childrenHeard([], FOUNDING, false, [hears(next)])).toHaveLength(1);
-    expect(childrenHeard([], CHILD, false, [hears(next)])).toHaveLength(1);
+    expect(mergeSuccessors([], FOUNDING, false, [hears(next)])).toHaveLength(1);
+    expect(mergeSuccessors([], CHILD, false, [hears(next)])).toHaveLength(1);
     const nephew = childOf(beside, 1_000_000_005, "a");
-    expect(childrenHeard([], CHILD, false, [FOUNDING, beside, nephew].map(hears))).toEqual([]);
+    expect(mergeSuccessors([], CHILD, false, [FOUNDING, beside, nephew].map(hears))).toEqual([]);
   });
 });

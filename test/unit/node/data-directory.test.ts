@@ -7,7 +7,7 @@ import { seededRandom } from "../../../src/base/random.ts";
 import { Hints } from "../../../src/diagnostics/command-suggestions.ts";
 import { unauthenticatedKey, startNode } from "../../../src/index.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
-import { endOf } from "../../../src/node/shutdown.ts";
+import { errorToNodeEnd } from "../../../src/node/shutdown.ts";
 import { systemClock, systemEntropy } from "../../../src/os/clock.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
 import { openRealDisk } from "../../../src/os/file-system.ts";
@@ -34,14 +34,14 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     clock: systemClock,
     userHost: "ana@lab-07",
     hints: new Hints("./raft").with({ directoryOf: () => "data" }),
-    ground: {
+    storage: {
       lock: () => ({
         ok: true,
         lock: { updateHolder: () => {}, release: () => {}, abandon: () => {} },
       }),
       openDisk: () => disk,
       isNetworkDisk: () => false,
-      lookForSpace: (_, done) => done(space),
+      queryDiskSpace: (_, done) => done(space),
       limits,
       syncProblem: null,
     },
@@ -60,7 +60,7 @@ describe("the data of a running node", () => {
   /** A member's directory on either disk. */
   function running(disk: Disk): DataDirectory {
     const directory = open(disk);
-    directory.writeFounding(FOUNDING, 0);
+    directory.writeBootstrapRecord(FOUNDING, 0);
     directory.becomeMember(FOUNDING);
     directory.openStore(FOUNDING, () => {});
     directory.tick(1_000);
@@ -72,25 +72,25 @@ describe("the data of a running node", () => {
   it("has room for what is free, less what stays free and what came since", async () => {
     const space = { freeBytes: 1_000_000, diskBytes: 4_000_000 };
     const directory = open(new MemoryDisk(), SMALL, space);
-    directory.writeFounding(FOUNDING, 0);
+    directory.writeBootstrapRecord(FOUNDING, 0);
     directory.becomeMember(FOUNDING);
     const { log } = directory.openStore(FOUNDING, () => {});
-    expect(directory.roomBytes).toBe(Infinity);
+    expect(directory.availableBytes).toBe(Infinity);
     directory.tick(1_000);
-    expect(directory.roomBytes).toBe(800_000);
+    expect(directory.availableBytes).toBe(800_000);
     appendText(log, 1, ["x".repeat(1_000)]);
-    expect(directory.roomBytes).toBe(800_000 - log.recordBytes);
+    expect(directory.availableBytes).toBe(800_000 - log.recordBytes);
     expect(log.recordBytes).toBeGreaterThan(1_000);
     // Whoever catches up fills many segments between two looks: they and their records count once.
     while (log.recordBytes < 500_000) {
       appendText(log, 1, ["x".repeat(5_000)]);
       await flushed(log);
     }
-    expect(directory.roomBytes).toBeGreaterThan(200_000);
-    expect(directory.roomBytes).toBeLessThan(300_000);
+    expect(directory.availableBytes).toBeGreaterThan(200_000);
+    expect(directory.availableBytes).toBeLessThan(300_000);
     space.freeBytes = 100_000;
     directory.tick(2_000);
-    expect(directory.roomBytes).toBe(0);
+    expect(directory.availableBytes).toBe(0);
   });
 
   const segmentOf = (disk: Disk): string => disk.list().find((name) => name.endsWith("log")) ?? "";
@@ -159,7 +159,7 @@ describe("a start on a disk of whatever size", () => {
   /** What a member's first start writes, as far as an earlier one has not. */
   function start(disk: MemoryDisk): void {
     const directory = open(disk, SMALL);
-    if (directory.identity.bootstrapRecord === null) directory.writeFounding(FOUNDING, 0);
+    if (directory.identity.bootstrapRecord === null) directory.writeBootstrapRecord(FOUNDING, 0);
     if (!directory.identity.member) directory.becomeMember(FOUNDING);
     directory.openStore(FOUNDING, expect.unreachable);
     directory.abandon();
@@ -175,7 +175,7 @@ describe("a start on a disk of whatever size", () => {
         isEnough = error === undefined;
         if (!isEnough) {
           const end = { type: "disk", text: expect.stringContaining("ENOSPC") };
-          expect(endOf(error, "/data"), `${bytes} bytes`).toEqual(end);
+          expect(errorToNodeEnd(error, "/data"), `${bytes} bytes`).toEqual(end);
           refused += 1;
         }
         if (how === "power goes") disk.powerCut(seededRandom(bytes));

@@ -5,11 +5,11 @@ import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { unauthenticatedKey, RaftClient, startNode } from "../../../src/index.ts";
-import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { RaftNode } from "../../../src/node/node.ts";
 import {
   Shutdown,
-  FRESH_DOUBLE_MS,
+  ID_CONFLICT_EXIT_DELAY_MS,
   type ShutdownDependencies,
 } from "../../../src/node/shutdown.ts";
 import type { Core } from "../../../src/raft/core.ts";
@@ -36,19 +36,24 @@ it("a stopping leader hands over to another one when the node that was to take o
   const scheduler = { schedule: () => (wakes += 1) };
   const peers = { isAnyMemberConnected: () => true };
   const ending = new Shutdown(stub<ShutdownDependencies>({ clock, scheduler, peers }));
-  const heir = ending.handOver(core as unknown as Core);
+  const heir = ending.transferLeadership(core as unknown as Core);
   expect(await time.settled(heir)).toBe(2);
   expect(wakes).toBe(2);
 });
 
 describe("a fresh process that hears its id from another one", () => {
-  const R = foundingRecord("raft", [{ id: 2, incarnation: "2a" }]);
+  const R = createBootstrapRecord("raft", [{ id: 2, incarnation: "2a" }]);
   const older = { incarnation: "2b", uptimeMs: 60_000 };
   const asOld = { incarnation: "1z", uptimeMs: 10_000 };
 
   it.each([
     ["ends at once when that runs on a copy of its directory", { uptimeMs: 0 }, null, 0],
-    ["ends when that has run longer, once others have met both", older, null, FRESH_DOUBLE_MS],
+    [
+      "ends when that has run longer, once others have met both",
+      older,
+      null,
+      ID_CONFLICT_EXIT_DELAY_MS,
+    ],
     ["stays when others founded with it meanwhile", older, R, Infinity],
     ["stays when its incarnation is the larger one of equals", asOld, null, Infinity],
   ])("%s", async (_, other, signed, endsMs) => {
@@ -60,7 +65,7 @@ describe("a fresh process that hears its id from another one", () => {
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
       description: { hello: () => helloOf({ ...own, bootstrapRecord: founding }) },
       directory: { identity: { bootstrapRecord: null }, abandon: () => {} },
-      peers: { freeId: () => 4 },
+      peers: { findFreeId: () => 4 },
       discovery: () => null,
       log: () => undefined,
       endpoint: { connections: () => [], flush: () => {} },
@@ -70,11 +75,11 @@ describe("a fresh process that hears its id from another one", () => {
     });
     const ending = new Shutdown(deps);
     const theirs = helloOf({ ...own, bootId: "2.2", ...other });
-    ending.claimed(theirs, { host: "10.0.0.9", port: 7_402 }, false);
+    ending.handleDuplicateId(theirs, { host: "10.0.0.9", port: 7_402 }, false);
     founding = signed;
-    await time.run(2 * FRESH_DOUBLE_MS, () => ending.isOver);
-    expect(ending.isOver ? time.nowMs : Infinity).toBe(endsMs);
-    if (ending.isOver) expect(await ending.ended).toMatchObject({ type: "id in use" });
+    await time.run(2 * ID_CONFLICT_EXIT_DELAY_MS, () => ending.isClosed);
+    expect(ending.isClosed ? time.nowMs : Infinity).toBe(endsMs);
+    if (ending.isClosed) expect(await ending.ended).toMatchObject({ type: "id in use" });
   });
 });
 
@@ -125,7 +130,7 @@ describe("a broken invariant ends the node, with its reason, and not the program
       loopbackOnly: true,
       multicastPort: await freePort(),
     };
-    const options = { ...here, id: 1, founders: [1], port: 0, dataDir };
+    const options = { ...here, id: 1, initialVoters: [1], port: 0, dataDir };
     const node = await startNode(options);
     if (!(node instanceof RaftNode)) throw new Error("a node is a loop");
     const { host, port } = node.address;

@@ -14,7 +14,7 @@ function toldAt(seconds: number, holds: (second: number) => Fact | null): readon
   for (let nowMs = 0; nowMs <= seconds * 1_000; nowMs += 500) {
     const fact = holds(nowMs / 1_000);
     const events = watch.update(fact === null ? [] : [fact], nowMs);
-    if (events.some(({ type }) => type === "fact")) told.push(nowMs / 1_000);
+    if (events.some(({ type }) => type === "diagnostic")) told.push(nowMs / 1_000);
   }
   return told;
 }
@@ -40,7 +40,7 @@ it("is not over while only its details change", () => {
   const changed: Fact = { type: "outside", id: 4, members: [1, 2] };
   for (const nowMs of [0, 2_000]) watch.update([outside], nowMs);
   expect(watch.update([changed], 2_100)).toEqual([]);
-  expect(watch.update([], 2_200)).toEqual([{ type: "over", fact: changed }]);
+  expect(watch.update([], 2_200)).toEqual([{ type: "diagnostic resolved", diagnostic: changed }]);
 });
 
 it("and stands in the report of that node as long as it holds", () => {
@@ -51,7 +51,7 @@ it("and stands in the report of that node as long as it holds", () => {
   });
   expect([told, watch.update([], 2_100), watch.reported]).toEqual([
     [0, 0, 1],
-    [{ type: "over", fact: outside }],
+    [{ type: "diagnostic resolved", diagnostic: outside }],
     [],
   ]);
 });

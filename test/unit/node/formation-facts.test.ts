@@ -4,8 +4,11 @@ import { expect, it } from "vitest";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../../src/discovery/discovery.ts";
-import { formationFacts, otherTimings } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
-import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import {
+  diagnoseBootstrap,
+  diagnoseTimings,
+} from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
+import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { beaconOf } from "../../support/discovery/discovery-fixture.ts";
@@ -32,7 +35,7 @@ function heardFrom(host: string, parts: Parameters<typeof beaconOf>[1] = {}): Di
 
 function formationOf(id: number): BootstrapState {
   const options = { cluster: CLUSTER, id, incarnation: `${id}a`, initialVoters: [1, 2, 3] };
-  return new BootstrapState({ ...options, record: null, member: false });
+  return new BootstrapState({ ...options, record: null, isMember: false });
 }
 
 function factsOf(
@@ -40,8 +43,8 @@ function factsOf(
   discovery: DiscoveryReport,
   unmet: readonly DiscoveredNode[] = [],
 ): readonly Fact[] {
-  const around = { discovery, key: KEY, ownHost: "10.0.0.7", cluster: null, unmet };
-  return formationFacts(formation, around);
+  const around = { discovery, key: KEY, localHost: "10.0.0.7", cluster: null, unconnected: unmet };
+  return diagnoseBootstrap(formation, around);
 }
 
 const unheard = { type: "unheard", ids: [2, 3], ownHost: "10.0.0.7" };
@@ -69,13 +72,15 @@ it("who runs with other timings is named, and nobody else", () => {
     helloOf({ id: 2 }),
     { ...helloOf({ id: 3 }), timings: { ...timings, heartbeatMs: 500 } },
   ];
-  expect(otherTimings(hellos, timings)).toMatchObject([{ type: "other timings", peer: { id: 3 } }]);
+  expect(diagnoseTimings(hellos, timings)).toMatchObject([
+    { type: "other timings", peer: { id: 3 } },
+  ]);
 });
 
 it("a founder that left before it had signed is waited for", () => {
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
   const formation = formationOf(1);
-  hear(formation, helloOf({ id: 2, bootstrapRecord: foundingRecord(CLUSTER, founders) }));
+  hear(formation, helloOf({ id: 2, bootstrapRecord: createBootstrapRecord(CLUSTER, founders) }));
   expect(factsOf(formation, quiet)).toEqual([{ ...unheard, ids: [3] }]);
 });
 
@@ -89,9 +94,9 @@ it("who is no founder is told so, but not beside a cluster that it hears", () =>
 
 it("a member is told of another key where it meets nobody, or where another member has it", () => {
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
-  const record = foundingRecord(CLUSTER, founders);
+  const record = createBootstrapRecord(CLUSTER, founders);
   const options = { cluster: CLUSTER, id: 1, incarnation: "1a", initialVoters: [1, 2, 3] };
-  const member = new BootstrapState({ ...options, record, member: true });
+  const member = new BootstrapState({ ...options, record, isMember: true });
   const other = hears(heardFrom("10.0.0.8", { keyTag: 8 }));
   const fact = { type: "other key", host: "10.0.0.8", keyed: "both" };
   expect(factsOf(member, other)).toEqual([fact]);
@@ -106,7 +111,7 @@ it("nobody is told to begin anew while a cluster of this name has another key", 
   expect(factsOf(formationOf(5), hears(heardFrom("10.0.0.8", key)))).toEqual([missing]);
   const founders = [1, 2, 3].map((id) => ({ id, incarnation: id === 1 ? "old" : `${id}a` }));
   const renewed = formationOf(1);
-  const founding = foundingRecord(CLUSTER, founders);
+  const founding = createBootstrapRecord(CLUSTER, founders);
   hear(renewed, helloOf({ id: 2, incarnation: "2a", bootstrapRecord: founding, isMember: true }));
   const types = (parts: Parameters<typeof beaconOf>[1]): readonly string[] =>
     factsOf(renewed, hears(heardFrom("10.0.0.8", parts))).map(({ type }) => type);

@@ -5,18 +5,18 @@ import type { BootstrapRecord, NodeId } from "../../../src/base/types.ts";
 import type { Fact } from "../../../src/diagnostics/diagnostics.ts";
 import {
   nameOf,
-  obstaclesOf,
-  type PresentCluster,
+  diagnosePeers,
+  type ObservedCluster,
 } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
-import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
-import { claimOfId } from "../../../src/node/bootstrap/id-conflict.ts";
+import { resolveIdConflict } from "../../../src/node/bootstrap/id-conflict.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { clusterIdOf } from "../../../src/storage/directory/identity.ts";
 import { CLUSTER, hear, helloOf } from "../../support/node/bootstrap-fixture.ts";
 
 function recordOf(...incarnations: string[]): BootstrapRecord {
-  return foundingRecord(
+  return createBootstrapRecord(
     CLUSTER,
     incarnations.map((incarnation) => ({ id: Number.parseInt(incarnation, 10), incarnation })),
   );
@@ -36,9 +36,9 @@ function founder(
     incarnation,
     initialVoters: founders,
     record,
-    member,
+    isMember: member,
   });
-  formation.look([]);
+  formation.update([]);
   return formation;
 }
 
@@ -59,10 +59,10 @@ const member = (id: NodeId): NodeHello => helloOf({ id, bootstrapRecord: R, isMe
 function told(
   formation: BootstrapState,
   hellos: readonly NodeHello[],
-  cluster: PresentCluster | null = null,
+  cluster: ObservedCluster | null = null,
 ): readonly Fact[] {
   hear(formation, ...hellos);
-  return obstaclesOf(formation, cluster);
+  return diagnosePeers(formation, cluster);
 }
 
 describe("signing", () => {
@@ -70,9 +70,9 @@ describe("signing", () => {
     const one = founder(1, R);
     hear(one, signed(3));
     hear(one, helloOf({ id: 2, incarnation: "2b", bootId: "2b.1", bootstrapRecord: R }));
-    expect(one.member).toBe(false);
+    expect(one.isMember).toBe(false);
     hear(one, signed(2));
-    expect(one.member).toBe(true);
+    expect(one.isMember).toBe(true);
   });
 
   it("waits until all others have met it, and nobody who has met a second process of one id", () => {
@@ -113,20 +113,20 @@ describe("signing", () => {
     const four = founder(4);
     const hellos = [1, 2, 3].map((id) => helloOf({ id }));
     const fact = { type: "not a founder", id: 4, initialVoters: [1, 2, 3] };
-    expect([told(four, hellos), four.record, four.standing]).toEqual([[fact], null, "outside"]);
+    expect([told(four, hellos), four.record, four.phase]).toEqual([[fact], null, "non-member"]);
   });
 });
 
 describe("becoming a member", () => {
   it("by admission needs a directory without another record, and survives being cut off", () => {
-    expect(founder(4).admits(R)).toBe(true);
+    expect(founder(4).canJoin(R)).toBe(true);
     // Killed after the record was written and before there was a log: the next start goes on.
     const four = founder(4, R);
     hear(four, member(2));
-    expect([four.standing, four.admits(R)]).toEqual(["copy", true]);
-    expect(four.admits(recordOf("1a", "2b", "3a"))).toBe(false);
-    four.admitted(R);
-    expect([four.standing, four.admits(R)]).toEqual(["member", false]);
+    expect([four.phase, four.canJoin(R)]).toEqual(["copy", true]);
+    expect(four.canJoin(recordOf("1a", "2b", "3a"))).toBe(false);
+    four.join(R);
+    expect([four.phase, four.canJoin(R)]).toEqual(["member", false]);
   });
 });
 
@@ -134,9 +134,9 @@ describe("what people are told", () => {
   const older = { type: "older cluster", lost: [] };
   const two = helloOf({ id: 2, incarnation: "2b" });
   const inForce = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const);
-  const living = { clusterId: null, members: inForce, lives: true };
+  const living = { clusterId: null, members: inForce, isActive: true };
 
-  it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], PresentCluster?]>([
+  it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], ObservedCluster?]>([
     [
       "a founder that only a peer hears",
       founder(1),
@@ -220,7 +220,7 @@ describe("what people are told", () => {
     });
     const one = founder(1);
     expect([told(one, [helloOf({ id: 2 }), successor]), one.record]).toEqual([[], founding]);
-    expect([told(one, [helloOf({ id: 3, bootstrapRecord: founding })]), one.member]).toEqual([
+    expect([told(one, [helloOf({ id: 3, bootstrapRecord: founding })]), one.isMember]).toEqual([
       [],
       true,
     ]);
@@ -228,11 +228,11 @@ describe("what people are told", () => {
 
   it("goes by the members in force, not by those who founded the cluster", () => {
     const members = inForce.map((one) => (one.id === 2 ? { ...one, incarnation: "2b" } : one));
-    const cluster = { clusterId: null, members, lives: false };
+    const cluster = { clusterId: null, members, isActive: false };
     const one = memberOne();
     const renewed = helloOf({ id: 2, incarnation: "2b", bootstrapRecord: R, isMember: true });
     expect(told(one, [renewed, helloOf({ id: 3, incarnation: "3b" })], cluster)).toEqual([]);
-    one.look(one.processes.filter((hello) => hello !== renewed));
+    one.update(one.hellos.filter((hello) => hello !== renewed));
     expect(told(one, [], cluster)).toMatchObject([{ ...older, otherMembers: [2] }]);
     // Of five founders two are left, and they are a majority of three.
     const five = recordOf("1a", "2a", "3a", "4a", "5a");
@@ -263,10 +263,10 @@ describe("an id claimed twice", () => {
         ),
       ),
     );
-    const answers = { mine: "theirs", theirs: "mine", neither: "neither", both: "both" };
+    const answers = { local: "remote", remote: "local", neither: "neither", both: "both" };
     for (const mine of claims)
       for (const theirs of claims)
-        expect(claimOfId(theirs, mine)).toBe(answers[claimOfId(mine, theirs)]);
+        expect(resolveIdConflict(theirs, mine)).toBe(answers[resolveIdConflict(mine, theirs)]);
   });
 
   const fresh = helloOf({ id: 2, bootId: "x", incarnation: "2x", uptimeMs: 60_000 });
@@ -288,13 +288,13 @@ describe("an id claimed twice", () => {
   const together = helloOf({ id: 2, bootId: "w", incarnation: "2w", uptimeMs: 60_500 });
 
   it.each([
-    ["a member before one who has signed", member, signed, "mine"],
-    ["a member before a fresh node", member, fresh, "mine"],
-    ["one who has signed before a fresh node", signed, fresh, "mine"],
-    ["the one that has run longer", fresh, late, "mine"],
-    ["the larger incarnation when they started together", fresh, together, "mine"],
-    ["a replacement before the founder that comes back", member, founderOf2, "mine"],
-    ["the member that has run longer when they are of two clusters", elsewhere, member, "mine"],
+    ["a member before one who has signed", member, signed, "local"],
+    ["a member before a fresh node", member, fresh, "local"],
+    ["one who has signed before a fresh node", signed, fresh, "local"],
+    ["the one that has run longer", fresh, late, "local"],
+    ["the larger incarnation when they started together", fresh, together, "local"],
+    ["a replacement before the founder that comes back", member, founderOf2, "local"],
+    ["the member that has run longer when they are of two clusters", elsewhere, member, "local"],
     ["nobody when the directory was copied", fresh, twin, "neither"],
     ["itself", fresh, fresh, "both"],
     ["a member of each, when one cluster was founded on the other's log", founderOf2, heir, "both"],
@@ -302,10 +302,10 @@ describe("an id claimed twice", () => {
       "the one that has run longer, when that was founded on a copy of it",
       founderOf2,
       copy,
-      "mine",
+      "local",
     ],
   ] as const)("belongs to %s", (_, mine, theirs, outcome) => {
-    expect(claimOfId(mine, theirs)).toBe(outcome);
-    expect(claimOfId(theirs, mine)).toBe(outcome === "mine" ? "theirs" : outcome);
+    expect(resolveIdConflict(mine, theirs)).toBe(outcome);
+    expect(resolveIdConflict(theirs, mine)).toBe(outcome === "local" ? "remote" : outcome);
   });
 });

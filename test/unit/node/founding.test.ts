@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import { foundingRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
+import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import {
   Bootstrapper,
@@ -18,7 +18,7 @@ import { stub } from "../../support/stub.ts";
 
 const KEY = unauthenticatedKey(CLUSTER);
 const FOUNDERS = [1, 2, 3].map((id) => ({ id, incarnation: `${id}a` }));
-const RECORD = foundingRecord(CLUSTER, FOUNDERS);
+const RECORD = createBootstrapRecord(CLUSTER, FOUNDERS);
 
 function configuration(index: number, ids: readonly number[]): Configuration {
   return { index, members: ids.map((id) => ({ id, incarnation: `${id}a`, role: "voter" })) };
@@ -30,7 +30,11 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
   const met: NodeHello[] = [];
   const member = own !== null;
   const who = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
-  const formation = new BootstrapState({ ...who, record: member ? RECORD : null, member });
+  const formation = new BootstrapState({
+    ...who,
+    record: member ? RECORD : null,
+    isMember: member,
+  });
   const identity = { bootstrapRecord: null, createdAtMs: 0, member, successors: [] };
   const core = { configuration: own ?? configuration(0, []), reportRemoved: () => {} };
   const deps = stub<BootstrapperDependencies>({
@@ -41,7 +45,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
     directory: {
       clusterId: "A",
       identity,
-      writeFounding: (founding: object, createdAtMs: number) =>
+      writeBootstrapRecord: (founding: object, createdAtMs: number) =>
         void Object.assign(identity, { bootstrapRecord: founding, createdAtMs }),
       becomeMember: () => {},
     },
@@ -50,7 +54,7 @@ function setUp(id: number, own: Configuration | null = null, incarnation = `${id
       helloChanged: () => void done.push("hello"),
     },
     peers: {
-      memories: new Map(),
+      known: new Map(),
       localAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
       nameOf: (of: number) => ({ id: of, userHost: null }),
     },
@@ -95,7 +99,7 @@ it("whoever falls silent is told to the others at once: they sign with nobody wh
     both.forEach(hear);
     done.length = met.length = 0;
     goes();
-    expect(formation.processes.length).toBeLessThan(2);
+    expect(formation.hellos.length).toBeLessThan(2);
     expect(done).toEqual(["hello"]);
   }
 });
@@ -105,7 +109,11 @@ it("a founder is said to be met, also where all have signed before this node loo
   for (const record of [null, RECORD])
     for (const id of [2, 3])
       hear(helloOf({ id, bootstrapRecord: record, connectedMembers: FOUNDERS.slice(0, 1) }));
-  expect(done.filter((what) => what !== "hello")).toEqual(["met", "met", "founded"]);
+  expect(done.filter((what) => what !== "hello")).toEqual([
+    "peer connected",
+    "peer connected",
+    "bootstrapped",
+  ]);
 });
 
 it("a configuration of one cluster does not hide that of another, which lets this node in", () => {

@@ -21,7 +21,7 @@ function leader(count: number, roomBytes = Infinity) {
   const deps = stub<DiskQuorumDependencies & ClusterClockDependencies>({
     core: { configuration: { index: 1, members } },
     log,
-    directory: { roomBytes },
+    directory: { availableBytes: roomBytes },
     clock: { monotonicMs: () => time.nowMs, wallMs: () => time.wallMs },
     self: { id: 1, incarnation: "1" },
   });

@@ -38,8 +38,8 @@ class Stage {
           const lastHeardMs = this.heardMs[id] ?? null;
           return {
             connection: undefined,
-            memory: undefined,
-            lastHeardMs,
+            known: undefined,
+            lastContactMs: lastHeardMs,
             stopped: id === this.stopped,
           };
         },
@@ -81,11 +81,13 @@ describe("a leader", () => {
     stage.heardMs = { 2: 0, 3: 0 };
     stage.stopped = 2;
     const left = { here: 2, of: 3 };
-    expect(stage.look(100)).toMatchObject([{ fact: { type: "silent", stopped: true, left } }]);
+    expect(stage.look(100)).toMatchObject([
+      { diagnostic: { type: "silent", stopped: true, left } },
+    ]);
     expect(stage.look(500)).toEqual([]);
     stage.stopped = 0;
     stage.heardMs = { 2: 600, 3: 600 };
-    expect(stage.look(600)).toMatchObject([{ type: "peer back" }]);
+    expect(stage.look(600)).toMatchObject([{ type: "peer recovered" }]);
   });
 
   it("does not count a learner among the voters, and gives a new one the time of a keep-alive", () => {
@@ -95,12 +97,12 @@ describe("a leader", () => {
     stage.heardMs = { 2: 0, 3: 9_000 };
     expect(stage.look(9_000)).toEqual([]);
     stage.heardMs = { 2: 0, 3: 11_000 };
-    expect(stage.look(11_000)).toMatchObject([{ fact: { left: { here: 2, of: 2 } } }]);
+    expect(stage.look(11_000)).toMatchObject([{ diagnostic: { left: { here: 2, of: 2 } } }]);
   });
 
   it.each([
-    ["replicate", ["fact", "peer back"]],
-    ["lost data", ["fact"]],
+    ["replicate", ["diagnostic", "peer recovered"]],
+    ["lost data", ["diagnostic"]],
   ] as const)("says that a peer is back once it has caught up, and counts: %s", (state, types) => {
     const stage = new Stage(1);
     const said = [0, 5_050, 5_150].flatMap((heardMs, at) => {
@@ -116,7 +118,7 @@ it("who leads is told again when it is heard after a moment of silence", () => {
   const heard: CoreEvent = { type: "leader", leader: 1, term: 2, reason: "" };
   const alone: CoreEvent = { type: "role", role: "pre-candidate", term: 2, reason: "", votes: [] };
   const told = new Stage(2).take(heard, alone, { ...heard, leader: null }, heard, heard);
-  expect(told).toEqual(["leads", "ready", "leader silent", "leads"]);
+  expect(told).toEqual(["leader changed", "ready", "leader unreachable", "leader changed"]);
 });
 
 it("a member without a leader says whom it misses, and whether they are too many", () => {
@@ -156,14 +158,14 @@ describe("the loss of the quorum", () => {
     stage.take({ ...role, role: "leader" });
     stage.status = { ...stage.status, role: "follower", leader: null };
     stage.take({ ...role, role: "follower" });
-    expect(stage.look(5_100)).toMatchObject([{ fact: { type: "no majority" } }]);
+    expect(stage.look(5_100)).toMatchObject([{ diagnostic: { type: "no majority" } }]);
     expect(stage.look(5_200)).toEqual([]);
-    expect(stage.take(newLeader)).toEqual(["leads", "quorum restored"]);
+    expect(stage.take(newLeader)).toEqual(["leader changed", "quorum restored"]);
   });
 
   it.each([
-    [true, ["leads", "quorum restored", "ready"]],
-    [false, ["leads", "ready"]],
+    [true, ["leader changed", "quorum restored", "ready"]],
+    [false, ["leader changed", "ready"]],
   ])("is reported as over by a follower only if it was logged: %s", (isLogged, types) => {
     const stage = new Stage(1, { role: "follower", leader: null });
     expect(stage.look(4_000)).toEqual([]);

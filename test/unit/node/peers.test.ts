@@ -40,17 +40,17 @@ function setUp(
     });
   const remembered = rememberedHost === null ? null : { host: rememberedHost, port: 7_402 };
   const deps: Stub<PeersDependencies & PeerReportDependencies> = {
-    options: { id: 1, founders: [1, 2, 3], key: { auth } },
+    options: { id: 1, initialVoters: [1, 2, 3], key: { auth } },
     self: { id: 1 },
     clock: { monotonicMs: () => NOW_MS, wallMs: () => NOW_MS },
     endpoint: { nodes: () => connections, nodeConnection },
     directory: {
       identity: { bootstrapRecord: null },
       rememberAddress: () => {},
-      rememberSuccessor: () => {},
+      rememberSuccessorMember: () => {},
       rememberedAddress: () => remembered,
     },
-    ownHosts: () => ["10.0.0.1", "127.0.0.1"],
+    localHosts: () => ["10.0.0.1", "127.0.0.1"],
   };
   const core = () => (members === null ? undefined : { configuration: { members } });
   const peers = new Peers(stub<PeersDependencies>({ ...deps, core }));
@@ -83,8 +83,9 @@ it.each([
   const { peers } = setUp();
   for (const [nowMs, word] of words.entries()) {
     const hello = helloOf({ id: 2, bootId: word.slice(-1) });
-    if (word.startsWith("bye")) peers.handleGoodbye(hello, nowMs);
-    else if (!peers.hasLeft(hello.bootId)) peers.handleHello(hello, { host: "h", port: 1 }, nowMs);
+    if (word.startsWith("bye")) peers.handleShutdown(hello, nowMs);
+    else if (!peers.hasShutDown(hello.bootId))
+      peers.handleHello(hello, { host: "h", port: 1 }, nowMs);
   }
   expect(peers.statusOf(2).stopped).toBe(isStopped);
 });
@@ -114,7 +115,7 @@ it.each([
   );
   peers.handleHello(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
   const theirs = founders === null ? null : { initialMembers: founders.map((id) => ({ id })) };
-  expect(peers.freeId(theirs as BootstrapRecord | null)).toBe(free);
+  expect(peers.findFreeId(theirs as BootstrapRecord | null)).toBe(free);
 });
 
 describe("a report", () => {
@@ -156,11 +157,11 @@ describe("a report", () => {
 it("known addresses are dialed while nobody is met there, not more often than every 5 s", () => {
   const addressBook = new AddressBook();
   addressBook.add({ host: "127.0.0.1", port: 7_401 });
-  expect(addressBook.due(() => true, 0)).toEqual([]);
+  expect(addressBook.takeDue(() => true, 0)).toEqual([]);
   const dialed: number[] = [];
   for (let nowMs = 0; nowMs <= 12_000; nowMs += 100)
-    if (addressBook.due(() => false, nowMs).length > 0) dialed.push(nowMs);
+    if (addressBook.takeDue(() => false, nowMs).length > 0) dialed.push(nowMs);
   expect(dialed).toEqual([0, 5_000, 10_000]);
   for (let port = 1; port <= 1_000; port += 1) addressBook.add({ host: "127.0.0.1", port });
-  expect(addressBook.due(() => false, 20_000)).toHaveLength(256);
+  expect(addressBook.takeDue(() => false, 20_000)).toHaveLength(256);
 });

@@ -5,7 +5,7 @@ import {
   Bootstrapper,
   type BootstrapperDependencies,
 } from "../../../src/node/bootstrap/bootstrapper.ts";
-import type { Child } from "../../../src/node/bootstrap/successors.ts";
+import type { KnownSuccessor } from "../../../src/node/bootstrap/successors.ts";
 import { stub } from "../../support/stub.ts";
 
 const NOW_MS = 100_000;
@@ -13,12 +13,15 @@ const WAITING = ["A", "B"].map((clusterId) => ({ clusterId, resumed: false }));
 
 /** Returns a node that waits for clusters A and B, and last had contact with A `ageMs` ago. */
 function waitingNode(ageMs: number) {
-  const identity: { successors: readonly Child[] } = { successors: WAITING };
+  const identity: { successors: readonly KnownSuccessor[] } = { successors: WAITING };
   const connection = { remote: { hello: { clusterId: "A" } }, lastContactMs: NOW_MS - ageMs };
   const founding = new Bootstrapper(
     stub<BootstrapperDependencies>({
       clock: { monotonicMs: () => NOW_MS },
-      directory: { identity, writeChildren: (children) => (identity.successors = children) },
+      directory: {
+        identity,
+        writeSuccessorClusters: (children) => (identity.successors = children),
+      },
       endpoint: { nodes: () => [connection], helloChanged: () => {} },
     }),
   );

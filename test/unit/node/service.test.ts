@@ -43,7 +43,7 @@ function answerTo(request: Request, asked: Asked): Response | string | null {
     },
     peers: { isAdmin: () => true, leaderHint: () => null, ...asked.peers },
     replica: () => ({ core: { role: "leader" }, ...asked.member }),
-    shutdown: { isLeaving: false },
+    shutdown: { isShuttingDown: false },
     emit: () => {},
     clock: { monotonicMs: () => 0 },
     outgoing: asked.outgoing ?? {},

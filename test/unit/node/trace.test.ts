@@ -1,7 +1,7 @@
 /** The lines of `raft up --verbose` and `raft simulate --trace`. */
 
 import { describe, expect, it } from "vitest";
-import { coreEventLine, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
+import { formatCoreEvent, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 
 const at = { term: 3, round: 1 } as const;
@@ -79,7 +79,7 @@ describe("MessageTrace", () => {
 describe("coreEventLine", () => {
   it("names the term that a pre-candidate asks about, not its current term", () => {
     const role = { type: "role", votes: [], reason: "timeout" } as const;
-    expect(coreEventLine({ ...role, role: "pre-candidate", term: 3 })).toContain("for term 4");
-    expect(coreEventLine({ ...role, role: "leader", term: 3 })).toContain("in term 3");
+    expect(formatCoreEvent({ ...role, role: "pre-candidate", term: 3 })).toContain("for term 4");
+    expect(formatCoreEvent({ ...role, role: "leader", term: 3 })).toContain("in term 3");
   });
 });
