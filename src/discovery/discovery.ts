@@ -352,8 +352,8 @@ export class Discovery {
       for (const peer of this.#specifiedPeers.peers)
         if (peer.host === name) this.#addAddresses(expandPeer(peer, host));
     };
-    // Handle the result in a timer callback, like all other external input, so that an exception
-    // reaches the owner's error handling.
+    // Handle the result in a timer callback, so that an exception is treated like one from any
+    // other external event and does not become an unhandled rejection.
     void this.#env.resolve(name).then((host) => this.#options.after(0, () => handleResult(host)));
   }
 }

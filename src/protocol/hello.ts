@@ -125,7 +125,7 @@ export const peerInfoSchema = transform(
   struct({
     /** A random ID that the process generates when it starts. */
     bootId: id16,
-    /** The actual size of the process's receive buffer in the kernel. */
+    /** The number of payload bytes that fit into the process's kernel receive buffer. */
     receiveWindowBytes: u32,
     /** The node's description of itself, or null if the process is a client. */
     hello: nullable(helloFields),

@@ -55,7 +55,7 @@ export interface EndpointOptions {
    * and 1,200 bytes elsewhere, unless `--mtu` is given.
    */
   readonly maxDatagramBytes: (address: Address) => number;
-  /** The actual size of the socket's receive buffer in the kernel. */
+  /** The number of payload bytes that fit into the socket's receive buffer in the kernel. */
   readonly receiveWindowBytes: number;
   /**
    * Returns the total size of the client requests that this node has received but not finished

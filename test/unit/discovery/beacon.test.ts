@@ -15,6 +15,31 @@ function fieldsOf(): MsgpackValue[] {
   return ["raft", 0, 7, null, 1, 1, new Uint8Array(16), "ana@lab-07", 7_401, [1], false];
 }
 
+describe("the amplification of a discovery query", () => {
+  it("matches the sizes that WIRE.md states", () => {
+    const queryBytes = (address: string): number =>
+      encodeQuery({ senderId: bootId(2), interface: address, method: "unicast", beacon: null })
+        .length;
+    const common = { clusterId: bootId(1), keyTag: 0xffff_ffff, port: 7_401 };
+    const typical = beaconOf(1, {
+      ...common,
+      cluster: "raft",
+      userHost: "ana@lab-07",
+      state: { type: "member", term: 1, leader: 2 },
+    });
+    const largest = (character: string) =>
+      beaconOf(999, {
+        ...common,
+        cluster: "x".repeat(32),
+        userHost: character.repeat(64),
+        state: { type: "waiting", for: Array.from({ length: 16 }, (_, index) => 984 + index) },
+      });
+    expect(["0.0.0.0", "192.168.100.200"].map(queryBytes)).toEqual([61, 69]);
+    const beacons = [typical, largest("x"), largest("€")];
+    expect(beacons.map((beacon) => encodeBeacon(beacon).length)).toEqual([101, 236, 364]);
+  });
+});
+
 describe("beacons and questions", () => {
   it("fit into one small datagram, however much a node has to say", () => {
     const ids = Array.from({ length: 16 }, (_, at) => 984 + at);

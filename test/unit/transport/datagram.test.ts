@@ -44,20 +44,20 @@ describe("the test vectors", () => {
   };
 
   it.each([
-    ["client key", client],
-    ["node key", node.key],
-    ["nodes' public", nodes],
-    ["opener's public", opener.publicKey],
-    ["asked's public", asked.publicKey],
-    ["ASK", writeCookieMessage(client, MESSAGE_TYPE.cookieRequest, connection, [])],
+    ["client_key", client],
+    ["node_key", node.key],
+    ["S", nodes],
+    ["E_i", opener.publicKey],
+    ["E_r", asked.publicKey],
+    ["cookie request", writeCookieMessage(client, MESSAGE_TYPE.cookieRequest, connection, [])],
     [
-      "COOKIE",
+      "cookie reply",
       writeCookieMessage(client, MESSAGE_TYPE.cookieReply, connection, [asked.publicKey, cookie]),
     ],
-    ["client K->", fromOpener.export()],
-    ["client K<-", fromAsked.export()],
+    ["k_i", fromOpener.export()],
+    ["k_r", fromAsked.export()],
     [
-      "OPEN",
+      "initiation",
       encryptDatagram(fromOpener, { ...header, type: MESSAGE_TYPE.initiation, counter: 1 }, body, {
         cleartext: said,
         cookie,
@@ -65,14 +65,14 @@ describe("the test vectors", () => {
       }),
     ],
     [
-      "ACCEPT",
+      "response",
       encryptDatagram(
         fromAsked,
         { type: MESSAGE_TYPE.response, sessionIndex: connection, counter: 7 },
         body,
       ),
     ],
-    ["DATA", sealed],
+    ["data", sealed],
   ])("of WIRE.md: %s", (name, bytes) => {
     expect(toHex(bytes)).toBe(promised(name));
   });
