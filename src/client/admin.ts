@@ -338,7 +338,11 @@ export class AdminClient extends LeaseClientBase {
     const { retention: keep } = await this.#leaderReport(deadlineMs);
     const after = options.dryRun === true ? null : keep.index;
     return (
-      await this.calls.request({ type: "keep", replacesIndex: after, policy }, "leader", deadlineMs)
+      await this.calls.request(
+        { type: "retention", replacesIndex: after, policy },
+        "leader",
+        deadlineMs,
+      )
     ).firstEntry;
   }
 

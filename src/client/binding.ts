@@ -171,7 +171,7 @@ function showsLog({ remote }: NodeConnection, response: Response): boolean {
       const { id, leader, commitIndex } = response.report;
       return id === remote.identity.id && (leader !== null || commitIndex > 0);
     }
-    case "refused":
+    case "rejected":
       return response.leader !== null || response.code === "trimmed";
     default:
       return response.type !== "done";

@@ -16,24 +16,24 @@ import {
 /** safe: none of its copies is in the log or can enter it any more (exit code 4); unknown: 5. */
 export type CallOutcome = "safe" | "unknown";
 
-export type Rejection = Extract<Response, { type: "refused" }>;
+export type Rejection = Extract<Response, { type: "rejected" }>;
 
 /** elsewhere: whoever says so takes no entries now, and another node may already lead; after:
  *  repeat this copy, as the situation may change; stop: repeating would change nothing. */
 export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "elsewhere" | "after" | "stop">> = {
   "not leader": "elsewhere",
   "no leader": "elsewhere",
-  "not founded": "elsewhere",
+  "not bootstrapped": "elsewhere",
   "not member": "elsewhere",
   transferring: "elsewhere",
   stopping: "elsewhere",
   busy: "after",
-  expected: "after",
+  "out of order": "after",
   "disk full": "after",
   unknown: "after",
-  damaged: "after",
-  forgotten: "stop",
-  "if last": "stop",
+  corrupt: "after",
+  "session expired": "stop",
+  "last index mismatch": "stop",
   "too large": "stop",
   "configuration changed": "stop",
   outdated: "stop",
@@ -54,14 +54,14 @@ const RESPONSE_TYPES = {
   stop: "done",
   transfer: "done",
   members: "done",
-  keep: "kept",
-  trim: "kept",
-  names: "names",
+  retention: "retained",
+  trim: "retained",
+  leases: "leases",
   sessions: "sessions",
   readEntries: "entries",
   resume: "done",
   // It is sent without a call, and only older nodes respond.
-  caller: "refused",
+  caller: "rejected",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type ResponsesByRequestType = {
@@ -150,7 +150,9 @@ export abstract class Call<R extends Request = Request> {
     // lost is never had again by the same token.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
     const isOutdated =
-      rejection.code === "if last" && ifLast !== null && (rejection.number ?? 0) > ifLast;
+      rejection.code === "last index mismatch" &&
+      ifLast !== null &&
+      (rejection.number ?? 0) > ifLast;
     if (isOutdated || rejection.code === "lock lost") this.#canNeverApply = true;
     this.openAttemptIds = this.openAttemptIds.filter((other) => other !== attemptId);
   }

@@ -43,17 +43,17 @@ const RETRY_IN_ORDER_ADVICE = "Retry the appends of a session in their original 
 const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
   "not leader": "the node is not the leader",
   "no leader": NO_LEADER_REACHABLE,
-  "not founded": "the cluster has not been bootstrapped yet",
+  "not bootstrapped": "the cluster has not been bootstrapped yet",
   "not member": "the node is not a member of the cluster",
   transferring: "a leadership transfer is in progress",
   stopping: "the node is shutting down",
   busy: "the leader is too busy to accept the request",
-  expected: SESSION_GAP_REASON,
+  "out of order": SESSION_GAP_REASON,
   "disk full": "the cluster does not have enough free disk space",
   unknown: "the leader changed before the request was committed",
-  damaged: "the node's copy of the log is corrupt",
-  forgotten: "the client session has expired",
-  "if last": "the log does not end with the expected entry",
+  corrupt: "the node's copy of the log is corrupt",
+  "session expired": "the client session has expired",
+  "last index mismatch": "the log does not end with the expected entry",
   "too large": "the request is too large",
   "configuration changed": "the membership changed while the request was in flight",
   outdated: "the cluster changed while the request was in flight",
@@ -128,7 +128,7 @@ export function appendError(
 ): RaftError {
   const { requestId: name } = append;
   const rejection = call?.finalRejection ?? null;
-  if (rejection?.code === "forgotten")
+  if (rejection?.code === "session expired")
     return expiredRequestIdError(append, rejection.number !== null);
   if (call?.outcome === "unknown") {
     const advice = `The append may or may not have been committed. To avoid a duplicate, retry only with request ID ${requestId}.`;
@@ -137,7 +137,7 @@ export function appendError(
   if (rejection !== null) return rejectedAppendError(rejection, append);
   const unreachable = connectivityError(context, name);
   if (unreachable !== null) return unreachable;
-  if (name !== null && call?.lastRejection?.code === "expected")
+  if (name !== null && call?.lastRejection?.code === "out of order")
     return notAppendedError(
       new RaftError("OUT_OF_ORDER", `${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`),
       append,
@@ -155,7 +155,7 @@ function expiredRequestIdError(append: Append, wasAppended: boolean): RaftError 
 function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
   const { code, text, number } = rejection;
   const heading = `${formatEntriesWere(append)} not appended`;
-  if (code === "if last") {
+  if (code === "last index mismatch") {
     const lastIndex = number ?? 0;
     const actual =
       lastIndex === 0 ? "the log has no user entries" : `the last entry is at index ${lastIndex}`;
@@ -232,7 +232,7 @@ export function requestError(call: Call, context: FailureContext): RaftError {
  *  cluster without a key, removing a member also removes the permission of its machine. */
 function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
   if (request.type === "members") return request.change.type === "remove" && code === "forbidden";
-  return request.type === "keep" && code === "outdated";
+  return request.type === "retention" && code === "outdated";
 }
 
 /** Why nothing came of a request in time, `rejection` being the last one. */
@@ -243,7 +243,7 @@ export function timeoutError(
 ): RaftError {
   const unreachable = connectivityError(context);
   if (unreachable !== null) return unreachable;
-  if (rejection?.code === "damaged") {
+  if (rejection?.code === "corrupt") {
     const advice = "Nothing was changed. Retry later, or read from another node.";
     return new RaftError("CORRUPT_LOG", rejectionReason(rejection), { advice });
   }
@@ -273,8 +273,8 @@ function connectivityError(context: FailureContext, name: string | null = null):
 
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function isMutating(request: Request): boolean {
-  if (request.type === "keep") return request.replacesIndex !== null;
-  if (request.type === "names") return !["get", "wait"].includes(request.ask.type);
+  if (request.type === "retention") return request.replacesIndex !== null;
+  if (request.type === "leases") return !["get", "wait"].includes(request.ask.type);
   return ["stop", "transfer", "members", "trim"].includes(request.type);
 }
 
@@ -361,7 +361,7 @@ function unacknowledgedError(
   const recipient = finder.connection(call.nodeId ?? 0);
   if (recipient === undefined || isUnresponsive(recipient, nowMs))
     return errorWith(`stopped responding (waited ${time})`);
-  if (call.lastRejection?.code === "expected")
+  if (call.lastRejection?.code === "out of order")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);
   // What was refused on the way to a leader says nothing of that one.
   const isExplained = finder.leader === null || lacksDiskQuorum(statusOf(context));
@@ -447,7 +447,7 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
 
 /** Else the nodes that answer know more of it. */
 function explainsFailure({ code }: Rejection): boolean {
-  return REJECTION_ACTIONS[code] !== "elsewhere" && code !== "unknown" && code !== "expected";
+  return REJECTION_ACTIONS[code] !== "elsewhere" && code !== "unknown" && code !== "out of order";
 }
 
 function diskFullError(context: FailureContext): RaftError {

@@ -87,7 +87,6 @@ export function leaderJson({ id, address, term }: LeaderInfo): Record<string, un
 
 /** Returns the name by which tables and JSON show a role. */
 export function publicRole(role: NodeStatus["role"]): string {
-  if (role === "outside") return "non-member";
   return role === "unheard" ? "undiscovered" : role;
 }
 

@@ -263,7 +263,7 @@ export class LeaseClientBase {
   }
 
   #request(ask: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
-    return this.calls.request({ type: "names", ask }, "leader", deadlineMs, options);
+    return this.calls.request({ type: "leases", ask }, "leader", deadlineMs, options);
   }
 }
 

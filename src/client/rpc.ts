@@ -239,7 +239,7 @@ export class RpcClient {
     if (copy === undefined) return;
     const { call } = copy;
     call.unansweredAttempts = 0;
-    if (response.type === "refused") {
+    if (response.type === "rejected") {
       this.#copies.delete(frame.requestId);
       return this.#refused(copy, frame.requestId, response, nowMs);
     }

@@ -225,7 +225,7 @@ export class Session {
     )
       return this.#dropFirstSubmission(request);
     // In a session that was forgotten or has a gap, and nothing of this request is open.
-    const isExpired = code === "forgotten" && number === null;
+    const isExpired = code === "session expired" && number === null;
     const canMove = isExpired || REJECTION_ACTIONS[code] !== "stop";
     // What was printed stands for copies that this process knows nothing of.
     const isGeneratedId = name !== null && parseRequestId(name).sessionStartIndex !== 0;
@@ -236,7 +236,7 @@ export class Session {
       session.isExpired ||= !session.isRetired;
     }
     // These two refusals mean that its sequence numbers are in use, so it leaves no gap.
-    const isSequenceInUse = code === "bad request" || (code === "forgotten" && !isExpired);
+    const isSequenceInUse = code === "bad request" || (code === "session expired" && !isExpired);
     this.#abandon(request, verdict === "safe" && !isSequenceInUse);
   }
 
@@ -413,7 +413,7 @@ class AppendCall extends Call<AppendRequest> {
   /** A session of this client may be forgotten before it began, where the first node that was met
    *  is far behind: then it begins anew, once no other copy is open. */
   override isFinalRejection(rejection: Rejection): boolean {
-    const isOwnSessionExpired = rejection.code === "forgotten" && this.name === null;
+    const isOwnSessionExpired = rejection.code === "session expired" && this.name === null;
     return super.isFinalRejection(rejection) && (!isOwnSessionExpired || this.outcome === "safe");
   }
 
@@ -424,7 +424,7 @@ class AppendCall extends Call<AppendRequest> {
 
   override recordRejection(attemptId: number, rejection: Rejection): void {
     super.recordRejection(attemptId, rejection);
-    if (rejection.code !== "expected" || rejection.number === null) return;
+    if (rejection.code !== "out of order" || rejection.number === null) return;
     const position = this.positionOf(this.submissions[0]!);
     this.#unknownCalls.maybeFillGap(position, rejection.number, this.deadlineMs);
   }

@@ -217,7 +217,7 @@ function reachableRow(
   const isLeader = leader?.id === report.id;
   const isBootstrapped = report.state === "member";
   const isRemoved = member === "none" && isBootstrapped && report.role !== "leader";
-  const role = isRemoved ? "outside" : report.state === "member" ? report.role : report.state;
+  const role = isRemoved ? "non-member" : report.state === "member" ? report.role : report.state;
   const isMember = member !== "none" && isBootstrapped;
   const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
@@ -375,7 +375,7 @@ function indirectNonMembers(
 
 function nonMemberRow(peer: PeerReport): NodeStatus {
   return {
-    ...emptyRow(peer.id, "none", "outside"),
+    ...emptyRow(peer.id, "none", "non-member"),
     reachable: true,
     dataDir: peer.dataDir,
     lastContactMs: peer.lastContactMs,
@@ -487,7 +487,7 @@ export function diagnoseCluster(
 ): readonly Fact[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
   if (!isBootstrapped) {
-    const outside = rows.filter(({ role }) => role === "outside").map(({ id }) => id);
+    const outside = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !outside.includes(id));
     // Whoever is no founder waits longer.
     if (disagreement !== null) return [{ type: "other founders", said: disagreement }];

@@ -79,7 +79,7 @@ export interface NodeStatus {
     | "pre-candidate"
     | "candidate"
     | "waiting"
-    | "outside"
+    | "non-member"
     | "unreachable"
     | "unheard";
   readonly term: Term | null;

@@ -21,7 +21,7 @@ import type { Respond } from "./responses.ts";
 
 /** Responses that only send the client to another node, or make it wait and retry. */
 const REDIRECTS: ReadonlySet<RejectionCode> = new Set([
-  ...(["not leader", "no leader", "not founded", "not member"] as const),
+  ...(["not leader", "no leader", "not bootstrapped", "not member"] as const),
   ...(["stopping", "transferring", "configuration changed"] as const),
 ]);
 
@@ -96,7 +96,7 @@ export class AdminAudit {
           outcome,
           previousPolicy,
         } as const;
-        const isRetried = response.type === "refused" && response.code === "busy";
+        const isRetried = response.type === "rejected" && response.code === "busy";
         if (isRetried && this.#deferred.size < MAX_DEFERRED)
           this.#deferred.set(key, { from, event, atMs: this.#nowMs() });
         else this.#report(from, event);
@@ -120,15 +120,15 @@ export class AdminAudit {
 
 /** Returns null if the response is not worth reporting. */
 function outcomeOf(request: AdminRequest, response: Response): AdminOutcome | null {
-  const isDryRun = request.type === "keep" && request.replacesIndex === null;
-  if (response.type !== "refused") {
+  const isDryRun = request.type === "retention" && request.replacesIndex === null;
+  if (response.type !== "rejected") {
     const changesNothing =
       request.type === "members" &&
       response.type === "done" &&
       response.configuration?.index === request.configurationIndex;
     // An accepted stop request has an event of its own.
     if (isDryRun || changesNothing || request.type === "stop") return null;
-    return { type: "done", firstIndex: response.type === "kept" ? response.firstEntry : null };
+    return { type: "done", firstIndex: response.type === "retained" ? response.firstEntry : null };
   }
   const { code, text } = response;
   if (REDIRECTS.has(code)) return null;

@@ -45,7 +45,7 @@ const MAX_NOTIFIED_CLIENTS = 1_000;
 const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
   "append",
   "lockedAppend",
-  "names",
+  "leases",
 ]);
 
 /** A client numbers its questions from 1. */
@@ -103,9 +103,9 @@ export class RequestRouter {
       (request.type === "append" || request.type === "lockedAppend");
     const sendResponse = (result: Response): void => {
       const { peers, endpoint } = this.#deps;
-      if (isClientAppend && result.type === "refused")
+      if (isClientAppend && result.type === "rejected")
         this.rejectedAppends[result.code] = (this.rejectedAppends[result.code] ?? 0) + 1;
-      const needsLeaderHint = result.type === "refused" && result.leader === null;
+      const needsLeaderHint = result.type === "rejected" && result.leader === null;
       const response = needsLeaderHint ? { ...result, leader: peers.leaderHint() } : result;
       const body = response.type === "records" ? packedPage(response) : encodeResponse(response);
       endpoint.send(from, { type: "response", requestId, body });
@@ -116,9 +116,9 @@ export class RequestRouter {
     }
     if (request.type === "caller") return this.#audit.handleCaller(from, request);
     const caller = isAdminRequest(request) ? this.#audit.callerOf(from, requestId) : undefined;
-    const policy = request.type === "keep" ? replica?.log.state.summary.retention : undefined;
+    const policy = request.type === "retention" ? replica?.log.state.summary.retention : undefined;
     // If an earlier copy of the request has taken effect, the previous policy is no longer known.
-    const isPrevious = request.type === "keep" && policy?.index === request.replacesIndex;
+    const isPrevious = request.type === "retention" && policy?.index === request.replacesIndex;
     const previousPolicy = isPrevious ? policy.policy : undefined;
     const answer = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
     switch (request.type) {
@@ -165,7 +165,7 @@ export class RequestRouter {
   ): void {
     if (replica === null) {
       const isNonMember = this.#deps.bootstrapState.phase === "non-member";
-      return respond(rejection(isNonMember ? "not member" : "not founded"));
+      return respond(rejection(isNonMember ? "not member" : "not bootstrapped"));
     }
     if (this.#deps.shutdown.isShuttingDown)
       return respond(rejection("stopping", "the node is shutting down"));
@@ -184,7 +184,7 @@ export class RequestRouter {
       case "append":
       case "lockedAppend":
         return replica.appends.offer(request, respond, nowMs);
-      case "names":
+      case "leases":
         return replica.offerName(request.ask, respond, nowMs);
       case "transfer":
         return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
@@ -196,7 +196,7 @@ export class RequestRouter {
           respond,
           nowMs,
         );
-      case "keep":
+      case "retention":
       case "trim":
         return replica.offerKeep(request, respond);
     }

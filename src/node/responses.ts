@@ -7,5 +7,5 @@ export type Respond = (response: Response) => void;
 
 /** Why not. Who leads is added where the answer leaves this node (request-router.ts). */
 export function rejection(code: RejectionCode, text = "", number: number | null = null): Response {
-  return { type: "refused", code, text, leader: null, number };
+  return { type: "rejected", code, text, leader: null, number };
 }

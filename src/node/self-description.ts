@@ -113,7 +113,7 @@ export class SelfDescription {
     const inheritedConfiguration = replica?.log.state.configurations.findLast(
       ({ index }) => index <= (predecessor?.index ?? -1),
     );
-    const pendingState = bootstrapState.phase === "non-member" ? "outside" : "waiting";
+    const pendingState = bootstrapState.phase === "non-member" ? "non-member" : "waiting";
     return {
       cluster: options.key.cluster,
       auth: options.key.auth,

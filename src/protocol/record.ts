@@ -34,7 +34,7 @@ export const RECORD_KIND = {
   noop: 1,
   configuration: 2,
   trim: 3,
-  keep: 4,
+  retention: 4,
   acquire: 5,
   release: 6,
   done: 7,
@@ -430,7 +430,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const trim = decode(trimPayload, payload);
     return typeof trim === "string" ? null : trim;
   }
-  if (kind === RECORD_KIND.keep) {
+  if (kind === RECORD_KIND.retention) {
     const keep = decode(retentionPolicy, payload);
     return typeof keep === "string" ? null : { retention: keep };
   }

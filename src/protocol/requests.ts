@@ -43,6 +43,7 @@ import {
   type ValueOf,
   variants,
   jsonKey,
+  jsonValues,
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import type { MembershipChange } from "../raft/types.ts";
@@ -143,11 +144,11 @@ export const requests = variants({
   members: [7, { configurationIndex: uint, change }],
   /** What is kept of the log from now on. `replacesIndex`: the index of the rule that it replaces, so that
    *  a late copy changes nothing; null: only asks what would be kept. */
-  keep: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
+  retention: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
   /** Entries before that one go, once. */
   trim: [9, { firstEntry: ordinal }],
   /** How names stand, or what is to become of one. */
-  names: [10, { ask: leaseRequest }],
+  leases: [10, { ask: leaseRequest }],
   /** An append that enters only while that token has that lock. */
   lockedAppend: [11, { ...append, lock: heldLock }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
@@ -164,11 +165,11 @@ export const requests = variants({
 export type Request = ValueOf<typeof requests>;
 export type AppendRequest = Extract<Request, { type: "append" | "lockedAppend" }>;
 export type ReadRequest = Extract<Request, { type: "read" }>;
-export type RetentionRequest = Extract<Request, { type: "keep" | "trim" }>;
+export type RetentionRequest = Extract<Request, { type: "retention" | "trim" }>;
 /** The request that names the sender of the next administrative request. */
 export type CallerRequest = Extract<Request, { type: "caller" }>;
 
-const ADMIN_TYPES = ["members", "transfer", "keep", "trim", "resume", "stop"] as const;
+const ADMIN_TYPES = ["members", "transfer", "retention", "trim", "resume", "stop"] as const;
 /** A request that needs administrative permission. See {@link isAdminRequest}. */
 export type AdminRequest = Extract<Request, { type: (typeof ADMIN_TYPES)[number] }>;
 
@@ -188,37 +189,46 @@ const leaderHint = struct({ id: nodeId, term: uint, address: nullable(address) }
 export type LeaderHint = ValueOf<typeof leaderHint>;
 
 /** Why not. For an append every one of these but "unknown" says that THIS copy was not appended. */
-const refusal = choice(
-  "not leader",
-  "no leader",
-  "not founded",
-  "not member",
-  "busy",
-  "transferring",
-  /** A gap: the entries of one client enter in order; `number` is the next sequence. */
-  "expected",
-  /** The session was forgotten: never executed again. With a `number` the entries are in the log,
-   *  at an index that is no longer known here; without one an earlier copy may be there. */
-  "forgotten",
-  "if last",
-  "too large",
-  "disk full",
-  /** Appended or handed on, and this node can no longer say what became of it. */
-  "unknown",
-  "configuration changed",
-  /** The boot id or term that the request was bound to is over. */
-  "outdated",
-  "forbidden",
-  "damaged",
-  "trimmed",
-  "bad request",
-  "stopping",
-  /** The lock that an append was bound to is somebody else's, as `text` says, or nobody's; since
-   *  when, `number` says: the leader's wall clock. It is final: a token that was given up never
-   *  counts again. */
-  "lock lost",
+export const rejectionCode = jsonValues(
+  choice(
+    "not leader",
+    "no leader",
+    "not bootstrapped",
+    "not member",
+    "busy",
+    "transferring",
+    /** A gap: the entries of one client enter in order; `number` is the next sequence. */
+    "out of order",
+    /** The session was forgotten: never executed again. With a `number` the entries are in the log,
+     *  at an index that is no longer known here; without one an earlier copy may be there. */
+    "session expired",
+    "last index mismatch",
+    "too large",
+    "disk full",
+    /** Appended or handed on, and this node can no longer say what became of it. */
+    "unknown",
+    "configuration changed",
+    /** The boot id or term that the request was bound to is over. */
+    "outdated",
+    "forbidden",
+    "corrupt",
+    "trimmed",
+    "bad request",
+    "stopping",
+    /** The lock that an append was bound to is somebody else's, as `text` says, or nobody's; since
+     *  when, `number` says: the leader's wall clock. It is final: a token that was given up never
+     *  counts again. */
+    "lock lost",
+  ),
+  {
+    "not bootstrapped": "not founded",
+    "out of order": "expected",
+    "session expired": "forgotten",
+    "last index mismatch": "if last",
+    corrupt: "damaged",
+  },
 );
-export type RejectionCode = ValueOf<typeof refusal>;
+export type RejectionCode = ValueOf<typeof rejectionCode>;
 
 /** A process of a restored or recovered cluster that ran under the ID of one of our members. */
 const successorNode = struct({ clusterId: id16, userHost: text, dataDir: nullable(text) });
@@ -297,7 +307,7 @@ export const nodeReport = struct({
   bootId: id16,
   version: text,
   /** waiting: before founding; outside: founded elsewhere, not (or no longer) a member here. */
-  state: choice("waiting", "outside", "member"),
+  state: jsonValues(choice("waiting", "non-member", "member"), { "non-member": "outside" }),
   role: choice("follower", "pre-candidate", "candidate", "leader"),
   term: uint,
   votedFor: nullable(nodeId),
@@ -405,10 +415,10 @@ export const responses = variants({
     { leader: nullable(leaderHint), commitIndex: uint, bootId: id16, configurationIndex: uint },
   ],
   done: [5, { text, configuration: nullable(configuration) }],
-  refused: [
+  rejected: [
     6,
     {
-      code: refusal,
+      code: rejectionCode,
       /** A sentence for people; may be empty when the code says it all. */
       text,
       leader: nullable(leaderHint),
@@ -418,9 +428,9 @@ export const responses = variants({
     },
   ],
   /** The first entry that is kept, or would be. */
-  kept: [7, { firstEntry: ordinal }],
+  retained: [7, { firstEntry: ordinal }],
   /** The rows that were asked for, or the one that was changed, as they are committed. */
-  names: [
+  leases: [
     8,
     { rows: transform(bytes(ROWS_BYTES_MAX), decodeLeases, encodeLeases), commitIndex: uint },
   ],

@@ -327,7 +327,7 @@ function checkDamage(
   terminal.progress(`Checking the log of node ${node.id} for corruption...`);
   const { files } = verifyDirectory(node.directory, node.lock !== null);
   terminal.progress("");
-  const damaged = files.filter(({ verdict }) => verdict === "damaged");
+  const damaged = files.filter(({ verdict }) => verdict === "corrupt");
   const last = damaged.at(-1);
   if (last === undefined) return;
   // Damage in a head, or in the newest segment, leaves it open where the log ends.

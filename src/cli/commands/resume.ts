@@ -162,12 +162,12 @@ async function sendResume(
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       signal.throwIfAborted();
       response = await survey.request(node.connection, { type: "resume", successors });
-      if (response?.type !== "refused" || response.code !== "busy") break;
+      if (response?.type !== "rejected" || response.code !== "busy") break;
       await sleep(systemClock, RETRY_INTERVAL_MS, signal);
     }
     if (response?.type === "done") return;
     const { id } = node.hello;
-    if (response?.type !== "refused")
+    if (response?.type !== "rejected")
       throw new CommandError(
         `node ${id} did not respond, so it is unknown whether the cluster has resumed\nIt is safe to run this command again.`,
         5,

@@ -79,12 +79,12 @@ function dataFlag({ cluster, id, directory }: LocalNode, machine: HostEnvironmen
 }
 
 const STATUS_NAMES: Readonly<Record<FileReport["verdict"], string>> = {
-  good: "intact",
+  intact: "intact",
   torn: "incomplete",
   prepared: "preallocated",
   replaced: "obsolete",
   "in use": "in use",
-  damaged: "corrupt",
+  corrupt: "corrupt",
 };
 
 /** Explanations of the statuses that have no reason of their own. */
@@ -150,7 +150,7 @@ function damageIn(id: NodeId, { problem, files }: DirectoryReport, hints: Hints)
 }
 
 function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
-  return files.every((file) => file.verdict !== "damaged" || file.isHeaderRepairable === true);
+  return files.every((file) => file.verdict !== "corrupt" || file.isHeaderRepairable === true);
 }
 
 /** Entries come back from another member's copy when they are read; without identity, hard state or
@@ -164,7 +164,7 @@ function damagedText(
   const id = identity?.id ?? "ID";
   const refused = files.some(
     ({ file, verdict, firstIndex, isHeaderRepairable }) =>
-      verdict === "damaged" &&
+      verdict === "corrupt" &&
       firstIndex === null &&
       file !== CORRUPTION_MARKER_FILE &&
       isHeaderRepairable !== true,

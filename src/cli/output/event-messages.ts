@@ -515,7 +515,7 @@ function describeAction(action: AdminRequest, previousRule?: RetentionPolicy): A
       const fields = { term, peer: to };
       return text("leader.transfer_requested", "transfer", "asked to transfer", rest, fields);
     }
-    case "keep": {
+    case "retention": {
       const { policy: rule } = action;
       const fields = { maxBytes: rule.bytes, maxAgeMs: rule.ageMs };
       const rest = `the retention policy to "${retentionText(rule)}"`;

@@ -114,7 +114,7 @@ const COLUMNS: readonly Column<NodeStatus>[] = [
 function roleText(row: NodeStatus): string {
   if (row.stopped) return "stopped";
   const isLearning = row.member === "learner" || row.member === "joining";
-  const isQuiet = row.role === "follower" || row.role === "outside";
+  const isQuiet = row.role === "follower" || row.role === "non-member";
   return isLearning && isQuiet ? row.member : publicRole(row.role);
 }
 

@@ -18,7 +18,7 @@ import type { NodeSnapshot, SnapshotKind } from "../../http/own-node.ts";
 import type { RunningNode } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { dieWithParent } from "../../os/posix/process-tree.ts";
-import { nodeReport } from "../../protocol/requests.ts";
+import { nodeReport, type RejectionCode, rejectionCode } from "../../protocol/requests.ts";
 import { LOOPBACK_VARIABLE } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
@@ -223,12 +223,28 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
 /** Encodes a snapshot as one line of JSON. All keys in it are frozen, because the child process may
  *  be of a later release than its parent. */
 function encodeSnapshot(snapshot: NodeSnapshot): string {
-  return JSON.stringify({ ...snapshot, report: toJsonValue(nodeReport, snapshot.report) });
+  const report = toJsonValue(nodeReport, snapshot.report);
+  const toJsonCode = (code: string) => toJsonValue(rejectionCode, code as RejectionCode);
+  return JSON.stringify({ ...mapRejectionCodes(snapshot, toJsonCode), report });
 }
 
 /** Decodes a line from `encodeSnapshot`. Returns null if its status report is invalid. */
 function decodeSnapshot(line: string): NodeSnapshot | null {
   const parsed = JSON.parse(line) as Omit<NodeSnapshot, "report"> & { readonly report: unknown };
   const report = nodeReport.read(parsed.report);
-  return report instanceof DecodeError ? null : { ...parsed, report };
+  if (report instanceof DecodeError) return null;
+  return mapRejectionCodes({ ...parsed, report }, (code) => rejectionCode.read(code));
+}
+
+/** Converts the keys of the rejection counters, and drops a counter if `convert` returns an error. */
+function mapRejectionCodes(
+  snapshot: NodeSnapshot,
+  convert: (code: string) => unknown,
+): NodeSnapshot {
+  const { metrics } = snapshot;
+  if (metrics === undefined) return snapshot;
+  const counters = Object.entries(metrics.rejectedAppends)
+    .map(([code, count]) => [convert(code), count])
+    .filter(([code]) => typeof code === "string");
+  return { ...snapshot, metrics: { ...metrics, rejectedAppends: Object.fromEntries(counters) } };
 }

@@ -257,7 +257,7 @@ export class AppendQueue {
       // Nobody can be born later than what this leader knows to be committed.
       if (core.commitIndex < log.state.summary.evictedUpTo) return rejection("busy");
       return rejection(
-        "forgotten",
+        "session expired",
         "the client session has expired; check the log before you retry",
       );
     }
@@ -295,7 +295,7 @@ export class AppendQueue {
     // After a restart the log tells of entries that nobody has said to be committed.
     const isKnown = committed <= core.commitIndex;
     if (!isKnown || (committed <= ifLast && committed !== last)) return "hold";
-    return rejection("if last", "", committed);
+    return rejection("last index mismatch", "", committed);
   }
 
   /** The record is made once, here: the payloads are copied into it and never again. */
@@ -346,7 +346,7 @@ export class AppendQueue {
       // Until then another leader may overwrite it.
       if (lastIndex > core.commitIndex) return answer(rejection("unknown", UNDECIDED));
       const text = "the entry is already in the log, but its index is no longer known";
-      return answer(rejection("forgotten", text, lastSequence));
+      return answer(rejection("session expired", text, lastSequence));
     }
     // A name that a person chose may have been used for something else.
     if (!isHeld) {
@@ -444,7 +444,7 @@ export class AppendQueue {
   #refuseHeld({ request, answer }: Pick<Held, "request" | "answer">): void {
     const expected = (this.#deps.log.state.sessions.get(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
-    answer(isGap ? rejection("expected", "", expected) : rejection("busy", UNDECIDED));
+    answer(isGap ? rejection("out of order", "", expected) : rejection("busy", UNDECIDED));
   }
 
   #appended(record: Waiter): void {

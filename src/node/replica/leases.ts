@@ -253,7 +253,7 @@ export class Names {
       const heardMs = Math.round(nowMs - this.#heardAtMs(token));
       return { ...row, live: { lastContactMs: heardMs, waiting: waiting.get(token)?.length ?? 0 } };
     });
-    return { type: "names", rows: told, commitIndex: core.commitIndex };
+    return { type: "leases", rows: told, commitIndex: core.commitIndex };
   }
 }
 

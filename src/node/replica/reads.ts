@@ -235,7 +235,7 @@ export class Reads {
     if (!empty && read === null) {
       if (log.isReadPending(from)) return null;
       return rejection(
-        "damaged",
+        "corrupt",
         `entry ${from} is corrupt on the node that received the read, and has not been repaired yet`,
       );
     }

@@ -243,7 +243,7 @@ export class Replica {
    *  refused. */
   offerKeep(request: RetentionRequest, answer: Respond): void {
     const pending = this.#keeping.offer(request);
-    const isTrial = request.type === "keep" && request.replacesIndex === null;
+    const isTrial = request.type === "retention" && request.replacesIndex === null;
     if (isTrial) answer(pending.response);
     else this.#answerWhenTrue(pending, answer);
   }
@@ -262,7 +262,7 @@ export class Replica {
   /** Reports whether a request is committed and the entries that it deletes can no longer be read
    *  on this node. */
   #hasTakenEffect({ index, response }: Pending): boolean {
-    const firstEntry = response.type === "kept" ? response.firstEntry : 0;
+    const firstEntry = response.type === "retained" ? response.firstEntry : 0;
     return index <= this.core.commitIndex && firstEntry <= this.log.firstEntry;
   }
 
@@ -391,8 +391,8 @@ export class Replica {
     this.#keeping.look(nowMs);
     const { index, firstEntry } = this.log.state.summary.trim;
     if (index === before) return;
-    this.#answerWhenTrue({ index, response: { type: "kept", firstEntry } }, ({ type }) => {
-      if (type === "kept") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
+    this.#answerWhenTrue({ index, response: { type: "retained", firstEntry } }, ({ type }) => {
+      if (type === "retained") this.#deps.emit({ type: "trimmed", firstIndex: firstEntry });
     });
   }
 

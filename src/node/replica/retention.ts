@@ -52,7 +52,7 @@ export class Keeping {
     const firstEntry = this.#firstRetained(rule, clusterClock.agreedTimeMs());
     if (firstEntry === null)
       return refusal("busy", "the leader is still searching the log for expired entries");
-    const response = { type: "kept", firstEntry } as const;
+    const response = { type: "retained", firstEntry } as const;
     const before = log.state.summary.retention;
     if (after === null) return { index: 0, response };
     const isRepeated = isSame(before.policy, rule);
@@ -63,8 +63,8 @@ export class Keeping {
       );
     const policy = isRepeated
       ? { index: before.index, response }
-      : this.#append(RECORD_KIND.keep, encodeRetention(rule), response);
-    if (policy.response.type === "refused") return policy;
+      : this.#append(RECORD_KIND.retention, encodeRetention(rule), response);
+    if (policy.response.type === "rejected") return policy;
     // The operator has confirmed what is deleted, so this trim does not wait for a steady clock.
     const trim = this.#letGo(firstEntry);
     return { index: Math.max(policy.index, trim.index), response: trim.response };
@@ -163,7 +163,7 @@ export class Keeping {
     const { trim } = log.state.summary;
     // A restored log may begin later than any of its trim records says.
     const trimmedTo = Math.max(trim.firstEntry, log.firstEntry);
-    const response = { type: "kept", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
+    const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
   }

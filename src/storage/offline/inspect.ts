@@ -160,7 +160,7 @@ export interface FileReport {
   /** good: all of it verifies. torn: ends in a batch that was never acknowledged; a start cuts
    *  it. replaced: it is no part of the log any more. in use: a running node writes to it, so it
    *  was not read. */
-  readonly verdict: "good" | "torn" | "prepared" | "replaced" | "in use" | "damaged";
+  readonly verdict: "intact" | "torn" | "prepared" | "replaced" | "in use" | "corrupt";
   readonly entries: number;
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
@@ -199,9 +199,9 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
   const owner = logOwnerOf(disk, identity);
   const isBackup = isBackupDirectory(disk);
   const files: FileReport[] = [];
-  if (read?.ok === false) files.push(report(IDENTITY_FILE, "damaged", read.reason, 0));
+  if (read?.ok === false) files.push(report(IDENTITY_FILE, "corrupt", read.reason, 0));
   else if (read !== null && !isRunning)
-    files.push(report(IDENTITY_FILE, "good", read.isCopy ? COPIED : null));
+    files.push(report(IDENTITY_FILE, "intact", read.isCopy ? COPIED : null));
   const logs = listSegmentNames(disk);
   const votes = logs.length > 0 || disk.exists(HARD_STATE_FILE);
   if (votes && !isBackup && !isRunning) files.push(verifyHardState(disk));
@@ -216,10 +216,10 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
     for (const [at, file] of files.entries()) files[at] = withHeaderRepair(file, options);
   } else if (!isRunning) {
     const reason = ownerlessReason(disk);
-    files.push(...logs.map((name) => report(name, "damaged", reason, 0)));
+    files.push(...logs.map((name) => report(name, "corrupt", reason, 0)));
   }
   const problem = read?.ok === false ? read.problem : null;
-  const ok = files.every((file) => file.verdict !== "damaged");
+  const ok = files.every((file) => file.verdict !== "corrupt");
   return { identity, isBackup, problem, files, ok };
 }
 
@@ -231,12 +231,12 @@ const COPIED =
 /** Its files are whole from the moment on in which they have their names. */
 function ofBackup(file: FileReport): FileReport {
   if (file.verdict !== "torn" && file.verdict !== "prepared") return file;
-  return { ...file, verdict: "damaged", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
+  return { ...file, verdict: "corrupt", reason: INCOMPLETE_FILE_REASON, offset: file.offset ?? 0 };
 }
 
 function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
   const creation = parseSegmentName(file.file);
-  if (file.verdict !== "damaged" || creation === null) return file;
+  if (file.verdict !== "corrupt" || creation === null) return file;
   if (!isHeaderRepairable(options, creation)) return file;
   const reason = `${file.reason}; the node repairs this header from a spare copy when it runs`;
   return { ...file, reason, isHeaderRepairable: true };
@@ -244,8 +244,8 @@ function withHeaderRepair(file: FileReport, options: ScanOptions): FileReport {
 
 function verifyHardState(disk: Disk): FileReport {
   const slots = loadSlots(disk).length;
-  if (slots === 0) return report(HARD_STATE_FILE, "damaged", NO_VALID_SLOT_REASON, 0);
-  return report(HARD_STATE_FILE, "good", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
+  if (slots === 0) return report(HARD_STATE_FILE, "corrupt", NO_VALID_SLOT_REASON, 0);
+  return report(HARD_STATE_FILE, "intact", slots === 2 ? null : ONE_INVALID_SLOT_REASON);
 }
 
 /** What no file alone shows and a start refuses: a segment that others need and is missing, a head
@@ -254,8 +254,8 @@ function addStartDamage(files: FileReport[], options: ScanOptions): void {
   const damage = startDamage(options);
   if (damage === null) return;
   const at = files.findIndex(({ file }) => file === damage.file);
-  if (files[at]?.verdict === "damaged") return;
-  const damaged = report(damage.file, "damaged", damage.message, damage.offset);
+  if (files[at]?.verdict === "corrupt") return;
+  const damaged = report(damage.file, "corrupt", damage.message, damage.offset);
   if (at >= 0) files[at] = damaged;
   else files.push(damaged);
 }
@@ -324,11 +324,11 @@ function headless(
   found: "blank" | "torn" | CorruptionError,
   isLost: boolean,
 ): FileReport {
-  if (found instanceof CorruptionError) return report(name, "damaged", found.message, found.offset);
+  if (found instanceof CorruptionError) return report(name, "corrupt", found.message, found.offset);
   if (isLost)
     return report(
       name,
-      "damaged",
+      "corrupt",
       found === "blank" ? ONLY_ZEROS_REASON : "the segment header is missing",
       0,
     );
@@ -347,9 +347,9 @@ function verifySegment(segment: SegmentFile): FileReport {
     if (gap !== undefined) {
       const corruptRange = { from: gap.from, to: scan.corruptRanges.at(-1)!.to };
       const { offset } = gap;
-      return { ...found, verdict: "damaged", reason: formatCorruption(gap), offset, corruptRange };
+      return { ...found, verdict: "corrupt", reason: formatCorruption(gap), offset, corruptRange };
     }
-    if (scan.torn === null) return { ...found, verdict: "good", reason: null, offset: null };
+    if (scan.torn === null) return { ...found, verdict: "intact", reason: null, offset: null };
     return {
       ...found,
       verdict: "torn",
@@ -361,6 +361,6 @@ function verifySegment(segment: SegmentFile): FileReport {
     if (isGone(thrown)) return { ...range, verdict: "replaced", reason: null, offset: null };
     const known = thrown instanceof CorruptionError;
     const reason = known ? thrown.message : toDiskError(thrown, segment.name).message;
-    return { ...range, verdict: "damaged", reason, offset: known ? thrown.offset : 0 };
+    return { ...range, verdict: "corrupt", reason, offset: known ? thrown.offset : 0 };
   }
 }

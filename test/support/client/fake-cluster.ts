@@ -383,7 +383,7 @@ export class FakeCluster {
 
   #append(request: AppendRequest, answer: (response: Response) => void): void {
     const told = (response: Response): void =>
-      answer(response.type === "refused" ? { ...response, leader: this.#hint } : response);
+      answer(response.type === "rejected" ? { ...response, leader: this.#hint } : response);
     this.#queue.offer(request, told, this.time.nowMs);
     this.#commitSoon();
     const dueMs = this.#queue.nextDeadlineMs();
@@ -599,5 +599,5 @@ export function refusal(
   text = "",
   { leader = null, number = null }: Partial<Pick<Rejection, "leader" | "number">> = {},
 ): Rejection {
-  return { type: "refused", code, text, leader, number };
+  return { type: "rejected", code, text, leader, number };
 }

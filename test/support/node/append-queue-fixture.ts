@@ -52,7 +52,7 @@ export class QueueStage {
 function render(response: Response): string {
   if (response.type === "appended")
     return `at ${response.index}${response.count > 1 ? `+${response.count}` : ""} t${response.term}${response.duplicate ? " again" : ""}`;
-  if (response.type === "refused")
+  if (response.type === "rejected")
     return response.code + (response.number === null ? "" : ` ${response.number}`);
   return response.type;
 }

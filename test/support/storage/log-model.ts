@@ -158,7 +158,7 @@ export class Model {
     const number = 1 + this.pick(this.commitIndex);
     if (turn === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(number) };
     const rule = { bytes: this.pick(2) === 0 ? null : number, ageMs: null };
-    return { kind: RECORD_KIND.keep, payload: encodeRetention(rule) };
+    return { kind: RECORD_KIND.retention, payload: encodeRetention(rule) };
   }
 
   /** Somebody claims one of a few names, or gives back what may be his. */

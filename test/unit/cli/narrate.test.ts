@@ -86,7 +86,11 @@ it("logs a second loss of the quorum, however soon it follows the first", () => 
 it("logs a new retention policy with its age in days", () => {
   const changed: NodeEvent = {
     type: "admin",
-    action: { type: "keep", replacesIndex: 0, policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+    action: {
+      type: "retention",
+      replacesIndex: 0,
+      policy: { bytes: 30e9, ageMs: 30 * 86_400_000 },
+    },
     caller: { userHost: "ana@lab-07", address: { host: "10.0.0.7", port: 50_000 }, via: null },
     outcome: { type: "done", firstIndex: null },
   };

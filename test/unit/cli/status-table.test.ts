@@ -26,7 +26,7 @@ describe("statusJson", () => {
   it("uses the public names of fields, roles and authentication", () => {
     const rows = [
       row(1, { member: "none", role: "unheard", version: null }),
-      row(4, { member: "none", role: "outside", version: "1.1.0" }),
+      row(4, { member: "none", role: "non-member", version: "1.1.0" }),
     ];
     expect(statusJson(status(rows, { bootstrapped: false, failureTolerance: 0 }))).toMatchObject({
       auth: "none",
@@ -78,7 +78,7 @@ describe("raft status", () => {
   );
 
   it("with one that is joining: a voter that is missing", () => {
-    const joins = row(4, { member: "joining", role: "outside" });
+    const joins = row(4, { member: "joining", role: "non-member" });
     const shown = rendered(status([...healthy.nodes, joins], { healthy: false }));
     expect(shown).toMatch(/^ 4 {2}joining /m);
     expect(shown).toMatch(

@@ -216,8 +216,8 @@ describe("an operator", () => {
     const rule = { bytes: 5, ageMs: null };
     const why = "another client changed the retention policy in the meantime, at index 9";
     const asked: Request[] = [];
-    cluster.answer("keep", (request) =>
-      asked.push(request) < 3 ? { type: "kept", firstEntry: 7 } : refusal("outdated", why),
+    cluster.answer("retention", (request) =>
+      asked.push(request) < 3 ? { type: "retained", firstEntry: 7 } : refusal("outdated", why),
     );
     expect(await done((client) => client.setRetention(rule, { dryRun: true }))).toBe(7);
     expect(await done((client) => client.setRetention(rule))).toBe(7);
@@ -226,8 +226,8 @@ describe("an operator", () => {
       message: `${why}\nNothing was changed. It is safe to retry.`,
     });
     expect(asked.slice(0, 2)).toEqual([
-      { type: "keep", replacesIndex: null, policy: rule },
-      { type: "keep", replacesIndex: 3, policy: rule },
+      { type: "retention", replacesIndex: null, policy: rule },
+      { type: "retention", replacesIndex: 3, policy: rule },
     ]);
   });
 });

@@ -59,7 +59,7 @@ describe("request ids", () => {
 
 describe("what may be said of a request", () => {
   const busy = refusal("busy");
-  const last = (number: number): Rejection => refusal("if last", "", { number });
+  const last = (number: number): Rejection => refusal("last index mismatch", "", { number });
   it.each([
     ["no copy was sent", 0, [], busy, "safe"],
     ["a copy is open", 1, [], busy, "unknown"],
@@ -70,7 +70,13 @@ describe("what may be said of a request", () => {
     ["one refusal came twice", 2, [1, 1], busy, "unknown"],
     ["a later entry is committed behind --if-last", 2, [2], last(9), "safe"],
     ["--if-last names an entry that may still come", 2, [2], last(7), "unknown"],
-    ["the session was forgotten while a copy is open", 2, [2], refusal("forgotten"), "unknown"],
+    [
+      "the session was forgotten while a copy is open",
+      2,
+      [2],
+      refusal("session expired"),
+      "unknown",
+    ],
   ])("when %s", (_, copies, refused, reason, verdict) => {
     const request = { type: "append", ifLast: 8 } as AppendRequest;
     const call = new (class extends Call {

@@ -8,7 +8,7 @@ import { at, row, status } from "../../support/cli/cli-fixture.ts";
 const voters = [row(1, {}), row(2, { role: "leader" }), row(3, {})];
 
 function stranger(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
-  return row(id, { member: "none", role: "outside", term: null, lag: null, ...changes });
+  return row(id, { member: "none", role: "non-member", term: null, lag: null, ...changes });
 }
 
 function away(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {

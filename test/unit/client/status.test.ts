@@ -107,14 +107,18 @@ it("a cluster that was founded anew is well once it can lose a voter, if the one
 describe("another process under a member's id", () => {
   const stranger = peer(2, { incarnation: incarnationOf(9), member: false, lastContactMs: 6_000 });
   const seenByLeader = { ...leader, peers: [...leader.peers, stranger] };
-  const wiped = report(2, { incarnation: incarnationOf(9), state: "outside", configuration: null });
+  const wiped = report(2, {
+    incarnation: incarnationOf(9),
+    state: "non-member",
+    configuration: null,
+  });
 
   it("has a row of its own, and says nothing about the member", () => {
     const status = merge(seenByLeader, report(3), wiped);
     const rows = status.nodes.filter(({ id }) => id === 2);
     expect(rows.map(({ member, role, lastContactMs }) => [member, role, lastContactMs])).toEqual([
       ["voter", "unreachable", 130_000],
-      ["none", "outside", 6_000],
+      ["none", "non-member", 6_000],
     ]);
   });
 
@@ -161,7 +165,7 @@ describe("before founding", () => {
   });
 
   it("a node outside knows for whom everybody waits", () => {
-    const status = merge(report(5, { ...waits, state: "outside" }));
+    const status = merge(report(5, { ...waits, state: "non-member" }));
     expect(status).toMatchObject({ waitingFor: [1, 2, 3], disagreement: null });
     expect(status.nodes.map(({ id, role }) => `${id} ${role}`)).toEqual([
       "1 unheard",
@@ -204,7 +208,7 @@ describe("status", () => {
   });
 
   it("strangers come after the members: those that answer, and those that only the leader hears", () => {
-    const outside = report(22, { state: "outside", clusterId: null, configuration: null });
+    const outside = report(22, { state: "non-member", clusterId: null, configuration: null });
     const seen = {
       ...leader,
       peers: [

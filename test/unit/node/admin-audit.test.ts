@@ -62,11 +62,11 @@ describe("AdminAudit", () => {
   it("does not report a request that changed nothing", () => {
     expect(outcomesOf(REMOVE, done(4))).toEqual([]);
     const dryRun = {
-      type: "keep",
+      type: "retention",
       replacesIndex: null,
       policy: { bytes: 1e9, ageMs: null },
     } as const;
-    expect(outcomesOf(dryRun, { type: "kept", firstEntry: 5 })).toEqual([]);
+    expect(outcomesOf(dryRun, { type: "retained", firstEntry: 5 })).toEqual([]);
   });
 
   it("uses a name only for its request, and a stated address only from a node", () => {

@@ -73,7 +73,7 @@ describe("the leader's append queue", () => {
     expect(answers()).toEqual(["early unknown"]);
     commit();
     offer(A, 1, { name: "late" });
-    expect(answers()).toEqual(["late forgotten 2"]);
+    expect(answers()).toEqual(["late session expired 2"]);
   });
 
   it("a duplicate is found among large requests that many clients had under way", () => {
@@ -123,7 +123,7 @@ describe("the leader's append queue", () => {
     queue.tick(209);
     expect(answers()).toEqual([]);
     queue.tick(210);
-    expect(answers()).toEqual(["a3 expected 2"]);
+    expect(answers()).toEqual(["a3 out of order 2"]);
     expect(queue.nextDeadlineMs()).toBe(Infinity);
     expect(leader.lastIndex).toBe(1);
   });
@@ -187,7 +187,7 @@ describe("the leader's append queue", () => {
     offer(A, 1, { sessionStartIndex: 4, name: "old" });
     offer(A, 3, { sessionStartIndex: 4, name: "old too" });
     offer(B, 1, { sessionStartIndex: 5, name: "new" });
-    expect(answers()).toEqual(["old forgotten", "old too forgotten"]);
+    expect(answers()).toEqual(["old session expired", "old too session expired"]);
     expect(leader.lastIndex).toBe(11);
   });
 

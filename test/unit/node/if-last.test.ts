@@ -23,7 +23,7 @@ describe("--if-last", () => {
       offer(B, 1, { ifLast });
       expect(answers()).toEqual([]);
       leader.answerRounds();
-      expect(answers()).toEqual(["b1 if last 1"]);
+      expect(answers()).toEqual(["b1 last index mismatch 1"]);
     },
   );
 
@@ -63,7 +63,7 @@ describe("--if-last", () => {
     expect(answers()).toEqual([]);
     leader.noop();
     commit();
-    expect(answers()).toEqual(["c1 if last 3"]);
+    expect(answers()).toEqual(["c1 last index mismatch 3"]);
   });
 
   it("waits while the later entry is not committed, then refuses", () => {
@@ -73,7 +73,7 @@ describe("--if-last", () => {
     leader.answerRounds();
     expect(answers()).toEqual([]);
     commit();
-    expect(answers()).toEqual(["a1 at 1 t1", "b1 if last 1"]);
+    expect(answers()).toEqual(["a1 at 1 t1", "b1 last index mismatch 1"]);
   });
 
   it("waits after a restart until the entries of the last head are known to be committed", () => {
@@ -87,7 +87,7 @@ describe("--if-last", () => {
     leader.answerRounds();
     expect(answers()).toEqual([]);
     commit(2);
-    expect(answers()).toEqual(["b1 if last 2"]);
+    expect(answers()).toEqual(["b1 last index mismatch 2"]);
   });
 
   it("recognises a duplicate first", () => {

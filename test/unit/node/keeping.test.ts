@@ -76,24 +76,24 @@ function leader(log = logOf([4, 4, 4], 2)) {
 
 describe("a rule that is typed", () => {
   const rule = { bytes: 8, ageMs: null };
-  const request = { type: "keep", replacesIndex: 0, policy: rule } as const;
+  const request = { type: "retention", replacesIndex: 0, policy: rule } as const;
 
   it("is told what it would let go, and changes nothing while it is tried", () => {
     const { keeping, written } = leader();
-    const answer = { index: 0, response: { type: "kept", firstEntry: 11 } };
+    const answer = { index: 0, response: { type: "retained", firstEntry: 11 } };
     expect(keeping.offer({ ...request, replacesIndex: null })).toEqual(answer);
     expect(written).toEqual([]);
   });
 
   it("is written once, however often it comes, and no late copy of it replaces the next one", () => {
     const { keeping, written, log } = leader();
-    const answer = { index: 34, response: { type: "kept", firstEntry: 11 } };
+    const answer = { index: 34, response: { type: "retained", firstEntry: 11 } };
     expect(keeping.offer(request)).toEqual(answer);
     log.state.summary.retention = { index: 33, policy: rule };
     log.state.summary.trim = { index: 34, firstEntry: 11 };
     expect(keeping.offer(request)).toEqual(answer);
     expect(written).toEqual([
-      { kind: RECORD_KIND.keep, payload: encodeRetention(rule) },
+      { kind: RECORD_KIND.retention, payload: encodeRetention(rule) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
     ]);
     log.state.summary.retention = { index: 40, policy: ALL };
@@ -128,7 +128,7 @@ describe("entries that are let go once", () => {
   it("go by one record, whatever copies come", () => {
     const { keeping, written, log } = leader();
     const request = { type: "trim", firstEntry: 15 } as const;
-    const answer = { index: 33, response: { type: "kept", firstEntry: 15 } };
+    const answer = { index: 33, response: { type: "retained", firstEntry: 15 } };
     expect(keeping.offer(request)).toEqual(answer);
     log.state.summary.trim = { index: 33, firstEntry: 15 };
     expect(keeping.offer(request)).toEqual(answer);

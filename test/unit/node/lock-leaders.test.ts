@@ -64,7 +64,7 @@ it("1: a leader confirms nobody before an entry of its own term is committed", (
   }
   expect([lab.leader?.core.role, told]).toEqual(["leader", []]);
   lab.until(() => told.length > 0);
-  expect(told).toMatchObject([{ type: "names", rows: [{ token: lab.token, holder }] }]);
+  expect(told).toMatchObject([{ type: "leases", rows: [{ token: lab.token, holder }] }]);
 });
 
 it("6: T counts from the election of a leader, not from its candidacy", () => {
@@ -97,5 +97,5 @@ it("2: a token that was released is nobody's, though its release is trimmed", ()
   lab.until(() => log.firstEntry > lab.token);
   const told = lab.ask({ type: "get", name: "vip", token: lab.token });
   lab.until(() => told.length > 0);
-  expect(told).toMatchObject([{ type: "names", rows: [] }]);
+  expect(told).toMatchObject([{ type: "leases", rows: [] }]);
 });

@@ -25,12 +25,12 @@ it("tells an operator what became of an order once that is decided, or that nobo
   const answers: string[] = [];
   const keep = (bytes: number): void => {
     const request = {
-      type: "keep",
+      type: "retention",
       replacesIndex: member.log.state.summary.retention.index,
       policy: { bytes, ageMs: null },
     };
     const answer = (response: Response): void =>
-      void answers.push(response.type === "refused" ? response.code : response.type);
+      void answers.push(response.type === "rejected" ? response.code : response.type);
     member.offerKeep(request as RetentionRequest, answer);
   };
   keep(7);
@@ -40,7 +40,7 @@ it("tells an operator what became of an order once that is decided, or that nobo
   keep(8);
   // Nothing is delivered any more.
   for (let second = 0; second < 60; second++) world.turn(1_000);
-  expect([member.core.role === "leader", answers]).toEqual([false, ["kept", "unknown"]]);
+  expect([member.core.role === "leader", answers]).toEqual([false, ["retained", "unknown"]]);
 });
 
 it("wakes up for a large request that has waited for long enough", () => {

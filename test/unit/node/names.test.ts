@@ -212,7 +212,7 @@ describe("a question", () => {
     leader.answerRounds();
     expect(told).toEqual([]);
     leader.commit();
-    expect(leader.ask(look(token))).toMatchObject({ type: "names", rows: [] });
+    expect(leader.ask(look(token))).toMatchObject({ type: "leases", rows: [] });
   });
 
   it("17: is not answered by a deposed leader, nor with a release that nobody may commit", () => {

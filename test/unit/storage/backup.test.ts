@@ -297,7 +297,7 @@ describe("damage in a backup", () => {
       for (let at = 0; at < end; at += 3) {
         disk.flipBit(name, at * 8 + (at % 8));
         const found = verifyDisk(disk).files.find(({ file }) => file === name);
-        expect(found, `${name} ${at}`).toMatchObject({ verdict: "damaged" });
+        expect(found, `${name} ${at}`).toMatchObject({ verdict: "corrupt" });
         disk.flipBit(name, at * 8 + (at % 8));
       }
     }
@@ -319,7 +319,7 @@ describe("damage in a backup", () => {
       expect(OfflineLog.open(cut)?.corruption, `zeros from ${size}`).toMatchObject({ file: last });
     }
     disk.remove(middle);
-    const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "damaged");
+    const damaged = verifyDisk(disk).files.filter(({ verdict }) => verdict === "corrupt");
     expect(damaged).toMatchObject([{ file: middle }]);
     expect(() => opened(disk)).toThrow(/the file is missing/);
   });

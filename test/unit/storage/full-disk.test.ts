@@ -154,7 +154,7 @@ it("what is kept free of a disk is for what the cluster says to itself, with all
   await pass();
   expect([log.acceptsEntries, log.isFlushing]).toEqual([false, true]);
   const rule = encodeRetention({ bytes: 5, ageMs: null });
-  log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.keep }));
+  log.append(nextRecord(log, 1, [rule], { kind: RECORD_KIND.retention }));
   await pass();
   expect([log.isFlushing, written.at(-1)]).toEqual([false, 22]);
   log.close();

@@ -109,7 +109,7 @@ const REPORT: NodeReport = {
   incarnation: id("1"),
   bootId: id("b"),
   version: "1.0.0",
-  state: "outside",
+  state: "non-member",
   role: "pre-candidate",
   term: 7,
   votedFor: 1,

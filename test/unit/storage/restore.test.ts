@@ -58,7 +58,7 @@ async function parent(): Promise<{ disk: MemoryDisk; entries: readonly string[] 
   for (let at = 2; at <= 29; at++) appendText(log, 3, [`entry ${at}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
   const rule = encodeRetention({ bytes: 1, ageMs: null });
-  log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.keep }));
+  log.append(nextRecord(log, 3, [rule], { kind: RECORD_KIND.retention }));
   await flushed(log);
   const entries = texts(log);
   log.close();

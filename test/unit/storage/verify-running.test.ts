@@ -60,7 +60,7 @@ describe("verify of a running node", () => {
     const { disk, log, last } = await running();
     const report = verifyRunning(disk);
     expect(report.ok).toBe(true);
-    expect(verdicts(report, headed(disk))).toEqual(["good", "good", "good", "in use"]);
+    expect(verdicts(report, headed(disk))).toEqual(["intact", "intact", "intact", "in use"]);
     const sum = report.files.reduce((entries, file) => entries + file.entries, 0);
     expect(sum).toBeGreaterThan(0);
     expect(sum).toBeLessThan(log.lastIndex);
@@ -75,7 +75,7 @@ describe("verify of a running node", () => {
     flipInside(disk, old);
     const report = verifyRunning(disk);
     expect(report.ok).toBe(false);
-    expect(verdicts(report, headed(disk))).toEqual(["good", "damaged", "good", "in use"]);
+    expect(verdicts(report, headed(disk))).toEqual(["intact", "corrupt", "intact", "in use"]);
     log.close();
   });
 
@@ -85,8 +85,8 @@ describe("verify of a running node", () => {
     const [first = "", , , newest = ""] = headed(disk);
     const names = headed(disk);
     for (const [name, found] of [
-      [first, ["damaged", "good", "good", "in use"]],
-      [newest, ["damaged", "good", "in use", "damaged"]],
+      [first, ["corrupt", "intact", "intact", "in use"]],
+      [newest, ["corrupt", "intact", "in use", "corrupt"]],
     ] as const) {
       disk.overwrite(name, 0, new Uint8Array(65_536));
       const report = verifyRunning(disk);
@@ -104,7 +104,7 @@ describe("verify of a running node", () => {
     disk.flipBit(IDENTITY_FILE, 200);
     const report = verifyRunning(disk);
     expect(report).toMatchObject({ ok: false, problem: "unreadable" });
-    expect(verdicts(report, [IDENTITY_FILE])).toEqual(["damaged"]);
+    expect(verdicts(report, [IDENTITY_FILE])).toEqual(["corrupt"]);
     log.close();
   });
 

@@ -103,7 +103,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
   [
-    "keep",
+    "retention",
     [encodeRetention({ bytes: 30e9, ageMs: null })],
     { retention: { bytes: 30e9, ageMs: null } },
   ],
@@ -200,22 +200,31 @@ function recordSample([name, payloads, decides]: (typeof records)[number]): Samp
     held: payloads,
     decided: decides,
   };
-  // The golden file labels two kinds by their earlier names.
-  const label = name === "acquire" ? "claim" : name === "offset" ? "position" : name;
+  const label = GOLDEN_LABELS[name] ?? name;
   return { name: `record ${label}`, value, written, read };
 }
+
+/** The labels in `golden.txt` of the record kinds, requests and responses that were renamed. */
+const GOLDEN_LABELS: Readonly<Record<string, string>> = {
+  acquire: "claim",
+  offset: "position",
+  retention: "keep",
+  retained: "kept",
+  leases: "names",
+  rejected: "refused",
+};
 
 const none = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
   ...requests.map((request) => ({
-    name: `request ${request.type}`,
+    name: `request ${GOLDEN_LABELS[request.type] ?? request.type}`,
     value: request,
     written: encodeRequest(request),
     read: decodeRequest,
   })),
   ...responses.map((response) => ({
-    name: `response ${response.type}`,
+    name: `response ${GOLDEN_LABELS[response.type] ?? response.type}`,
     value: response,
     written: encodeResponse(response),
     read: decodeResponse,
