@@ -1,7 +1,11 @@
-/** The part of a client that asks of a cluster and not of its log: who leads, what each node says
- *  of itself; and gives the orders of an operator: stop, transfer, members, keep. Each order is
- *  bound to what it was meant for (a boot id, a term, the index of the configuration or rule before
- *  it), so a repeated one never hits the next leader. */
+/**
+ * Implements the administrative methods of `RaftClient`: status, leadership, retention, membership
+ * and stopping nodes.
+ *
+ * Each administrative request names the state for which it was made, such as a boot ID, a term or
+ * the index of the current configuration. A retransmitted request therefore never affects a
+ * restarted node or the next leader.
+ */
 
 import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
 import { commandVoice, sentenceOf } from "../diagnostics/diagnostics.ts";
@@ -41,44 +45,73 @@ import {
   type Rules,
 } from "./validation.ts";
 
-/** Nothing has come of a joining for so long: nobody looks on any more. */
+/** By default, the client stops waiting for a joining member after this long without progress. */
 export const JOIN_STALL_TIMEOUT_MS = 60_000;
+/** The default interval at which the client polls the leader while it waits for a change. */
 const POLL_INTERVAL_MS = 50;
-/** A hand-over lasts about 20 ms: whoever ordered one is told of it soon. */
+/**
+ * The interval at which the client checks for a new leader. A leadership transfer takes about 20
+ * ms.
+ */
 const TRANSFER_POLL_INTERVAL_MS = 5;
-/** How often the order is repeated while nobody has taken over; a copy of one that is under way
- *  changes nothing. */
+/**
+ * The interval at which a transfer request is repeated until another node is the leader. Repeating
+ * the request has no effect while a transfer is in progress.
+ */
 const TRANSFER_RETRY_INTERVAL_MS = 250;
-/** Each one that the leader takes closes the log for an election timeout. */
+/**
+ * Limits the transfer requests of one call, because each accepted request blocks appends for up to
+ * one election timeout.
+ */
 const MAX_TRANSFER_ATTEMPTS = 3;
-/** Nobody is asked for a change with less time left: the answer might miss it. */
+/**
+ * A membership change is not retried if less time than this remains, because the response might
+ * arrive after the deadline.
+ */
 const MIN_CHANGE_RETRY_TIME_MS = 300;
-/** Whoever is to be let in may have come just now, and one that crashed is taken for alive for
- *  2 s. */
+/**
+ * The default timeout for the membership change that adds a node. The new node may have just
+ * started, and the leader treats a crashed process with the same ID as alive for 2 s.
+ */
 const ADD_MEMBER_TIMEOUT_MS = 3_000;
-/** One look at a cluster that may have no leader. */
+/**
+ * The timeout for one attempt to get the leader's status report while the cluster may have no
+ * leader.
+ */
 const LEADER_REPORT_TIMEOUT_MS = 2_000;
-/** After the first report, how long status waits for nodes that should answer. */
+/** The time for which `status` waits for the remaining nodes after the first report has arrived. */
 const STATUS_GRACE_MS = 1_000;
-/** A node that does not answer by then is asked for through those that hear it. */
+/**
+ * If a node's status report has not arrived after this delay, the client asks another node to relay
+ * it.
+ */
 const STATUS_RELAY_DELAY_MS = 150;
-/** Heard by another node within this time: worth asking for. */
+/**
+ * A node is asked to relay a peer's status report only if it has heard from the peer within this
+ * time.
+ */
 const MAX_RELAY_CONTACT_AGE_MS = 1_000;
 const STATUS_POLL_INTERVAL_MS = 20;
-/** One node's word on who leads, and how often all are asked. */
+/** The time for which the client waits for one node to say which node is the leader. */
 const LEADER_QUERY_TIMEOUT_MS = 300;
 const MAX_LEADER_POLL_INTERVAL_MS = 50;
-/** Whoever waits asks sooner at first, for a hand-over lasts about 20 ms; the pause doubles. */
+/**
+ * The first delay between leader queries if the caller waits for a leader. The delay is short
+ * because a leadership transfer takes about 20 ms, and it doubles after each query.
+ */
 const MIN_LEADER_POLL_INTERVAL_MS = 5;
-/** Rounds in which nobody names a leader before there is none; whoever waits on asks so often
- *  why. */
+/**
+ * The number of query rounds without a leader after which the client concludes that there is none.
+ * A call that keeps waiting requests new status reports after every such number of rounds.
+ */
 const LEADERLESS_ROUNDS = 4;
 
 const JOIN_CONTINUES_ADVICE =
   "The membership change was applied, and the node continues to join in the background. It is safe to repeat the request in order to keep waiting.";
 
+/** The options of `stopNode` and `stopLeader`. */
 interface StopOptions extends CallOptions {
-  /** At once, as a crash would. */
+  /** If true, the node exits immediately, as in a crash, instead of shutting down gracefully. */
   readonly kill?: boolean;
 }
 
@@ -89,8 +122,9 @@ const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
   ageMs: required(orValue(integerBetween(1), null)),
 };
 
+/** Provides the administrative methods of `RaftClient`, which extends this class. */
 export class AdminClient extends LeaseClientBase {
-  /** Shown where a node is stopped. */
+  /** The "user@host" that a node logs when this client stops it. */
   readonly #userHost: string;
 
   constructor(calls: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
@@ -98,14 +132,25 @@ export class AdminClient extends LeaseClientBase {
     this.#userHost = userHost;
   }
 
-  /** What all reachable nodes say. Rejects with exit code 3 if none does. */
+  /**
+   * Collects the status reports of all reachable nodes and merges them. The call does not need a
+   * leader.
+   *
+   * @throws {RaftError} `UNREACHABLE` if no node responds before the timeout.
+   *
+   * @example
+   * const { healthy, leader, nodes } = await client.status();
+   */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions(options, CALL_OPTION_RULES);
     const { clock, tracker: finder } = this.calls;
     const startedMs = this.nowMs;
     const deadlineMs = this.deadlineMs(options);
     const requested = new Set<string>();
-    /** `of`: through the node `by`, which hears it; null: `by` itself. */
+    /**
+     * Asks node `by` for the status report of its peer `of`, or for its own report if `of` is null.
+     * Each `requestKey` is sent only once.
+     */
     const requestReport = (requestKey: string, by: NodeId, of: NodeId | null): void => {
       if (requested.has(requestKey)) return;
       requested.add(requestKey);
@@ -134,8 +179,8 @@ export class AdminClient extends LeaseClientBase {
           );
         return mergeStatus(reports, finder.key);
       }
-      // Behind a firewall a client reaches only the node on its own machine: those that do not
-      // answer here are asked for through those that hear them.
+      // A firewall may let the client reach only the node on its own machine. The client therefore
+      // asks the nodes that did respond to relay the reports of their other peers.
       const ids = reports.map(({ report }) => report.id);
       for (const { report } of sinceMs >= STATUS_RELAY_DELAY_MS ? reports : [])
         for (const { id, lastContactMs } of report.peers)
@@ -145,8 +190,16 @@ export class AdminClient extends LeaseClientBase {
     }
   }
 
-  /** Who leads, as a hint: the term is the fencing token. Without `wait` a cluster without a leader
-   *  is exit code 4. */
+  /**
+   * Returns the current leader according to the reachable nodes. Leadership can change at any time,
+   * so use the returned term as a fencing token if you act on the result.
+   *
+   * @throws {RaftError} `NO_LEADER` or `NOT_BOOTSTRAPPED` if there is no leader. With `wait`, the
+   *   call fails only after the timeout.
+   *
+   * @example
+   * const { id, term } = await client.leader({ wait: true, timeoutMs: 10_000 });
+   */
   async leader(options: CallOptions & { readonly wait?: boolean } = {}): Promise<LeaderInfo> {
     checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean });
     return this.#findLeader(this.deadlineMs(options), options.wait === true);
@@ -169,7 +222,8 @@ export class AdminClient extends LeaseClientBase {
       calls.throwIfUnusable();
       const nodes = calls.tracker.nodes();
       if (nodes.length > 0 && ++leaderlessRounds % LEADERLESS_ROUNDS === 0) {
-        // What the nodes know says why there is none; those that were met last know it as well.
+        // Request status reports from all nodes, including newly connected ones, so that the error
+        // can explain why there is no leader.
         const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
         const statusRequests = nodes.map(({ remote: { identity } }) =>
           calls.request({ type: "status", targetId: null }, identity.id, untilMs).catch(() => null),
@@ -185,8 +239,11 @@ export class AdminClient extends LeaseClientBase {
     throw timeoutError(null, "leader", calls.failureContext(startedMs));
   }
 
-  /** What all met nodes believe: whom two of them name, at once; else the highest term that any
-   *  names. */
+  /**
+   * Asks every connected node which node is the leader. Resolves as soon as two nodes agree.
+   * Otherwise, resolves with the hint that has the highest term, or with null if no node knows a
+   * leader.
+   */
   #queryLeader(deadlineMs: MonotonicMs): Promise<LeaderHint | null> {
     const { tracker: finder } = this.calls;
     finder.discover(this.nowMs);
@@ -209,9 +266,17 @@ export class AdminClient extends LeaseClientBase {
   }
 
   // ------------------------------------------------------------------------------------------
-  // Orders.
 
-  /** Stops the process that leads now; never its successor. */
+  /**
+   * Stops the node that is the leader at the time of the call. A retransmission never stops a later
+   * leader.
+   *
+   * @returns The leader that was stopped.
+   * @throws {RaftError} `PERMISSION_DENIED` if this client may not administer the cluster.
+   *
+   * @example
+   * const { id } = await client.stopLeader({ kill: true });
+   */
   async stopLeader(options: StopOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, STOP_OPTION_RULES);
     const deadlineMs = this.deadlineMs(options);
@@ -220,14 +285,26 @@ export class AdminClient extends LeaseClientBase {
     return leader;
   }
 
-  /** Stops the process that runs as node `id` now. */
+  /**
+   * Stops the process that currently runs as node `id`. A retransmission never stops a restarted
+   * process.
+   *
+   * @throws {RaftError} `NO_RESPONSE` if the node is down, `NOT_A_MEMBER` if no such node exists,
+   *   or `PERMISSION_DENIED` if this client may not administer the cluster.
+   *
+   * @example
+   * await client.stopNode(3);
+   */
   async stopNode(id: NodeId, options: StopOptions = {}): Promise<void> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, STOP_OPTION_RULES);
     return this.#stop(id, options, this.deadlineMs(options), false);
   }
 
-  /** `asLeader`: it was meant as that, and says so where it is stopped. */
+  /**
+   * Stops node `id`. If `asLeader` is true, the node logs that it was stopped because it was the
+   * leader.
+   */
   async #stop(
     id: NodeId,
     { kill = false }: StopOptions,
@@ -237,13 +314,24 @@ export class AdminClient extends LeaseClientBase {
     const { bootId } = await this.calls.request({ type: "leader" }, id, deadlineMs);
     const request = { type: "stop", bootId, kill, by: this.#userHost, asLeader } as const;
     await this.calls.request(request, id, deadlineMs).catch((error: unknown) => {
-      // "outdated": that process has ended already, which is what was asked for.
+      // The rejection "outdated" means that the process has already exited, which is the requested
+      // result.
       if (rejectionCodeOf(error) !== "outdated") throw error;
     });
   }
 
-  /** Hands leadership to a voter (null: the best one); resolves when another node leads.
-   *  `wasAlreadyLeader` is true if node `to` was the leader, so that nothing was changed. */
+  /**
+   * Transfers leadership to another voter (thesis §3.10), and resolves when that voter is the
+   * leader.
+   *
+   * @param to - The ID of the new leader, or null to let the current leader choose.
+   * @throws {RaftError} `TRANSFER_FAILED` if the leader did not change or a different node won the
+   *   election, `OUTCOME_UNKNOWN` if the transfer was still in progress at the timeout, or
+   *   `REJECTED` if node `to` cannot become the leader.
+   *
+   * @example
+   * const { id, term } = await client.transferLeadership(2);
+   */
   async transferLeadership(
     to: NodeId | null = null,
     options: CallOptions = {},
@@ -260,8 +348,8 @@ export class AdminClient extends LeaseClientBase {
       this.calls.tracker.nodes()[0]?.remote.hello.timings.electionMaxMs ?? Infinity;
     let inProgressUntilMs = -Infinity;
     for (let attempts = 0; ; await sleep(this.calls.clock, TRANSFER_POLL_INTERVAL_MS)) {
-      // Ordered again while nobody has taken over, because a leader gives up after an election
-      // timeout; the term keeps every copy from moving the next leader.
+      // Repeat the request until another node is the leader, because the leader abandons a transfer
+      // after one election timeout. The request names the term, so the next leader ignores it.
       if (attempts < MAX_TRANSFER_ATTEMPTS && this.nowMs >= nextAttemptMs) {
         const rejection = await this.#requestTransfer(before.term, to, deadlineMs).catch(
           (error: unknown) => {
@@ -276,7 +364,8 @@ export class AdminClient extends LeaseClientBase {
       }
       const remainingMs = deadlineMs - this.nowMs;
       const current = await this.#findLeader(deadlineMs).catch((error: unknown) => {
-        // The old leader was confirmed a moment ago, and this query only ran out of time.
+        // If almost no time remained for this query, its failure does not mean that the old leader
+        // is gone.
         if (remainingMs >= POLL_INTERVAL_MS) throw transferUnconfirmed(error);
         if (this.nowMs < inProgressUntilMs)
           throw transferUnconfirmed(outcomeUnknownError("it did not finish before the timeout"));
@@ -296,7 +385,10 @@ export class AdminClient extends LeaseClientBase {
     }
   }
 
-  /** Null when it was taken, or that term is over: an earlier copy may have done it. */
+  /**
+   * Sends one transfer request, and returns the error if the leader rejects it. Returns null if the
+   * leader accepts the request or `term` has ended, possibly because of an earlier attempt.
+   */
   async #requestTransfer(
     term: Term,
     to: NodeId | null,
@@ -311,7 +403,14 @@ export class AdminClient extends LeaseClientBase {
     return null;
   }
 
-  /** What the cluster keeps of its log, as its leader knows it. */
+  /**
+   * Returns the retention policy and the range of the log that the leader still stores.
+   *
+   * @throws {RaftError} If no leader responds before the timeout.
+   *
+   * @example
+   * const { policy, firstIndex, lastIndex } = await client.retention();
+   */
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
     const report = await this.#leaderReport(this.deadlineMs(options));
@@ -321,12 +420,17 @@ export class AdminClient extends LeaseClientBase {
   }
 
   /**
-   * Sets the retention policy: the oldest entries are deleted when the log exceeds `rule.bytes`, or
-   * when they are older than `rule.ageMs`. If both are null, all entries are retained. A size limit
-   * deletes whole segments of up to 32 MB.
+   * Sets the retention policy. The cluster permanently deletes the oldest entries when the log
+   * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
+   * entries are retained. A size limit deletes whole segments of up to 32 MB.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
-   *   `dryRun`, the index that the policy would retain; nothing is changed.
+   *   `dryRun`, the call changes nothing and returns the index that the policy would retain.
+   * @throws {RaftError} `CONCURRENT_CHANGE` if another client changed the policy at the same time,
+   *   `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
+   *
+   * @example
+   * await client.setRetention({ bytes: 30e9, ageMs: null });
    */
   async setRetention(
     policy: RetentionPolicy,
@@ -346,7 +450,18 @@ export class AdminClient extends LeaseClientBase {
     ).firstEntry;
   }
 
-  /** Lets all entries before that one go, now and once; it has to be committed. */
+  /**
+   * Permanently deletes all entries before `firstEntry` on all members. The retention policy does
+   * not change.
+   *
+   * @param firstEntry - The index of the first entry to retain. The entry must be committed.
+   * @returns The first retained index.
+   * @throws {RaftError} `REJECTED` if the entry is not committed, `PERMISSION_DENIED`, or
+   *   `OUTCOME_UNKNOWN`.
+   *
+   * @example
+   * await client.trim(1_000);
+   */
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
@@ -355,15 +470,33 @@ export class AdminClient extends LeaseClientBase {
       .firstEntry;
   }
 
-  /** The configuration in force at the leader. */
+  /**
+   * Returns the leader's latest configuration, which lists the members and their roles.
+   *
+   * @throws {RaftError} If no leader responds before the timeout.
+   *
+   * @example
+   * const { members } = await client.members();
+   */
   async members(options: CallOptions = {}): Promise<Configuration> {
     checkOptions(options, CALL_OPTION_RULES);
     return configurationOf(await this.#leaderReport(this.deadlineMs(options)));
   }
 
-  /** Lets a node in that waits outside. It copies the log and then becomes a voter by itself, also
-   *  when nobody looks on any more; this resolves when it is one. With `learner` it stays a
-   *  learner. */
+  /**
+   * Adds a running node to the cluster, and resolves when the node has become a voter (thesis
+   * §4.2.1). The node copies the log first. It continues to join even if this call times out or is
+   * aborted. With `learner`, the node stays a learner and the call does not wait for it to catch
+   * up.
+   *
+   * @returns The configuration that includes the node.
+   * @throws {RaftError} `JOIN_INCOMPLETE` if the node is not a voter when the call ends,
+   *   `MEMBER_EXISTS` if a member with other data has the same ID, or `REJECTED` if the leader
+   *   cannot add the node.
+   *
+   * @example
+   * await client.addMember(4, { onProgress: ({ entries, of }) => console.log(entries, of) });
+   */
   async addMember(
     id: NodeId,
     options: JoinOptions & { readonly learner?: boolean } = {},
@@ -374,29 +507,55 @@ export class AdminClient extends LeaseClientBase {
     return this.#join({ type, id, incarnation: "" }, options);
   }
 
-  /** Lets a learner become a voter, as `addMember` does. */
+  /**
+   * Promotes a learner to a voter once it has caught up. The call waits and fails as `addMember`
+   * does.
+   *
+   * @example
+   * await client.promoteMember(4);
+   */
   async promoteMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, JOIN_OPTION_RULES);
     return this.#join({ type: "promote", id }, options);
   }
 
-  /** Gives a member's place to the process that now runs under its id with other data: that of a
-   *  learner to a learner, any other as `addMember` does. */
+  /**
+   * Replaces a member with the node that now runs under the same ID but with other data, for
+   * example after a wipe. The replacement of a learner stays a learner. For any other member, the
+   * call waits and fails as `addMember` does.
+   *
+   * @example
+   * await client.replaceMember(3);
+   */
   async replaceMember(id: NodeId, options: JoinOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, JOIN_OPTION_RULES);
     return this.#join({ type: "replace", id, incarnation: "" }, options);
   }
 
+  /**
+   * Removes a member from the cluster (thesis §4.1). The removed node keeps running as a
+   * non-member.
+   *
+   * @returns The configuration without the member.
+   * @throws {RaftError} `REJECTED` if the leader refuses the change, for example because too few of
+   *   the remaining voters are reachable. `OUTCOME_UNKNOWN` if the change was not committed before
+   *   the timeout.
+   *
+   * @example
+   * await client.removeMember(3);
+   */
   async removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, CALL_OPTION_RULES);
     return this.#changeMembership({ type: "remove", id }, this.deadlineMs(options));
   }
 
-  /** Lets a member in, or on its way to a vote. Whoever leads gives it that; this only looks on
-   *  until it has happened. */
+  /**
+   * Applies a membership change, and then waits until the node has become a voter. The leader
+   * promotes the node by itself, so this method only polls the progress.
+   */
   async #join(
     change: MembershipChange,
     { timeoutMs, onProgress: onJoining, signal }: JoinOptions,
@@ -451,7 +610,10 @@ export class AdminClient extends LeaseClientBase {
     throw failure;
   }
 
-  /** Under the id of a member waits another one, which is let in by replacing that. */
+  /**
+   * Throws `MEMBER_EXISTS` if a join was rejected because the node has the ID of an existing
+   * member. Throws the original `error` otherwise.
+   */
   async #explainRejectedJoin(id: NodeId, error: unknown): Promise<never> {
     if (rejectionCodeOf(error) !== "bad request") throw error;
     const report = await this.#leaderReport(this.nowMs + LEADER_REPORT_TIMEOUT_MS);
@@ -463,8 +625,11 @@ export class AdminClient extends LeaseClientBase {
     });
   }
 
-  /** One change, compared with the configuration that it was made for; repeated while others change
-   *  it meanwhile, and while the leader is not ready for a change. */
+  /**
+   * Applies one membership change. The request names the configuration for which it was made. It is
+   * retried if the configuration has changed in the meantime or the leader is not ready for a
+   * change.
+   */
   async #changeMembership(
     change: MembershipChange,
     deadlineMs: MonotonicMs,
@@ -478,7 +643,8 @@ export class AdminClient extends LeaseClientBase {
       } catch (error) {
         if (rejectionCodeOf(error) !== "configuration changed") throw error;
         const current = await this.#committedMembers(deadlineMs);
-        // The answer to an earlier copy was lost: its effect is there.
+        // If the configuration already shows the change, an earlier attempt succeeded and its
+        // response was lost.
         if (current.index > first.index && isChangeApplied(current, change, first)) return current;
         if (deadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
         if (current.index === before.index) await sleep(this.calls.clock, POLL_INTERVAL_MS);
@@ -487,8 +653,12 @@ export class AdminClient extends LeaseClientBase {
     }
   }
 
-  /** What is in force and not committed may be an earlier copy's change, and the next leader may
-   *  take it back: until that is decided the outcome is unknown (exit code 5). */
+  /**
+   * Waits until the leader's latest configuration is committed, and returns that configuration.
+   *
+   * @throws {RaftError} `OUTCOME_UNKNOWN` at the deadline, because the uncommitted configuration
+   *   may come from an earlier attempt and the next leader may still discard it.
+   */
   async #committedMembers(deadlineMs: MonotonicMs): Promise<Configuration> {
     try {
       do {
@@ -509,6 +679,7 @@ export class AdminClient extends LeaseClientBase {
     );
   }
 
+  /** Finds the leader and returns its status report. */
   async #leaderReport(deadlineMs: MonotonicMs): Promise<NodeReport> {
     for (;;) {
       const { id } = await this.#findLeader(deadlineMs);
@@ -539,13 +710,16 @@ function transferUnconfirmed(error: unknown): unknown {
   );
 }
 
-/** Nobody leads or answers for a moment. */
+/**
+ * Returns `error` if it is a temporary failure, such as an election in progress. Throws any other
+ * error.
+ */
 function returnIfRetryable(error: unknown): RaftError {
   if (error instanceof RaftError && error.isRetryable) return error;
   throw error;
 }
 
-/** Of a refusal. */
+/** Returns the code with which a node rejected a request, or null if `error` is not a rejection. */
 function rejectionCodeOf(error: unknown): RejectionCode | null {
   return rejectionOf(error)?.code ?? null;
 }
@@ -559,7 +733,10 @@ function configurationOf({ configuration }: NodeReport): Configuration {
   return configuration;
 }
 
-/** Whether a configuration shows that the change was made. */
+/**
+ * Reports whether the `current` configuration shows that a change was applied to the configuration
+ * `before`.
+ */
 function isChangeApplied(
   current: Configuration,
   { type, id }: MembershipChange,

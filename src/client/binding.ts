@@ -1,11 +1,11 @@
 /**
- * Binds a client to one cluster ID, and decides what nodes of other clusters mean to it.
+ * Binds a client to one cluster ID, and decides how the client treats the nodes of other clusters.
  *
- * A name and a key do not identify a cluster: `raft restore`, `raft recover` and a new bootstrap
- * all create another cluster under the same name. The client binds to the first cluster that shows
- * it a leader or a committed entry, and never changes. The cluster ID of a node comes from its
- * hello, and a process keeps the ID once it has one, so checking the connection checks every
- * request on it.
+ * A name and a key do not identify a cluster, because a restore, a recovery or a new bootstrap
+ * creates another cluster with the same name. The client binds to the first cluster that shows it a
+ * leader or a committed entry, and never switches. A node states its cluster ID in the handshake
+ * and keeps that ID until it exits, so checking a connection covers every request on that
+ * connection.
  */
 
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
@@ -18,9 +18,12 @@ import { RaftError } from "./errors.ts";
 import { isUnresponsive } from "./failure-detector.ts";
 import type { ClientNetwork } from "./network.ts";
 
-/** Time that the client's own cluster has to respond after another cluster appears. */
+/** The time that the client's own cluster has to respond after another cluster appears. */
 const REPLACEMENT_GRACE_MS = 500;
-/** Time that the client's own nodes have to discover a successor that the client has found. */
+/**
+ * The time that the nodes of the client's cluster have to discover a successor cluster (one that
+ * was restored or recovered from their log) after the client has found it.
+ */
 const SUCCESSOR_GRACE_MS = 1_500;
 
 /** Holds the cluster ID of one client, and classifies its connections and responses by it. */
@@ -28,12 +31,16 @@ export class ClusterBinding {
   readonly #wire: ClientNetwork;
   readonly #name: string;
   #clusterId: ClusterId | null;
-  /** When the client accepted the first response from its own cluster. */
+  /** The time at which the client accepted the first response from its own cluster. */
   #firstResponseMs: MonotonicMs = Infinity;
   /** The time at which the client connected to a second cluster; null if there is none. */
   #contestedSinceMs: MonotonicMs | null = null;
 
-  /** @param clusterId - The cluster to bind to, or null for the first one that responds. */
+  /**
+   * Creates the binding for a client of the cluster called `name`.
+   *
+   * @param clusterId - The cluster to bind to, or null for the first cluster that responds.
+   */
   constructor(wire: ClientNetwork, name: string, clusterId: ClusterId | null) {
     this.#wire = wire;
     this.#name = name;
@@ -51,12 +58,12 @@ export class ClusterBinding {
     return this.#contestedSinceMs !== null;
   }
 
-  /** Whether the node is known to belong to the client's cluster. */
+  /** Reports whether the node is known to belong to the client's cluster. */
   isOwn(node: NodeConnection): boolean {
     return this.#clusterId !== null && clusterOf(node) === this.#clusterId;
   }
 
-  /** Whether the node is known to belong to another cluster. */
+  /** Reports whether the node is known to belong to another cluster. */
   isForeign(node: NodeConnection): boolean {
     return this.#clusterId !== null && clusterOf(node) !== null && !this.isOwn(node);
   }
@@ -68,8 +75,10 @@ export class ClusterBinding {
     this.#contestedSinceMs = ids.size > 1 ? (this.#contestedSinceMs ?? nowMs) : null;
   }
 
-  /** Returns whether the client may use a response, and binds the client if it is the first one
-   *  that comes from a cluster's log. */
+  /**
+   * Reports whether the client may use a response. If the client is not bound yet and the response
+   * shows a leader or a log, binds the client to the sender's cluster.
+   */
   accept(from: NodeConnection, response: Response, nowMs: MonotonicMs): boolean {
     if (this.#isHelloOutdated(from, response)) {
       this.#wire.reconnect(from);
@@ -79,7 +88,8 @@ export class ClusterBinding {
       this.#firstResponseMs = Math.min(this.#firstResponseMs, nowMs);
       return true;
     }
-    // Operators must be able to see and stop a superseded node through any client.
+    // Operators must be able to inspect and stop a node whose cluster has been replaced, using any
+    // client.
     if (isSuperseded(from) && response.type !== "records" && response.type !== "entries")
       return true;
     if (this.#clusterId !== null) return !this.isForeign(from);
@@ -91,11 +101,14 @@ export class ClusterBinding {
     return true;
   }
 
-  /** Returns the reason why no request may be sent (exit code 8): two clusters respond, or only
-   *  another cluster does. Returns null otherwise. Both conditions can end. */
+  /**
+   * Returns the error that prevents the client from sending requests, or null if there is none. The
+   * code is `AMBIGUOUS_CLUSTER` if two clusters respond, and `CLUSTER_REPLACED` if only another
+   * cluster responds. Both conditions can end.
+   */
   conflict(nowMs: MonotonicMs): RaftError | null {
     if (this.#contestedSinceMs === null) return null;
-    // A node that was last heard long before the other cluster appeared must respond first.
+    // Ignore nodes that have not responded since shortly before the second cluster appeared.
     const sinceMs = this.#contestedSinceMs - REPLACEMENT_GRACE_MS;
     const responsive = this.#activeNodes().filter(
       (node) => node.lastContactMs >= sinceMs && !isUnresponsive(node, nowMs),
@@ -110,8 +123,9 @@ export class ClusterBinding {
       first.remote.hello.bootstrapRecord,
       second.remote.hello.bootstrapRecord,
     );
-    // Nodes without a leader leave service as soon as they discover their successor. A client that
-    // was already running waits for that, so that it reports the replacement and not a conflict.
+    // Nodes without a leader stop serving requests as soon as they discover a cluster that was
+    // restored or recovered from theirs. A client that was already running waits for this, so that
+    // it reports the replacement instead of a name conflict.
     const mayBeReplaced = newer === 1 && this.#firstResponseMs < sinceMs;
     if (mayBeReplaced && nowMs - this.#contestedSinceMs < SUCCESSOR_GRACE_MS) return null;
     const advice = "Nothing was changed. Retry when only one of the clusters is running.";
@@ -120,13 +134,19 @@ export class ClusterBinding {
     return new RaftError("AMBIGUOUS_CLUSTER", summary, { details, advice });
   }
 
-  /** Nodes that belong to a cluster which, as far as they know, has not been superseded. */
+  /**
+   * Returns the connected nodes that belong to a cluster and do not know that it has been replaced.
+   */
   #activeNodes(): readonly NodeConnection[] {
     return this.#wire.nodes().filter((node) => clusterOf(node) !== null && !isSuperseded(node));
   }
 
-  /** A node sends a client its hello only in the handshake. This detects that the node has since
-   *  been bootstrapped, has stopped waiting for a successor, or may have begun to wait for one. */
+  /**
+   * Reports whether a response shows that the node's state has changed since the handshake, which
+   * is the only time that a node describes itself to a client. The node may have been bootstrapped
+   * since then, or may have started or stopped waiting because a restored or recovered cluster
+   * replaced its own.
+   */
   #isHelloOutdated(node: NodeConnection, response: Response): boolean {
     if (clusterOf(node) === null) return showsLog(node, response);
     if (response.type !== "leader") return false;
@@ -153,7 +173,10 @@ export class ClusterBinding {
   }
 }
 
-/** Whether the node waits because a successor of its cluster has been restored or recovered. */
+/**
+ * Reports whether the node has stopped serving requests because a restored or recovered cluster has
+ * replaced its own.
+ */
 export function isSuperseded({ remote: { hello } }: NodeConnection): boolean {
   return hello.successors.some(({ resumed }) => !resumed);
 }
@@ -162,7 +185,7 @@ function clusterOf({ remote }: NodeConnection): ClusterId | null {
   return remote.hello.clusterId;
 }
 
-/** Whether the response shows that its sender has a leader or a log. */
+/** Reports whether the response shows that its sender has a leader or a log. */
 function showsLog({ remote }: NodeConnection, response: Response): boolean {
   switch (response.type) {
     case "leader":

@@ -1,5 +1,8 @@
-/** A client of one cluster: the public library's face. Its class is written in three parts, each in
- *  a file of its own: what sends and reads is here. */
+/**
+ * Defines `RaftClient`, the entry point of the client library. This file has the methods that
+ * append and read entries. The class inherits its administrative methods from admin.ts and its
+ * lease methods from leases.ts.
+ */
 
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
@@ -28,15 +31,29 @@ import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, required, RULES } from "./validation.ts";
 
-/** How long beacons are collected for `clusters`. */
+/** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;
-/** How long what nodes know is waited for, to say why a call waits. */
+/** The time for which `diagnoseDelay` waits for the status reports of the nodes. */
 const STATUS_REPORT_WAIT_MS = 150;
 
+/**
+ * A client of one cluster. It discovers the nodes, finds the leader, and retries each request until
+ * the request succeeds or its timeout expires.
+ *
+ * Every method reports a failure as a `RaftError`. In addition to the codes that a method lists,
+ * any call can fail with `INVALID_ARGUMENT`, `AMBIGUOUS_CLUSTER`, `CLUSTER_REPLACED`, or a code for
+ * which `isRetryable` is true, such as `UNREACHABLE` or `NO_LEADER`.
+ *
+ * @example
+ * const client = await RaftClient.connect({ key: unauthenticatedKey("demo") });
+ * const { index } = await client.send("hello");
+ * for await (const entry of client.log({ from: index })) console.log(entry.bytes);
+ * await client.close();
+ */
 export class RaftClient extends AdminClient {
   readonly #wire: ClientNetwork;
   readonly #sessions: SessionGroup;
-  /** The one that `send` uses. */
+  /** The session that `send` uses. */
   readonly #defaultSession: Session;
   readonly #options: ClientOptions;
   readonly #env: ClientEnvironment;
@@ -58,8 +75,16 @@ export class RaftClient extends AdminClient {
     this.#pointReads = new PointReads(calls.clock, (indexes) => this.#readEntries(indexes));
   }
 
-  /** Opens the wire and starts to look for nodes; does not wait for one. `env` is the real one
-   *  unless a simulation brings its own. */
+  /**
+   * Creates a client, opens its UDP socket and starts discovery. The call does not wait for a node,
+   * so it also succeeds while the cluster is down. Call `close` when you no longer need the client.
+   *
+   * @param env - The clock and the network. Only simulations and tests replace the default.
+   * @throws {RaftError} `SOCKET_FAILED` if the socket cannot be opened.
+   *
+   * @example
+   * const client = await RaftClient.connect({ key, peers: ["10.0.0.7"] });
+   */
   static async connect(
     options: ClientOptions,
     env: ClientEnvironment = systemEnvironment,
@@ -80,34 +105,65 @@ export class RaftClient extends AdminClient {
     return new RaftClient(options, env, wire, calls);
   }
 
-  /** Adds entries, as one: all of them or none, with consecutive indexes. */
+  /**
+   * Appends one or more entries to the log atomically, at consecutive indexes.
+   *
+   * Resolves once the entries are committed, that is, synced to disk on a quorum of the voters. The
+   * client retries automatically after packet loss or a leader change, and these retries never
+   * create duplicates.
+   *
+   * Concurrent calls are appended in call order, provided that none of them fails. Calls that set
+   * `requestId` or `ifLast` are not ordered relative to other calls.
+   *
+   * @param entries - Up to 16,384 entries of about 1 MiB in total. Strings are encoded as UTF-8.
+   * @throws {RaftError} If `isRetryable` is true, this call appended nothing, so retry it
+   *   unchanged. After `OUTCOME_UNKNOWN`, retry only with the error's `requestId`. A retry does not
+   *   help after `LAST_INDEX_MISMATCH`, `LEASE_LOST`, `REQUEST_ID_REUSED` or `REQUEST_ID_EXPIRED`.
+   *
+   * @example
+   * const { index } = await client.send("hello");
+   * await client.send(["debit 10", "credit 10"], { requestId: "order-17" });
+   */
   send(entries: Entry | readonly Entry[], options?: SendOptions): Promise<AppendResult> {
     return this.#defaultSession.send(entries, options);
   }
 
-  /** A session beside the client's own: another order of entries over the same socket. What enters
-   *  through different sessions is not ordered against each other, and a failure in one touches no
-   *  other. The cluster remembers the last 65,536 sessions that sent something. */
+  /**
+   * Creates an independent sequence of appends that shares this client's socket (thesis §6.3).
+   * Entries of different sessions are not ordered relative to each other, and a failure in one
+   * session does not affect another. The cluster remembers the 65,536 sessions that appended most
+   * recently.
+   *
+   * @example
+   * const session = client.session();
+   * await session.send("hello");
+   * session.close();
+   */
   session(): Session {
     return new Session(this.#sessions);
   }
 
   /**
-   * Reads the entries that are committed at the time of the call, from index 1 by default.
+   * Reads the entries that are committed at the time of the call, from index 1 by default. The read
+   * is linearizable unless `stale` is set (thesis §6.4).
    *
-   * @throws {RaftError} With `first` set if an entry that is still to be read has been trimmed.
+   * @throws {RaftError} `TRIMMED` if an entry that is still to be read has been deleted.
+   *   `CORRUPT_LOG` or `CORRUPT_RESPONSE` if an entry is corrupt.
+   *
+   * @example
+   * for await (const { index, bytes } of client.log({ last: 10 })) console.log(index, bytes);
    */
   log(options: LogOptions = {}): AsyncGenerator<LogEntry, void> {
     return entriesOf(this.pages(options));
   }
 
   /**
-   * Reads one entry, linearizably. Unlike `log`, this transfers no other entries.
-   * Concurrent calls share a request, and calls for the same index may return the same array.
+   * Reads one entry, linearizably. Unlike `log`, this method transfers no other entries. Concurrent
+   * calls share a request, and calls for the same index may return the same array.
    *
    * @returns The entry's bytes, or null if `index` is beyond the end of the log, holds an internal
    *   entry, or lies in the gap after a restore or recovery.
-   * @throws {RaftError} With `first` set if the entry has been trimmed.
+   * @throws {RaftError} `TRIMMED` if the entry has been deleted, or `CORRUPT_LOG` if it is corrupt.
    *
    * @example
    * const bytes = await client.entry(42);
@@ -124,7 +180,7 @@ export class RaftClient extends AdminClient {
       const request = { type: "readEntries", indexes } as const;
       return (await this.calls.request(request, "leader", this.deadlineMs())).payloads;
     } catch (error) {
-      // A leader that runs an older version does not know the request.
+      // A leader that runs an older version rejects "readEntries", so fall back to reading a range.
       if (rejectionOf(error)?.code !== "bad request") throw error;
       for await (const { bytes } of this.log({ from: indexes[0], to: indexes[0] })) return [bytes];
       return [null];
@@ -132,12 +188,14 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Reads the committed entries, from index 1 by default, and then each new one as it commits,
-   * until `signal` is aborted. It waits through elections and outages, and never skips an entry.
+   * Reads the committed entries, from index 1 by default, and then each new entry as it commits,
+   * until `signal` is aborted. The read waits through elections and outages, and never skips an
+   * entry.
    *
-   * @throws {RaftError} With `first` set if an entry that is still to be read has been trimmed, at
-   *   the start or later; with `isClusterReplaced` after a restore or recovery. In both cases,
-   *   state that was built from the log can no longer be brought up to date from it.
+   * @throws {RaftError} `UNREACHABLE` if no node responds to the first request. `TRIMMED` if an
+   *   entry that is still to be read has been deleted, or `CLUSTER_REPLACED` after a restore or
+   *   recovery. After either of the last two, the log can no longer update state that was built
+   *   from it.
    *
    * @example
    * for await (const entry of client.follow()) apply(entry);
@@ -147,7 +205,13 @@ export class RaftClient extends AdminClient {
     return entriesOf(this.pages({ ...options, follow: true }));
   }
 
-  /** What `log` gives, or with `follows` what `follow` does, many entries at once. */
+  /**
+   * Reads the same entries as `log` or `follow`, and fails in the same ways, but yields them in
+   * batches for higher throughput.
+   *
+   * @example
+   * for await (const page of client.pages({ follow: true })) page.entries().forEach(apply);
+   */
   pages(options: PagesOptions = {}): AsyncGenerator<LogPage, void> {
     checkOptions(options, READ_OPTION_RULES);
     if (options.follow === true) return this.#follow(options);
@@ -165,7 +229,8 @@ export class RaftClient extends AdminClient {
           if (!isFinished) options.onUnavailable?.(null);
           return page;
         } catch (error) {
-          // An election passes, and once it ran, every silence does.
+          // Keep waiting through an election. Wait for an unreachable cluster only if it has
+          // responded before.
           const isTransient =
             error instanceof RaftError &&
             error.isRetryable &&
@@ -181,13 +246,19 @@ export class RaftClient extends AdminClient {
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;
     } finally {
-      // The next page may still be asked for.
+      // A request for the next page may still be pending. This flag stops its retries.
       isFinished = true;
     }
   }
 
-  /** The committed records as of the call, as they lie on disks: for copies of the log. `from` is
-   *  the first index of one; the other options that choose entries mean nothing here. */
+  /**
+   * Reads the committed records in the encoding that nodes store on disk, for backups.
+   * `options.from` must be the first index of a record. The options `to`, `last` and `all` are
+   * ignored.
+   *
+   * @throws {RaftError} `BACKUP_MISMATCH` if the log ends before index `from - 1`, or `TRIMMED`.
+   * @internal
+   */
   records(options: LogOptions = {}): AsyncGenerator<RecordsResponse, void> {
     checkOptions(options, READ_OPTION_RULES);
     return readRecords((request) => this.#read(request, options), options);
@@ -197,7 +268,8 @@ export class RaftClient extends AdminClient {
    * Returns the cluster's table of client sessions, encoded as in a segment header, for backups.
    * The result is empty if the responding node runs a version that cannot provide the table.
    *
-   * @throws {RaftError} If no leader responds in time.
+   * @throws {RaftError} If no leader responds before the timeout.
+   * @internal
    */
   async sessionTable(): Promise<Uint8Array> {
     try {
@@ -211,14 +283,19 @@ export class RaftClient extends AdminClient {
 
   /**
    * The ID of the cluster that this client belongs to (32 hex digits), or null until a cluster has
-   * responded. It never changes once it is set. If only another cluster of the same name responds,
-   * for example after `raft restore`, calls fail with `RaftError.isClusterReplaced`.
+   * responded. The ID never changes once it is set. If only another cluster of the same name
+   * responds, for example after a restore, calls fail with `CLUSTER_REPLACED`.
    */
   get clusterId(): ClusterId | null {
     return this.calls.tracker.binding.clusterId;
   }
 
-  /** The bootstrap record of the cluster that `clusterId` names; null while it is not known. */
+  /**
+   * The bootstrap record of the client's cluster, which lists its initial members. Null until the
+   * client has connected to a node of that cluster.
+   *
+   * @internal
+   */
   get bootstrapRecord(): BootstrapRecord | null {
     const { tracker: finder } = this.calls;
     return (
@@ -227,19 +304,33 @@ export class RaftClient extends AdminClient {
     );
   }
 
-  /** Those of the nodes, which are the same everywhere; null: nobody has told them yet. */
+  /**
+   * The heartbeat interval and election timeout, which are the same on all nodes of a cluster. Null
+   * until the client has connected to a node.
+   */
   get timings(): RaftTimings | null {
     return this.calls.tracker.nodes()[0]?.remote.hello.timings ?? null;
   }
 
-  /** Where the nodes that were met keep their data, unless that is the usual place; also while two
-   *  clusters have one name. */
+  /**
+   * The data directories of the connected nodes that do not use the default path. The list also
+   * includes the nodes of other clusters with the same name.
+   *
+   * @internal
+   */
   get dataDirs(): readonly string[] {
     return this.calls.tracker.connections().flatMap(({ remote }) => remote.hello.dataDir ?? []);
   }
 
-  /** Whom a call that has lasted for `waitedMs` still waits for, in words; null: whoever it needs
-   *  is heard. `id`: the node that it is about, null: the leader. */
+  /**
+   * Explains why a pending call is slow, so that a program can report what it is waiting for.
+   *
+   * @param id - The node that the pending call addresses, or null for the leader.
+   * @param waitedMs - The time for which the call has been pending.
+   * @returns The reason as an error that is not thrown, or null if the addressed node is
+   *   responsive.
+   * @internal
+   */
   async diagnoseDelay(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
     checkArgument("id", id, orValue(RULES.nodeId, null));
     checkArgument("waitedMs", waitedMs, RULES.duration);
@@ -250,7 +341,12 @@ export class RaftClient extends AdminClient {
     return delayReason(id, this.calls.failureContext(startedMs));
   }
 
-  /** Every cluster that is heard on this network within a second and a half. */
+  /**
+   * Lists all clusters that respond to discovery within 1.5 s, whatever their names and keys.
+   *
+   * @example
+   * for (const { cluster, leader } of await client.clusters()) console.log(cluster, leader?.id);
+   */
   async clusters(): Promise<readonly DiscoveredCluster[]> {
     for (let round = 0; round < 2; round++) {
       this.#wire.query();
@@ -263,8 +359,9 @@ export class RaftClient extends AdminClient {
    * Runs `use` with a survey of all nodes that have a given cluster name, whichever cluster ID they
    * belong to. This works even if two clusters have that name.
    *
-   * @param target - The name and authentication of the clusters; by default this client's own. If
-   *   they require a key, this client's key is used.
+   * @param target - The name and authentication of the clusters. The default is this client's own.
+   *   If the clusters require a key, this client's key is used.
+   * @internal
    */
   async survey<T>(
     use: (survey: Survey) => Promise<T>,
@@ -279,7 +376,13 @@ export class RaftClient extends AdminClient {
     return Survey.run({ ...options, key }, this.#env, use);
   }
 
-  /** Ends everything under way: what waits is rejected as if its time were over. */
+  /**
+   * Closes the client's socket and sessions. Pending calls fail as if they had timed out, and later
+   * calls fail with `CLOSED`. Closing a client again has no effect.
+   *
+   * @example
+   * await client.close();
+   */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;

@@ -1,5 +1,7 @@
-/** Sentences for calls that failed: what was tried, who answered, what may be done next.
- *  Indentation and the commands to type are the executable's. */
+/**
+ * Builds the `RaftError` for a call that failed. The code and the message depend on the last
+ * rejection that the call received and on what the reachable nodes report about the cluster.
+ */
 
 import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
@@ -27,8 +29,15 @@ import type { Submission } from "./send-queue.ts";
 import { diagnoseDisks, lacksDiskQuorum, mergeStatus, peerNameOfRow } from "./status.ts";
 import type { ClusterStatus } from "./types.ts";
 
+/**
+ * A node counts as responsive if it sent a datagram within this time, even if the failed call was
+ * shorter.
+ */
 const RECENT_CONTACT_MS = 1_000;
-/** The network is asked once a second: who waits less has hardly asked, and was hasty. */
+/**
+ * The shortest wait from which the client concludes that a node is down. Discovery queries are sent
+ * once a second, so a shorter wait may not include a complete round.
+ */
 export const MIN_DISCOVERY_MS = 950;
 const SAME_ID_ADVICE =
   "It is safe to retry with the same request ID. Do not change the ID, because an earlier attempt may have succeeded.";
@@ -66,13 +75,20 @@ const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
 /** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
 type Append = Pick<Submission, "payloads" | "requestId">;
 
+/** The client's view of the cluster at the moment when a call fails. */
 export interface FailureContext {
   readonly finder: LeaderTracker;
+  /** The time for which the call has been waiting. */
   readonly waitedMs: number;
   readonly nowMs: MonotonicMs;
 }
 
-/** Exit code 3, with what was tried and heard in it. */
+/**
+ * Returns an `UNREACHABLE` error that reports where the client searched and what it discovered.
+ *
+ * @param name - The request ID that the caller chose for an append, or null.
+ * @param advice - The advice to use if the call has no request ID.
+ */
 export function unreachableError(
   { finder, waitedMs }: FailureContext,
   name: string | null = null,
@@ -98,8 +114,12 @@ export function unreachableError(
   });
 }
 
-/** Returns the error (exit code 4) for entries that this call certainly did not append. An earlier
- *  call with the same request ID may have appended them. */
+/**
+ * Returns the error for entries that this call certainly did not append. An earlier call with the
+ * same request ID may have appended them.
+ *
+ * @param reason - The error that describes the cause. The result has the same code and details.
+ */
 export function notAppendedError(reason: RaftError, append: Append): RaftError {
   const requestId = append.requestId;
   const advice = requestId === null ? "It is safe to retry." : SAME_ID_ADVICE;
@@ -117,8 +137,8 @@ function formatEntriesWere({ payloads }: Append): string {
 /**
  * Returns the error for entries that were not acknowledged.
  *
- * @param call - The request that carried them, or null if they never left the queue.
- * @param requestId - The ID with which they can be retried.
+ * @param call - The request that carried the entries, or null if they never left the send queue.
+ * @param requestId - The ID with which the append can be retried without creating a duplicate.
  */
 export function appendError(
   call: Call | null,
@@ -191,7 +211,7 @@ export function rejectionOf(error: unknown): Rejection | null {
   return (error.cause as Rejection | undefined) ?? null;
 }
 
-/** Why a request that is not an append failed. */
+/** Returns the error for a failed request other than an append. */
 export function requestError(call: Call, context: FailureContext): RaftError {
   const { request, target, finalRejection: rejection, nodeId: node } = call;
   if (rejection !== null) {
@@ -228,14 +248,21 @@ export function requestError(call: Call, context: FailureContext): RaftError {
   return timeoutError(call.lastRejection, target, context);
 }
 
-/** Reports whether the retransmission of a request that succeeded can get this rejection. In a
- *  cluster without a key, removing a member also removes the permission of its machine. */
+/**
+ * Reports whether the retransmission of a successful request can get this rejection. For example,
+ * in a cluster without a key, removing a member also removes the permission of that member's
+ * machine.
+ */
 function mayFollowSuccess(request: Request, code: RejectionCode): boolean {
   if (request.type === "members") return request.change.type === "remove" && code === "forbidden";
   return request.type === "retention" && code === "outdated";
 }
 
-/** Why nothing came of a request in time, `rejection` being the last one. */
+/**
+ * Returns the error for a request that timed out without having any effect.
+ *
+ * @param rejection - The last rejection that the request received, or null if it received none.
+ */
 export function timeoutError(
   rejection: Rejection | null,
   target: CallTarget,
@@ -263,7 +290,10 @@ export function progressUnknownError(heading: string, cause: RaftError, advice: 
   return reworded(cause, `${heading}: ${cause.summary}`, { advice, cause });
 }
 
-/** Null: somebody answers, and one cluster only. */
+/**
+ * Returns an error if no node responds or a second cluster has the same name. Returns null
+ * otherwise.
+ */
 function connectivityError(context: FailureContext, name: string | null = null): RaftError | null {
   const conflict = context.finder.binding.conflict(context.nowMs);
   return (
@@ -278,14 +308,18 @@ export function isMutating(request: Request): boolean {
   return ["stop", "transfer", "members", "trim"].includes(request.type);
 }
 
-/** Exit code 8: a reader never skips what is gone. */
+/** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */
 function trimmedError(from: LogIndex, first: LogIndex): RaftError {
   const details = { requestedIndex: from, firstIndex: first };
   return new RaftError("TRIMMED", formatTrimmedRead(from, first), { details });
 }
 
-/** For whom a call waits; null: whoever it needs is heard. `id`: the node that it is about, null:
- *  the leader. */
+/**
+ * Explains why a pending call is still waiting, in the form of an error that is not thrown.
+ *
+ * @param id - The node that the call addresses, or null for the leader.
+ * @returns Null if the addressed node is responsive.
+ */
 export function delayReason(id: NodeId | null, context: FailureContext): RaftError | null {
   const responsive = responsiveNodeIds(context);
   if (responsive.length === 0)
@@ -300,7 +334,10 @@ export function delayReason(id: NodeId | null, context: FailureContext): RaftErr
     : new RaftError("NO_RESPONSE", formatUnresponsiveNode(id, context));
 }
 
-/** Why a certain node did not answer: it does not belong, or it is silent, and since when. */
+/**
+ * Says why node `id` did not respond. The node may belong to another cluster, may not be a member,
+ * or may be down.
+ */
 function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
   const { finder } = context;
   const node = finder.connection(id);
@@ -324,14 +361,17 @@ function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
   return stopped ? `${text}, so it cannot respond` : text;
 }
 
-/** The members, when node `id` is none of them and is not heard either; else null. */
+/**
+ * Returns the IDs of all members if node `id` is neither a member nor responsive. Returns null
+ * otherwise.
+ */
 function memberIdsIfNonMember(id: NodeId, context: FailureContext): readonly NodeId[] | null {
   const { bootstrapped: founded, nodes: rows } = statusOf(context);
   const ids = rows.filter(({ member }) => member !== "none").map((status) => status.id);
   return founded && !ids.includes(id) && !responsiveNodeIds(context).includes(id) ? ids : null;
 }
 
-/** The cluster as the nodes that answer have shown it while the call waited. */
+/** Returns the status of the cluster according to the latest reports of the responsive nodes. */
 function statusOf(context: FailureContext): ClusterStatus {
   const { finder } = context;
   const ids = responsiveNodeIds(context);
@@ -339,7 +379,12 @@ function statusOf(context: FailureContext): ClusterStatus {
   return mergeStatus(responsive, finder.key);
 }
 
-/** Exit code 5. Whoever has it may be silent, or wait for others himself. */
+/**
+ * Returns the `OUTCOME_UNKNOWN` error for a request that was sent but not acknowledged. The message
+ * says whether the recipient stopped responding or was unable to commit the request.
+ *
+ * @param subject - The subject and verb for the message, such as "the entry was".
+ */
 function unacknowledgedError(
   subject: string,
   call: Call,
@@ -363,7 +408,8 @@ function unacknowledgedError(
     return errorWith(`stopped responding (waited ${time})`);
   if (call.lastRejection?.code === "out of order")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);
-  // What was refused on the way to a leader says nothing of that one.
+  // If the client knows a leader, a rejection from before it found that leader does not explain the
+  // delay.
   const isExplained = finder.leader === null || lacksDiskQuorum(statusOf(context));
   const incomplete = `did not complete the request within ${time}`;
   if (!isExplained) return errorWith(incomplete);
@@ -382,8 +428,10 @@ export function outcomeUnknownError(
   return new RaftError("OUTCOME_UNKNOWN", summary, { ...options, details });
 }
 
-/** Nodes that were heard while the call waited, or shortly before, and have not been silent for
- *  long since; sorted. */
+/**
+ * Returns the sorted IDs of the nodes that responded during or shortly before the failed call and
+ * have not stopped responding since.
+ */
 function responsiveNodeIds({ finder, nowMs, waitedMs }: FailureContext): readonly NodeId[] {
   const sinceMs = nowMs - Math.max(waitedMs, RECENT_CONTACT_MS);
   const responsive = finder
@@ -395,7 +443,10 @@ function responsiveNodeIds({ finder, nowMs, waitedMs }: FailureContext): readonl
   return responding.map(({ remote }) => remote.identity.id).sort((a, b) => a - b);
 }
 
-/** Why nothing was done, as the nodes that answer see it: no leader, not founded, busy. */
+/**
+ * Determines why a request timed out although some nodes respond. For example, the cluster may have
+ * no leader, may not be bootstrapped yet, or may be busy. The returned error has no advice.
+ */
 function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
   const { finder } = context;
   const { cluster } = finder.key;
@@ -445,7 +496,10 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
   return new RaftError("NO_LEADER", summary, { details });
 }
 
-/** Else the nodes that answer know more of it. */
+/**
+ * Reports whether a rejection explains a timeout by itself. For other rejections, the status
+ * reports of the nodes give a better explanation.
+ */
 function explainsFailure({ code }: Rejection): boolean {
   return REJECTION_ACTIONS[code] !== "elsewhere" && code !== "unknown" && code !== "out of order";
 }
@@ -459,7 +513,10 @@ function diskFullError(context: FailureContext): RaftError {
   return new RaftError("DISK_FULL", summary, { details: { diskFull } });
 }
 
-/** Appends the time, if it is known: `lock "vip" is held by ben@lab-08 (since 14:07)`. */
+/**
+ * Adds a start time to `text` if the time is known, as in `lock "vip" is held by ben@lab-08 (since
+ * 14:07)`.
+ */
 export function withSinceTime(text: string, sinceMs: WallMs | null): string {
   return sinceMs === null ? text : `${text} (since ${formatHourAndMinute(sinceMs)})`;
 }

@@ -1,5 +1,7 @@
-/** What a cluster says as programs read it: the fields of `--json` and of the answers over HTTP.
- *  They rely on each; new ones may come. */
+/**
+ * Converts the client's results to the objects that `--json` prints and the HTTP API returns. Other
+ * programs depend on these fields, so a field may be added but never renamed or removed.
+ */
 
 import { formatAddress } from "../base/hosts.ts";
 import type { LeaseChange, LeaseKind } from "../protocol/leases.ts";
@@ -26,7 +28,13 @@ const KIND_NAMES: Readonly<Record<LogEntry["kind"], string>> = {
   offset: "offset",
 };
 
-/** One entry: text, or base64 for bytes that are not UTF-8. `kind` only with --all. */
+/**
+ * Returns the JSON form of an entry. The payload is in the field `entry` if it is valid UTF-8, and
+ * in `base64` otherwise.
+ *
+ * @param withKind - Whether to include the field `kind`, which is useful if internal entries are
+ *   listed too.
+ */
 export function entryJson(entry: LogEntry, withKind: boolean): Record<string, unknown> {
   const { index, term, timeMs, kind, bytes } = entry;
   const json: Record<string, unknown> = { index, term, timeMs };
@@ -65,10 +73,10 @@ function changeJson(change: LeaseChange): Record<string, unknown> {
   }
 }
 
-/** One for all entries: to make it takes longer than to use it. */
+/** A shared decoder, because creating a decoder takes longer than decoding a typical entry. */
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The text of UTF-8 bytes; null for any others. */
+/** Decodes UTF-8 text. Returns null if the bytes are not valid UTF-8. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return UTF8.decode(bytes);
@@ -81,6 +89,7 @@ function encodeBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
 }
 
+/** Returns the object that `raft leader --json` prints. */
 export function leaderJson({ id, address, term }: LeaderInfo): Record<string, unknown> {
   return { id, address: address === null ? null : formatAddress(address), term };
 }
@@ -138,7 +147,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
   };
 }
 
-/** What a failure has beside its sentence. */
+/** Returns the fields that the JSON form of an error has in addition to its message. */
 export function failureJson(error: RaftError): Record<string, unknown> {
   if (isClusterReplaced(error)) return { clusterReplaced: true };
   if (error.code === "UNREACHABLE") return unreachableJson(error.details);
@@ -146,6 +155,7 @@ export function failureJson(error: RaftError): Record<string, unknown> {
   return error.code === "TRIMMED" ? { first: error.details.firstIndex } : {};
 }
 
+/** Returns the JSON fields of an `UNREACHABLE` error. */
 export function unreachableJson(details: UnreachableDetails): Record<string, unknown> {
   const problems = details.diagnostics.flatMap((diagnostic) =>
     diagnostic.type === "problem" ? [diagnostic.text] : [],

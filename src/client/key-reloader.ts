@@ -2,8 +2,9 @@
  * Decides when a running client switches to the key that is now in its key file.
  *
  * A key file may be updated before the nodes have been restarted with it. The client therefore
- * switches only when a beacon shows that a node uses the reloaded key. Beacons can be forged, but a
- * forged one can do no more than make the client use its own key file.
+ * switches only when a beacon (a node's discovery announcement) shows that a node uses the reloaded
+ * key. Beacons can be forged, but a forged beacon can only make the client use the key in its own
+ * key file.
  */
 
 import type { MonotonicMs } from "../base/types.ts";

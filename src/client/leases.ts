@@ -1,5 +1,10 @@
-/** The part of a client that claims locks, readers and jobs. What is claimed is judged by who has
- *  it, not by the answer to a claim: that may be lost, and an earlier copy may have counted. */
+/**
+ * Implements the lease methods of `RaftClient`. A lease is the common mechanism of locks, run-once
+ * jobs and consumers. It gives a name to one holder for as long as that holder keeps renewing it.
+ *
+ * The client decides whether a request succeeded from the resulting state of the lease, because a
+ * response may be lost after an earlier attempt has already taken effect.
+ */
 
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
@@ -32,40 +37,63 @@ import {
 
 const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
-/** Who changes the same name at the same moment is done by then. */
+/** The delay before a retry if another client's change to the same lease has not committed yet. */
 const CONFLICT_RETRY_DELAY_MS = 20;
-/** Whoever waits for another's token looks at it so often. */
+/** The maximum time for which the leader holds a request that waits for a lease to be released. */
 const MAX_RELEASE_WAIT_MS = 1_000;
-/** Of the period: how long a question waits for its answer before a copy follows. */
+/**
+ * An unanswered renewal is retransmitted at an interval of the lease's TTL divided by this number.
+ */
 const RENEWAL_ATTEMPTS_PER_TTL = 100;
 
+/** The options of `acquire`. */
 export interface AcquireOptions extends CallOptions {
-  /** 32 hex digits, random, the same in all claims of one process. */
+  /**
+   * Identifies the holder with 32 random lowercase hex digits. Use the same ID in every attempt to
+   * acquire the lease, and never share it between competing holders.
+   */
   readonly holderId: string;
-  /** "ana@lab-07" */
+  /** The name under which other users see the holder, such as "ana@lab-07". */
   readonly userHost: string;
-  /** T: the name is given to nobody else before its holder was silent for so long; 5,000 to
-   *  600,000. Where elections take long the row that comes back has more. */
+  /**
+   * The time to live, from 5,000 to 600,000 ms. No other client can acquire the lease until this
+   * long after its last renewal. A cluster with long election timeouts may grant a longer TTL.
+   */
   readonly ttlMs: number;
-  /** Of a new reader: entries up to it are done. Without it those before its first claim are. */
+  /**
+   * The initial offset of a new consumer, which is the index of the last entry to skip. By default,
+   * a new consumer skips all existing entries.
+   */
   readonly offset?: LogIndex;
-  /** Waits until that token of another is given up, a second at most. */
+  /**
+   * The fencing token of the current holder. If set, the call first waits for up to a second until
+   * that holder releases the lease.
+   */
   readonly waitForToken?: LogIndex;
-  /** Ends that waiting. */
+  /** Aborts the wait for `waitForToken`. */
   readonly signal?: AbortSignal;
 }
 
+/** The result of `acquire`. */
 export interface AcquireResult {
-  /** By what is committed: an answer may be old, so ask with `renew` before anything depends on
-   *  it. */
+  /**
+   * Whether the caller holds the lease according to the committed log. The response may have been
+   * delayed, so confirm the lease with `renew` before you rely on it.
+   */
   readonly acquired: boolean;
+  /** The state of the lease, including its current holder and fencing token. */
   readonly lease: Lease;
 }
 
+/** The options of `renew`. */
 export interface RenewOptions {
-  /** Of the row. */
+  /**
+   * The TTL that the cluster granted, which is the `ttlMs` of the lease that `acquire` returned.
+   */
   readonly ttlMs: number;
+  /** The timeout of the call, in milliseconds. Choose a value below the TTL. */
   readonly timeoutMs: number;
+  /** Ends the call as if it had timed out. */
   readonly signal?: AbortSignal;
 }
 
@@ -98,6 +126,7 @@ const JOB_RESULT_RULES: Rules<JobResult> = {
   tookMs: required(RULES.duration),
 };
 
+/** Provides the lease methods of `RaftClient`, which inherits from this class. */
 export class LeaseClientBase {
   protected readonly calls: RpcClient;
   readonly #timeoutMs: number;
@@ -111,13 +140,25 @@ export class LeaseClientBase {
     return this.calls.clock.monotonicMs();
   }
 
-  /** When the time of a call is over that begins now. */
+  /** Returns the deadline of a call that starts now. */
   protected deadlineMs({ timeoutMs }: CallOptions = {}): MonotonicMs {
     return this.nowMs + (timeoutMs ?? this.#timeoutMs);
   }
 
-  /** Claims a lock, a reader or a job, if it is free; does not wait until it is. After exit code 5
-   *  the claim may count or come to count: ask again until somebody has the name. */
+  /**
+   * Tries to acquire a lock, a run-once job or a consumer. If another client holds the lease, the
+   * call returns that holder instead of waiting.
+   *
+   * @param name - The name of the lease, with 1 to 64 bytes and no control characters.
+   * @throws {RaftError} `LEASE_KIND_MISMATCH` if the name belongs to another kind of lease. After
+   *   `OUTCOME_UNKNOWN`, the request may still succeed, so repeat the call until it returns a
+   *   holder.
+   *
+   * @example
+   * const holderId = crypto.randomUUID().replaceAll("-", "");
+   * const options = { holderId, userHost: "ana@lab-07", ttlMs: 5_000 };
+   * const { acquired, lease } = await client.acquire("vip", "lock", options);
+   */
   async acquire(name: string, kind: LeaseKind, options: AcquireOptions): Promise<AcquireResult> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
@@ -145,16 +186,29 @@ export class LeaseClientBase {
         [row] = (
           await this.#request({ ...acquire, afterIndex: observed.commitIndex }, deadlineMs)
         ).rows;
-      // Else somebody's claim or release is not decided yet.
+      // If the lease has no holder, another client's acquisition or release has not committed yet.
       if (row !== undefined && row.holder !== null)
         return { acquired: row.holder.process === process && row.done === null, lease: row };
       await sleep(this.calls.clock, CONFLICT_RETRY_DELAY_MS);
     }
   }
 
-  /** Whether that token has the name, as a majority confirms it now. Who is told so may count on it
-   *  for less than the period from the moment before this call: ask every tenth of it, and end what
-   *  depends on it in time. False: certainly not. Throws when nobody says either in time. */
+  /**
+   * Renews a lease and reports whether `token` still holds it.
+   *
+   * Call this method every `ttlMs / 10`. Read the clock before each call. If the call returns true,
+   * you may rely on the lease for `0.9 * ttlMs` from that reading. All work that depends on the
+   * lease must stop by then, unless a later renewal succeeds. `LeaseDeadlines` implements these
+   * rules.
+   *
+   * @param token - The fencing token that you received when you acquired the lease.
+   * @returns True if a quorum confirmed the lease, or false if the lease has been lost.
+   * @throws {RaftError} If the call times out. Treat the lease as not renewed.
+   *
+   * @example
+   * const isHeld = await client.renew("vip", lease.token, { ttlMs: lease.ttlMs, timeoutMs: 2_500
+   * });
+   */
   async renew(name: string, token: LogIndex, options: RenewOptions): Promise<boolean> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
@@ -169,16 +223,32 @@ export class LeaseClientBase {
     return isHeldBy(rows[0], token);
   }
 
-  /** Gives it back, at once for whoever waits. A position that is owed is written before: it counts
-   *  no more afterwards. */
+  /**
+   * Releases a lease, so that a waiting client can acquire it immediately. The call also succeeds
+   * if `token` no longer holds the lease. A consumer must save its offset first, because the token
+   * is invalid afterward.
+   *
+   * @throws {RaftError} If the call times out. The lease then expires after its TTL at the latest.
+   *
+   * @example
+   * await client.release("vip", lease.token);
+   */
   async release(name: string, token: LogIndex): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
-    // Any answer says that the token has the name no more.
+    // Any response means that the token no longer holds the lease.
     await this.#request({ type: "release", name, token, deletes: false });
   }
 
-  /** Of a reader: the entries up to `position` are done. It never falls. */
+  /**
+   * Records that a consumer has processed all entries up to index `offset`. The saved offset never
+   * decreases.
+   *
+   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the consumer.
+   *
+   * @example
+   * await client.saveOffset("mailer", lease.token, entry.index);
+   */
   async saveOffset(name: string, token: LogIndex, offset: LogIndex): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
@@ -187,13 +257,21 @@ export class LeaseClientBase {
     return this.#recordProgress(change, (row) => (row.offset ?? 0) >= offset);
   }
 
-  /** A job has ended: nobody runs it again while it is among the last 10,000. `exit`: 0 to 255. */
+  /**
+   * Records that a run-once job has finished. The job cannot be acquired again while it is among
+   * the 10,000 most recently finished jobs.
+   *
+   * @throws {RaftError} `LEASE_LOST` if `token` no longer holds the job.
+   *
+   * @example
+   * await client.completeJob("report-2030-01", lease.token, { exit: 0, tookMs: 1_200 });
+   */
   async completeJob(name: string, token: LogIndex, result: JobResult): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("token", token, RULES.token);
     checkOptions(result, JOB_RESULT_RULES, "result");
     const { exit, tookMs } = result;
-    // The record has room for about 49 days.
+    // The record can store a duration of up to about 49 days.
     const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
     return this.#recordProgress(change, (row) => row.done !== null);
@@ -201,11 +279,12 @@ export class LeaseClientBase {
 
   /**
    * Returns the committed state of one lock, consumer or job, or undefined if the name is not in
-   * use. It does not renew a lease.
+   * use. The call does not renew the lease.
    *
-   * @throws {RaftError} If no leader responds in time.
+   * @throws {RaftError} If no leader responds before the timeout.
+   *
    * @example
-   * const position = (await client.lookup("mailer"))?.position;
+   * const offset = (await client.lease("mailer"))?.offset;
    */
   async lease(name: string, options: CallOptions = {}): Promise<Lease | undefined> {
     checkArgument("name", name, RULES.leaseName);
@@ -215,15 +294,30 @@ export class LeaseClientBase {
     return rows[0];
   }
 
-  /** Everything that is claimed, and readers that nobody runs. */
+  /**
+   * Lists the held locks, the jobs and the consumers, including consumers that are not running.
+   *
+   * @param kind - Limits the list to one kind of lease.
+   * @throws {RaftError} If no leader responds before the timeout.
+   *
+   * @example
+   * for (const { name, holder } of await client.leases("lock")) console.log(name, holder);
+   */
   async leases(kind?: LeaseKind): Promise<readonly Lease[]> {
     if (kind !== undefined) checkArgument("kind", kind, RULES.leaseKind);
     const { rows } = await this.#request({ type: "get", name: null, token: 0 });
     return kind === undefined ? rows : rows.filter((row) => row.kind === kind);
   }
 
-  /** Forgets a reader that nobody runs with its position, or a job that was begun and did not
-   *  end. */
+  /**
+   * Deletes a consumer that is not running, together with its offset, or a job that was started but
+   * did not finish.
+   *
+   * @throws {RaftError} `LEASE_NOT_FOUND`, `LEASE_KIND_MISMATCH`, `LEASE_IN_USE` or `JOB_FINISHED`.
+   *
+   * @example
+   * await client.deleteLease("mailer", "consumer");
+   */
   async deleteLease(name: string, kind: LeaseKind): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
@@ -240,7 +334,10 @@ export class LeaseClientBase {
     throw notDeletedError(remaining);
   }
 
-  /** Again until it is done, as long as the token counts. */
+  /**
+   * Repeats a change until `isApplied` accepts the state of the lease. Throws `LEASE_LOST` if the
+   * token of the change no longer holds the lease.
+   */
   async #recordProgress(
     change: Exclude<LeaseChange, { type: "acquire" }>,
     isApplied: (row: Lease) => boolean,

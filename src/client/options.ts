@@ -1,4 +1,4 @@
-/** The options of `RaftClient` and its methods. */
+/** Defines the options of `RaftClient` and its methods, and the rules that validate them. */
 
 import type { Address } from "../base/hosts.ts";
 import type { ClusterId, LogIndex, NodeId } from "../base/types.ts";
@@ -16,10 +16,15 @@ import {
   type Rules,
 } from "./validation.ts";
 
+/** The options of `RaftClient.connect`. */
 export interface ClientOptions {
+  /** The cluster's name and key, from `parseKeyFile`, `generateKey` or `unauthenticatedKey`. */
   readonly key: ClusterKey;
-  /** The ID of the only cluster that this client may use: an earlier client's `clusterId`. Store it
-   *  with any index that you keep. Default: the first cluster that responds. */
+  /**
+   * The ID of the only cluster that this client may use, taken from an earlier client's
+   * `clusterId`. If your program stores log indexes, store this ID with them. By default, the
+   * client uses the first cluster that responds.
+   */
   readonly clusterId?: ClusterId;
   /**
    * Returns the current key, typically by reading the key file again, or null if there is none.
@@ -28,69 +33,115 @@ export interface ClientOptions {
    * second, and must not throw.
    */
   readonly reloadKey?: () => ClusterKey | null;
-  /** HOST, HOST:PORT or ID=HOST:PORT; [] = discovery only. */
+  /**
+   * Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
+   * or ID=HOST:PORT.
+   */
   readonly peers?: readonly string[];
-  /** Last good addresses, when known (from a data directory on this machine). */
+  /**
+   * Addresses at which nodes were reachable earlier, for example according to a local data
+   * directory.
+   */
   readonly knownAddresses?: readonly Address[];
-  /** How long one call may take, ms; default 5,000 for send and 2,000 for the others. */
+  /**
+   * The default timeout of each call, in milliseconds. If omitted, it is 5,000 for `send` and 2,000
+   * for other calls.
+   */
   readonly timeoutMs?: number;
+  /**
+   * If true, the client uses only the loopback interface, so it finds only nodes on this machine.
+   */
   readonly loopbackOnly?: boolean;
-  /** 7400 unless tests choose another. */
+  /** The UDP port for discovery. Default: 7400. */
   readonly multicastPort?: number;
-  /** "ana@lab-07", shown where this client stops a node. */
+  /** The name under which a node logs this client if the client stops it, such as "ana@lab-07". */
   readonly userHost?: string;
 }
 
+/** The options that most calls accept. */
 export interface CallOptions {
-  /** How long the call may take, ms. */
+  /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
+/** The options of `send`. */
 export interface SendOptions {
+  /**
+   * Appends only if the last entry that a client appended has this index, or if there is no such
+   * entry and the value is 0. Otherwise, the call fails with `LAST_INDEX_MISMATCH`.
+   */
   readonly ifLast?: LogIndex;
-  /** Added only while that token has that lock (or reader, or job); else refused (8). */
+  /**
+   * Appends only while this fencing token holds the named lock, consumer or job. Otherwise, the
+   * call fails with `LEASE_LOST`.
+   */
   readonly lock?: HeldLock;
-  /** A text of the user's own, or one printed by an earlier unknown outcome. */
+  /**
+   * An idempotency key, which lets any client repeat the call without appending the entries twice.
+   * Use a unique string of your own, or the `requestId` of an `OUTCOME_UNKNOWN` error.
+   */
   readonly requestId?: string;
+  /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /** Ends the call as if it had timed out. Entries that were already sent may still be appended. */
   readonly signal?: AbortSignal;
 }
 
+/** The options of `log`, which select the entries to read and the node to read them from. */
 export interface LogOptions {
-  /** The first index to read. If that entry has been trimmed, the read fails with `RaftError.first`
-   *  set; "oldest" starts at the oldest retained entry instead. Default: 1, or "oldest" with
-   *  `last`. */
+  /**
+   * The first index to read. If that entry has been trimmed, the read fails with `TRIMMED`. The
+   * value "oldest" starts at the oldest retained entry instead. Default: 1, or "oldest" if `last`
+   * is set.
+   */
   readonly from?: LogIndex | "oldest";
-  /** Last index, inclusive. */
+  /** The last index to read, inclusive. Default: no limit. */
   readonly to?: LogIndex;
-  /** Only the last N of these entries. */
+  /** Limits the result to this many entries at the end of the selected range. */
   readonly last?: number;
-  /** Entries of the cluster itself, too. */
+  /** If true, the result includes internal entries, such as no-ops and membership changes. */
   readonly all?: boolean;
-  /** Read at that node (still linearizable unless stale). */
+  /** The ID of the node to read from. The read is still linearizable unless `stale` is set. */
   readonly node?: NodeId;
+  /**
+   * If true, any node may respond without confirmation by the leader. A stale read returns only
+   * committed entries, but may miss the newest ones.
+   */
   readonly stale?: boolean;
+  /** The timeout for each page of entries, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Aborts the read. An aborted `follow` ends normally, whereas an aborted `log` fails as if it had
+   * timed out.
+   */
   readonly signal?: AbortSignal;
 }
 
+/** The options of `follow`. */
 export interface FollowOptions extends LogOptions {
-  /** Called each time that a question for what is new fails, with the reason, and with null when
-   *  one is answered again. */
+  /**
+   * Called with the error after each failed request that will be retried, and with null after each
+   * successful request.
+   */
   readonly onUnavailable?: (reason: RaftError | null) => void;
 }
 
-/** How a call goes on after which a member is joining. */
+/** The options of the calls that wait until a node has become a voter. */
 export interface JoinOptions {
-  /** How long to look on, ms; else until nothing has come of it for a minute. */
+  /**
+   * The maximum time to wait, in milliseconds. By default, the call waits until the node has made
+   * no progress for a minute.
+   */
   readonly timeoutMs?: number;
-  /** Told again and again how far the member is. */
+  /** Called repeatedly with the number of entries that the node has copied so far. */
   readonly onProgress?: (fact: JoiningFact) => void;
-  /** Ends the looking on: the member becomes a voter all the same. */
+  /** Stops the waiting. The node still becomes a voter when it has caught up. */
   readonly signal?: AbortSignal;
 }
 
+/** The options of `pages`. */
 export interface PagesOptions extends FollowOptions {
+  /** If true, the read continues with new entries as they commit, as `follow` does. */
   readonly follow?: boolean;
 }
 

@@ -1,5 +1,4 @@
-/** A program that talks to a cluster. Implemented by RaftClient in client.ts; the public
- *  library. */
+/** Defines the results that the methods of `RaftClient` return. */
 
 import type { Address } from "../base/hosts.ts";
 import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
@@ -9,70 +8,102 @@ import type { LeaseChange } from "../protocol/leases.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/requests.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
+/** The result of a successful append. */
 export interface AppendResult {
-  /** Index of the first entry. */
+  /** The index of the first appended entry. The other entries follow at consecutive indexes. */
   readonly index: LogIndex;
+  /** The number of appended entries. */
   readonly count: number;
+  /** The term in which the entries were appended. */
   readonly term: Term;
+  /** The timestamp that the leader gave the entries, in milliseconds since the Unix epoch. */
   readonly timeMs: WallMs;
-  /** It was there already: an earlier copy of this request had arrived. */
+  /** True if an earlier call with the same request ID had already appended the entries. */
   readonly duplicate: boolean;
-  /** On the disks of these nodes when it was acknowledged. */
+  /** The IDs of the nodes that had synced the entries to disk when the leader acknowledged them. */
   readonly persistedOn: readonly NodeId[];
-  /** From the call to the answer, ms. */
+  /** The time from the call to the acknowledgment, in milliseconds. */
   readonly tookMs: number;
 }
 
+/** One committed entry of the log. */
 export interface LogEntry {
   readonly index: LogIndex;
   readonly term: Term;
+  /** The timestamp that the leader gave the entry, in milliseconds since the Unix epoch. */
   readonly timeMs: WallMs;
+  /**
+   * "entry" if a client appended the entry. The other kinds are internal entries, which a read
+   * returns only with the `all` option.
+   */
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "keep" | "format")
     | LeaseChange["type"];
+  /** The entry's payload. */
   readonly bytes: Uint8Array;
-  /** Of a configuration entry. */
+  /** The new membership of the cluster. Set only if `kind` is "configuration". */
   readonly configuration?: Configuration;
-  /** Of a trim: entries below are gone. */
+  /** The index before which all entries were deleted. Set only if `kind` is "trim". */
   readonly firstEntry?: LogIndex;
-  /** Of a keep entry: the rule from there on. */
+  /** The new retention policy. Set only if `kind` is "retention". */
   readonly keep?: RetentionPolicy;
-  /** Of a claim, a release, a job that is done or the position of a reader. */
+  /**
+   * The change to a lock, consumer or job. Set only if `kind` is "acquire", "release", "done" or
+   * "offset".
+   */
   readonly change?: LeaseChange;
-  /** Of a format entry: the release that the log needs from there on, 10203 for 1.2.3. */
+  /**
+   * The oldest release of raft that can read the log after this entry, such as 10203 for version
+   * 1.2.3. Set only if `kind` is "format".
+   */
   readonly format?: number;
 }
 
-/** Many entries at once: a promise for each takes longer than to read a small one. It is there
- *  until the next page is asked for. */
+/**
+ * A batch of consecutive entries. Reading pages is faster than reading single entries, because
+ * awaiting a promise takes longer than decoding a small entry. A page is valid only until you
+ * request the next page.
+ */
 export interface LogPage {
   /** The index at which to continue reading. Never compute it from an entry's index: the page may
    *  end with internal entries, and indexes jump after a restore or recovery. */
   readonly next: LogIndex;
-  /** Theirs are copies; sometimes there are none. */
+  /** Returns copies of the entries in this page. The result may be empty. */
   entries(): readonly LogEntry[];
-  /** Their bytes, a newline behind each. They lie where the page was, which is gone then. */
+  /**
+   * Returns the payloads of all entries in this page, each followed by a newline.
+   *
+   * To avoid an allocation, this method overwrites the page's own buffer. Do not call `lines` or
+   * `entries` on this page afterward.
+   */
   lines(): Uint8Array;
 }
 
-/** What a cluster keeps of its log. */
+/** The retention policy of a cluster, and the part of the log that the cluster still stores. */
 export interface RetentionInfo {
   readonly policy: RetentionPolicy;
-  /** Entries before it were let go: whoever asks for them is refused (exit code 8). */
+  /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
-  /** The last one that is committed. */
+  /** The index of the last committed entry. */
   readonly lastIndex: LogIndex;
   /** The ranges of indexes (inclusive) that a restore or recovery skipped. They have no entries. */
   readonly gaps: readonly { readonly from: LogIndex; readonly to: LogIndex }[];
-  /** Of the records on each node's disk. */
+  /** The size of the log's records on each node's disk. */
   readonly bytes: number;
 }
 
-/** One row of `raft status`. */
+/**
+ * The state of one node. A nullable field is null if its value is not known, for example because
+ * the node is unreachable.
+ */
 export interface NodeStatus {
   readonly id: NodeId;
+  /** The node's role in the configuration, or "none" if the node is not a member. */
   readonly member: Member["role"] | "none";
-  /** unheard: a founder that was never met. */
+  /**
+   * The node's current state. A "waiting" node is waiting for the bootstrap. An "undiscovered" node
+   * is an initial member that no other node has connected to yet.
+   */
   readonly role:
     | "leader"
     | "follower"
@@ -85,89 +116,137 @@ export interface NodeStatus {
   readonly term: Term | null;
   readonly lastIndex: LogIndex | null;
   readonly commitIndex: LogIndex | null;
+  /** The number of the leader's entries that the node has not stored yet. */
   readonly lag: number | null;
+  /** The time since another node last received a message from this node, in milliseconds. */
   readonly lastContactMs: number | null;
+  /** The time of day at which another node last received a message from this node. */
   readonly lastContactWallMs: WallMs | null;
-  /** It answers, or another node heard it within several of the cluster's heartbeats: a voter that
-   *  is there counts for a majority, even if this client cannot reach it. */
+  /**
+   * Whether the node responds to this client, or was in contact with another node within the last
+   * few heartbeat intervals. A reachable voter counts toward the quorum even if this client cannot
+   * reach it.
+   */
   readonly reachable: boolean;
-  /** It answers, and nothing gets through between it and the leader, in one direction at least: who
-   *  hears it all the same. Null: that is not so. */
+  /**
+   * The nodes that still receive this node's messages although it cannot communicate with the
+   * leader in at least one direction. Null unless the node is cut off from the leader in this way.
+   */
   readonly cutOff: readonly NodeId[] | null;
-  /** Unreachable because it was stopped in order: it said goodbye. */
+  /** Whether the node is unreachable because it announced a graceful shutdown. */
   readonly stopped: boolean;
+  /** The round-trip time between the leader and the node, in milliseconds. */
   readonly rttMs: number | null;
+  /** The typical duration of a sync of the node's log to disk, in milliseconds. */
   readonly fsyncMs: number | null;
-  /** The longest time since its start in which nothing left it, though something was due. */
+  /** The longest stall of the node's event loop since the node started, in milliseconds. */
   readonly longestPauseMs: number | null;
   readonly address: Address | null;
-  /** "lab-07" */
+  /** The name of the node's machine, such as "lab-07". */
   readonly host: string | null;
   readonly uptimeMs: number | null;
   readonly version: string | null;
+  /** The index of the oldest entry that the node stores. */
   readonly firstIndex: LogIndex | null;
+  /** The reason why the node must not vote at present. Null if the node may vote. */
   readonly votingDisabledReason: string | null;
-  /** Its disk lost what it had acknowledged: it must be wiped and replaced. */
+  /**
+   * Whether the node's disk has lost entries that the node had acknowledged. Such a node must be
+   * wiped and replaced.
+   */
   readonly lostData: boolean;
+  /** Whether the node's data directory is on a network file system. */
   readonly networkDisk: boolean;
-  /** It answers and votes, and holds no further entry: the majority does without it. */
+  /**
+   * Whether the node has too little free disk space for new entries. Such a node still votes, but
+   * entries must commit without it.
+   */
   readonly diskFull: boolean;
-  /** For how long it has stored nothing although it has entries to store, in milliseconds. Null if
-   *  it makes progress, however far it lags. */
+  /**
+   * The time for which the node has stored nothing although it has entries to store, in
+   * milliseconds. Null if the node makes progress, however far it lags.
+   */
   readonly stalledMs: number | null;
-  /** Whether its log has corruption that is not repaired yet. */
+  /** Whether the node's log has corruption that is not repaired yet. */
   readonly corrupt: boolean;
-  /** Null: it does not answer. */
+  /** The node's disk usage. Null if the node does not respond. */
   readonly disk: NodeReport["disk"] | null;
-  /** Where its data is; null: in the usual place, or nobody knows. */
+  /**
+   * The path of the node's data directory. Null if the node uses the default path or the path is
+   * not known.
+   */
   readonly dataDir: string | null;
-  /** Set for an unreachable member whose node ID was last used by a restored or recovered
-   *  cluster. */
+  /**
+   * The restored or recovered cluster that last used this node ID. Set only for an unreachable
+   * member.
+   */
   readonly successor?: SuccessorNode | undefined;
 }
 
+/** The state of a cluster, merged from the status reports of its reachable nodes. */
 export interface ClusterStatus {
+  /** The name of the cluster. */
   readonly cluster: string;
+  /** "key" if the cluster requires a secret key, or "open" if it has no authentication. */
   readonly auth: "open" | "key";
+  /** False while the cluster is still waiting for its initial members. */
   readonly bootstrapped: boolean;
+  /** The ID of the leader, or null if the reachable nodes know of none. */
   readonly leader: NodeId | null;
+  /** The time since the leader was elected, in milliseconds. Null if it is not known. */
   readonly leaderSinceMs: number | null;
   readonly term: Term;
   /** True if there is a leader, no member is still joining, and every voter is connected to the
    *  others, may vote, makes progress, and has an intact log and free disk space. */
   readonly healthy: boolean;
+  /** The number of voters in the configuration. */
   readonly voters: number;
   readonly reachableVoters: number;
   /** The number of voters that may fail without loss of quorum. Only voters that meet the
    *  conditions of `healthy` count toward the quorum. */
   readonly failureTolerance: number;
-  /** Founders not yet met, before founding. */
+  /** The initial members that must still start before the cluster can be bootstrapped. */
   readonly waitingFor: readonly NodeId[];
-  /** Before founding: who was told to found with whom; null when they agree. */
+  /**
+   * The conflicting lists of initial members with which the nodes were started. Null if the nodes
+   * agree or the cluster has been bootstrapped.
+   */
   readonly disagreement: readonly FoundersSaid[] | null;
-  /** Voters whose processes came back without their data, where the others are no majority. */
+  /**
+   * The voters that have restarted without their data. Listed only if the other voters do not form
+   * a quorum.
+   */
   readonly votersWithoutData: readonly NodeId[];
+  /** The state of each known node, including unreachable members and running non-members. */
   readonly nodes: readonly NodeStatus[];
+  /** The unprocessed status reports from which this status was merged. */
   readonly reports: readonly NodeReport[];
 }
 
+/** Identifies the leader of one term. */
 export interface LeaderInfo {
   readonly id: NodeId;
+  /** The leader's UDP address, or null if it is not known. */
   readonly address: Address | null;
   readonly term: Term;
 }
 
-/** A cluster heard on this network, for `raft clusters` and for errors. */
+/** A cluster that the client has discovered on the network. */
 export interface DiscoveredCluster {
+  /** The name of the cluster. */
   readonly cluster: string;
   /** The cluster ID (32 hex digits), or null before bootstrap. */
   readonly clusterId: string | null;
   readonly auth: "open" | "key";
-  /** Same name as ours but another key, or another wire, whose keys are others. */
+  /**
+   * Whether the cluster has the same name as the client's cluster but a different key. Also true if
+   * it uses another protocol version, because keys depend on that version.
+   */
   readonly keyDiffers: boolean;
-  /** Of its executable, beside this one: only the same can talk with it. */
+  /** The cluster's protocol version relative to the client's. Communication requires "same". */
   readonly version: RelativeVersion;
   readonly leader: { readonly id: NodeId; readonly userHost: string } | null;
+  /** The initial members that must still start before the cluster can be bootstrapped. */
   readonly waitingFor: readonly NodeId[];
   readonly nodes: readonly {
     readonly id: NodeId;
@@ -176,14 +255,25 @@ export interface DiscoveredCluster {
   }[];
 }
 
+/**
+ * Describes an unsuccessful search for a cluster. These are the details of an `UNREACHABLE` error.
+ */
 export interface UnreachableDetails {
+  /** The name of the cluster that the client searched for. */
   readonly cluster: string;
-  /** Whoever asked could start a node with the key in use. */
+  /** Whether the client's key also permits starting a node. */
   readonly hasNodeKey: boolean;
+  /** The addresses of the local network interfaces from which the client searched. */
   readonly interfaces: readonly string[];
+  /** The discovery methods that the client tried, such as "multicast" and "broadcast". */
   readonly methods: readonly string[];
+  /** The duration of the search. */
   readonly seconds: number;
+  /** The clusters that did respond to discovery, whatever their names and keys. */
   readonly discovered: readonly DiscoveredCluster[];
-  /** What was in the way: a firewall, another key, a typed host that has no address. */
+  /**
+   * The obstacles that the client detected, such as a firewall, a different key, or a peer whose
+   * host name cannot be resolved.
+   */
   readonly diagnostics: readonly Fact[];
 }
